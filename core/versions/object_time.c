@@ -277,7 +277,10 @@ static enum sluice_status walk_next(struct walk *self, struct hot_instant from)
 static enum sluice_status walk_version(const struct walk *self, const struct hot_instant *at, bool with_value,
                                        struct version *out)
 {
-    enum sluice_status status = versions_by_version(self->versions, self->key, at->number, with_value, out);
+    enum sluice_status status =
+        self->store == NULL ? SLUICE_NOT_FOUND : cold_clock_version(self->store, at->number, with_value, out);
+    if (status == SLUICE_NOT_FOUND)
+        status = versions_by_version(self->versions, self->key, at->number, with_value, out);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_CORRUPT : status;
     if (out->object_time == at->time)

@@ -18,16 +18,25 @@
 /* Keys begin with their kind, then, but for 'V', the group as BE32. Big-endian numbers sort as they count; the
  * complement puts a key's newest version first.
  *
- *  'E' revision BE64                            → the entry: header and body, as in the log
+ *  'E' revision BE64                            → the entry: header and body, as in the log; or (from
+ *                                                 format 5) the header and a shorter block of one: packed/block.h
+ *  'G' revision BE64                            → the directory of the span that begins there: packed/span.h
+ *  'C' revision BE64, part U8                   → a part of the table block that begins there
+ *  'H' revision BE64                            → when that span is to be rewritten, in monotonic ns; only a hint
+ *                                                 (these three from format 5)
  *  'B' revision BE64, piece BE32                → that piece of the entry's body, then the CRC32C of it and the whole
  *                                                 key; 'E' has the header alone then
  *  'L' revision BE64                            → struct value_extent: what value files have of the entry; 'E' has the
  *                                                 header alone then (from format 4; see values/values.h)
- *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type
+ *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type; or (from format 5) a page of this
+ *                                                 version and the next ones: packed/page.h
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
  *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00)
+ *  'O' key, 0xfe, the same                      → U8: the versions from this one to so many after it have no such
+ *                                                 records if page_in_run holds for them (from format 5)
  *  'F' name                                     → a fact's value, then the CRC32C of both
  *  'K' generation BE32, 'r', revision BE64      → struct dedup_record, then the CRC32C of it and the whole key
+ *                                                 (from format 5, up to eight records)
  *  'K' generation BE32, 'k', key digest         → that record's revision, then the same checksum (both from format 4)
  *  'S'                                          → struct cold_state
  *  'M' time BE64, revision BE64                 → nothing: a mark for every COLD_MARK_EVERY-th revision, so that a time
@@ -42,6 +51,7 @@
 /* clang-format on */
 
 #define COLD_BLOB_FILE_BYTES (256u << 20)
+#define COLD_TABLE_BYTES_MAX 511u /* RocksDB keeps longer values in blob files */
 
 #define COLD_MARK_EVERY 64u
 /* Entries of this size have marks of their own, since a search by time would read their values for their times,
@@ -67,6 +77,7 @@ _Static_assert(sizeof(struct cold_stamp) == 8, "frozen layout");
 #define COLD_FORMAT        release_formats_latest()->store /* that this release reads */
 #define COLD_FORMAT_PIECES 3u                              /* from here on there may be some */
 #define COLD_FORMAT_VALUES 4u                              /* from here on there may be value files */
+#define COLD_FORMAT_PACKED 5u                              /* from here on there may be pages and blocks */
 
 struct cold_state {
     uint32_t crc; /* CRC32C of what follows, and of the group */
@@ -108,10 +119,13 @@ struct cold_record {
 _Static_assert(sizeof(struct cold_record) == 56 && offsetof(struct cold_record, operation) == 32, "frozen layout");
 
 #define COLD_RECORD_PIECES 2u /* the entry's body was written in pieces */
+#define COLD_RECORD_INLINE 3u /* its page has a copy of the value */
 
+struct cursor;
 struct fetches;
 struct key_filter;
 struct records;
+struct span_cache;
 struct value_files;
 
 struct cold {
@@ -126,7 +140,10 @@ struct cold {
     uint64_t cache_bytes;         /* of those two together, and as many of … */
     struct records *records;      /* … the record cache */
     struct key_filter *filter;
-    uint32_t format; /* that the store says it has */
+    struct span_cache *blocks;
+    uint32_t format;                   /* that the store says it has */
+    const atomic_uint *current_format; /* the same for copies of this struct; the store's */
+    bool frozen;                       /* `point` reads a snapshot */
     /* A shard's own copy of this struct says what its reads may see. */
     uint64_t until;  /* records of later revisions belong to a snapshot that is not whole: they are not there */
     uint64_t gaps;   /* up to here revisions may be missing, beyond it none is */
@@ -137,6 +154,11 @@ struct cold {
     struct fetches *fetches;
     uint64_t part_offset, part_size; /* 0: the whole */
 };
+
+static inline bool cold__packs(const struct cold *self)
+{
+    return atomic_load(self->current_format) >= COLD_FORMAT_PACKED;
+}
 
 /* `paused`: without automatic compactions. */
 enum sluice_status cold_open(struct cold *self, const struct store_options *options, bool paused, char *error,
@@ -149,29 +171,31 @@ bool cold__is_corruption(const char *error);
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 
 /* The kinds of keys that belong to a group. */
-#define COLD_KINDS 13
+#define COLD_KINDS 16
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);
 /* The key (borrowed) and version number, if it stands at a record of `group`. */
 bool cold__stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct slice *key, uint64_t *number);
-/* The version number, if it stands among the records of this key. */
-bool cold__stands_in(const rocksdb_iterator_t *iterator, uint32_t group, struct slice key, uint64_t *number);
-/* Checks the record at which it stands. `*type` is borrowed until it moves. */
-enum sluice_status cold__record_here(const rocksdb_iterator_t *iterator, struct cold_record *out, const char **type);
 
 /* Encodings; each returns the key's size. */
 typedef uint8_t cold_key[COLD_KEY_BYTES_MAX];
 size_t cold__head(cold_key out, char kind, uint32_t group);
+size_t cold__revision_key(cold_key out, char kind, uint32_t group, uint64_t revision);
+uint64_t cold__key_revision(struct slice name);
 size_t cold__entry_key(cold_key out, uint32_t group, uint64_t revision);
 /* What all records of a key begin with. */
 size_t cold__index_prefix(cold_key out, uint32_t group, struct slice key);
 size_t cold__index_key(cold_key out, uint32_t group, struct slice key, uint64_t version);
 /* What comes after all records of a key, and before those of the next. */
 size_t cold__index_end(cold_key out, uint32_t group, struct slice key);
-/* What all of a key's places on the object clock begin with, and one of them. */
-size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key, bool delayed);
-size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, bool delayed, uint64_t object_time,
+/* A place on the object clock. No key contains any of these bytes. */
+enum cold_clock_kind { COLD_CLOCK_SINGLE = 0, COLD_CLOCK_RUNS = 0xfe, COLD_CLOCK_DELAYED = 0xff };
+static inline enum cold_clock_kind cold__clock_of(uint32_t flags)
+{
+    return version_is_delayed(flags) ? COLD_CLOCK_DELAYED : COLD_CLOCK_SINGLE;
+}
+size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, enum cold_clock_kind kind, uint64_t object_time,
                        uint64_t version);
 size_t cold__fact_key(cold_key out, uint32_t group, struct slice name);
 size_t cold__dropable_key(cold_key out, uint32_t group, uint64_t revision);
@@ -189,12 +213,34 @@ bool cold__index_key_parse(const void *data, size_t size, uint32_t group, struct
 /* The version that an index key ends with. */
 uint64_t cold__index_key_version(const void *data, size_t size);
 uint32_t cold__record_crc(const struct cold_record *record, const void *type, const void *key, size_t key_size);
+/* Can its offsets lie within an entry? */
+bool cold__record_fits(const struct cold_record *record);
 /* Checks a record. `*type` borrows from `value`. */
 enum sluice_status cold__record_read(const void *key, size_t key_size, const void *value, size_t value_size,
                                      struct cold_record *out, const char **type) SLUICE_MUST_CHECK;
 uint32_t cold__state_crc(const struct cold_state *state, uint32_t group);
 uint32_t cold__progress_crc(const struct cold_progress *progress, char kind, uint32_t group);
 uint32_t cold__fact_crc(struct slice name, const void *value, size_t value_size);
+/* A sealed value begins with the CRC32C of its key and its other bytes. */
+#define COLD_SEAL_BYTES sizeof(uint32_t)
+void cold__seal(struct slice name, uint8_t *stored, size_t size);
+bool cold__is_sealed(struct slice name, struct slice stored);
+
+/* cold_range.c. Copies a value of at most COLD_TABLE_BYTES_MAX. */
+enum sluice_status cold__get_short(const struct cold *self, struct slice name, uint8_t *out,
+                                   size_t *size) SLUICE_MUST_CHECK;
+/* An iterator over [from, end), which therefore crosses no deleted records outside. The caller fills in both keys. */
+struct cold_range {
+    rocksdb_iterator_t *iterator; /* NULL: not open, which reads as empty */
+    rocksdb_readoptions_t *options;
+    size_t from_size, end_size;
+    cold_key from, end;
+};
+/* `filtered`: as with `point`. */
+void cold__range_open(struct cold_range *self, const struct cold *cold, bool filtered);
+bool cold__range_at(const struct cold_range *self, struct slice *name, struct slice *stored);
+/* What ended the walk early, if anything did. */
+enum sluice_status cold__range_close(struct cold_range *self, const struct cold *cold) SLUICE_MUST_CHECK;
 
 /* What the index holds of one version, copied out of it. */
 struct cold_found {
@@ -205,13 +251,21 @@ struct cold_found {
 /* NOT_FOUND also for what may not be seen. */
 enum sluice_status cold__find(const struct cold *self, uint32_t group, struct slice key, uint64_t version,
                               struct cold_found *out) SLUICE_MUST_CHECK;
-/* The newest one below number `below`; NOT_FOUND: the store has none that may be seen. `iterator`: by self->point. */
-enum sluice_status cold__newest(const struct cold *self, rocksdb_iterator_t *iterator, uint32_t group, struct slice key,
-                                uint64_t below, struct cold_found *out) SLUICE_MUST_CHECK;
+/* Moves the cursor to the newest one below number `below`; NOT_FOUND: the store has none that may be seen. */
+enum sluice_status cold__newest(struct cursor *cursor, struct slice key, uint64_t below) SLUICE_MUST_CHECK;
 /* Makes a version out of its record. */
 enum sluice_status cold__version(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
                                  const struct cold_record *record, const char *type, bool with_value,
                                  struct version *out) SLUICE_MUST_CHECK;
+/* These two by way of cursor_find, so that a page is read once. */
+enum sluice_status cold__find_by(struct cursor *cursor, struct slice key, uint64_t version,
+                                 struct cold_found *out) SLUICE_MUST_CHECK;
+enum sluice_status cold__version_by(struct cursor *cursor, struct slice key, uint64_t number,
+                                    const struct cold_record *record, const char *type, bool with_value,
+                                    struct version *out) SLUICE_MUST_CHECK;
+/* A version that owns copies of these. `value` may be NULL. */
+enum sluice_status cold__copied_version(struct slice key, uint64_t number, const struct cold_record *record,
+                                        const char *type, const void *value, struct version *out) SLUICE_MUST_CHECK;
 
 /* cold_pieces.c. Bytes of the body of an entry that was written in pieces or to a value file. NOT_FOUND: there is no
  * such piece. */
@@ -235,6 +289,12 @@ enum sluice_status cold_progress(const struct cold *self, char kind, uint32_t gr
 /* The header of an entry whose body need not be whole. */
 enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out,
                                      uint32_t *body_size) SLUICE_MUST_CHECK;
+/* The record of kind 'T'. */
+enum sluice_status cold__count(const struct cold *self, uint32_t group, uint64_t revision,
+                               uint32_t *out) SLUICE_MUST_CHECK;
+/* How many versions are left of the entry, at least 1 if it is stored. */
+enum sluice_status cold_entry_versions(const struct cold *self, uint32_t group, uint64_t revision,
+                                       uint32_t *out) SLUICE_MUST_CHECK;
 /* The first entry in [revision, last]. */
 enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last,
                              uint64_t *next) SLUICE_MUST_CHECK;
@@ -275,13 +335,16 @@ enum sluice_status cold_facts(const struct cold *self, uint32_t group,
                               void *arg) SLUICE_MUST_CHECK;
 
 /* cold_object_time.c: a key's versions in the order of the object clock. Opens at the last place at or before the
- * given one, or (`forward`) at the first at or after it. */
+ * given one, or (`forward`) at the first at or after it. Borrows the key. */
 struct cold_clock;
 enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, bool delayed,
                                    uint64_t object_time, uint64_t version, bool forward,
                                    struct cold_clock **out) SLUICE_MUST_CHECK;
 /* False: at the end. */
 bool cold_clock_current(const struct cold_clock *self, uint64_t *object_time, uint64_t *version);
+/* That version, if the page at hand has all that is asked for; else NOT_FOUND. */
+enum sluice_status cold_clock_version(const struct cold_clock *self, uint64_t version, bool with_value,
+                                      struct version *out) SLUICE_MUST_CHECK;
 /* The next one in the direction in which it was opened. */
 void cold_clock_next(struct cold_clock *self);
 /* NULL is fine. What ended the walk early, if anything did. */

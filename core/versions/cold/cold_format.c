@@ -31,7 +31,7 @@ static uint32_t get32(const void *in)
     return __builtin_bswap32(value);
 }
 
-const char cold_kinds[COLD_KINDS] = {'B', 'D', 'E', 'F', 'I', 'K', 'L', 'M', 'O', 'P', 'R', 'S', 'T'};
+const char cold_kinds[COLD_KINDS] = {'B', 'C', 'D', 'E', 'F', 'G', 'H', 'I', 'K', 'L', 'M', 'O', 'P', 'R', 'S', 'T'};
 
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group)
 {
@@ -52,16 +52,21 @@ size_t cold__head(cold_key out, char kind, uint32_t group)
     return COLD_HEAD_BYTES;
 }
 
-static size_t revision_key(cold_key out, char kind, uint32_t group, uint64_t revision)
+size_t cold__revision_key(cold_key out, char kind, uint32_t group, uint64_t revision)
 {
     size_t size = cold__head(out, kind, group);
     put64(out + size, revision);
     return size + 8;
 }
 
+uint64_t cold__key_revision(struct slice name)
+{
+    return name.size < COLD_HEAD_BYTES + 8 ? 0 : get64((const uint8_t *)name.data + COLD_HEAD_BYTES);
+}
+
 size_t cold__entry_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    return revision_key(out, 'E', group, revision);
+    return cold__revision_key(out, 'E', group, revision);
 }
 
 /* A key's records of one kind. */
@@ -112,17 +117,11 @@ bool cold__index_key_parse(const void *data, size_t size, uint32_t group, struct
     return true;
 }
 
-size_t cold__clock_prefix(cold_key out, uint32_t group, struct slice key, bool delayed)
-{
-    size_t size = key_prefix(out, 'O', group, key);
-    out[size - 1] = delayed ? 0xff : 0; /* no key contains either byte */
-    return size;
-}
-
-size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, bool delayed, uint64_t object_time,
+size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, enum cold_clock_kind kind, uint64_t object_time,
                        uint64_t version)
 {
-    size_t size = cold__clock_prefix(out, group, key, delayed);
+    size_t size = key_prefix(out, 'O', group, key);
+    out[size - 1] = (uint8_t)kind;
     put64(out + size, ~object_time);
     put64(out + size + 8, ~version);
     return size + 16;
@@ -139,17 +138,17 @@ size_t cold__fact_key(cold_key out, uint32_t group, struct slice name)
 
 size_t cold__dropable_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    return revision_key(out, 'D', group, revision);
+    return cold__revision_key(out, 'D', group, revision);
 }
 
 size_t cold__extent_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    return revision_key(out, 'L', group, revision);
+    return cold__revision_key(out, 'L', group, revision);
 }
 
 size_t cold__count_key(cold_key out, uint32_t group, uint64_t revision)
 {
-    return revision_key(out, 'T', group, revision);
+    return cold__revision_key(out, 'T', group, revision);
 }
 
 size_t cold__piece_key(cold_key out, uint32_t group, uint64_t revision, uint32_t piece)
@@ -196,6 +195,13 @@ static bool inside(uint32_t offset, uint32_t size)
     return (uint64_t)offset + size <= ENTRY_BODY_BYTES_MAX;
 }
 
+bool cold__record_fits(const struct cold_record *record)
+{
+    bool delta = (record->flags & VERSION_DELTA) != 0; /* then the size is not that of what lies there */
+    return inside(record->value_offset, delta ? (uint32_t)sizeof(struct wire_delta) : record->value_size) &&
+           inside(record->type_offset, record->type_size) && inside(record->key_offset, KEY_BYTES_MAX);
+}
+
 enum sluice_status cold__record_read(const void *key, size_t key_size, const void *value, size_t value_size,
                                      struct cold_record *out, const char **type)
 {
@@ -209,11 +215,7 @@ enum sluice_status cold__record_read(const void *key, size_t key_size, const voi
         return SLUICE_CORRUPT;
     if (out->format != 1 && out->format != COLD_RECORD_PIECES)
         return SLUICE_VERSION;
-    bool delta = (out->flags & VERSION_DELTA) != 0; /* then the size is not that of what lies there */
-    if (!inside(out->value_offset, delta ? (uint32_t)sizeof(struct wire_delta) : out->value_size) ||
-        !inside(out->type_offset, out->type_size) || !inside(out->key_offset, KEY_BYTES_MAX))
-        return SLUICE_CORRUPT;
-    return SLUICE_OK;
+    return cold__record_fits(out) ? SLUICE_OK : SLUICE_CORRUPT;
 }
 
 uint32_t cold__state_crc(const struct cold_state *state, uint32_t group)
@@ -236,4 +238,19 @@ uint32_t cold__count_crc(uint32_t left, const void *key, size_t key_size)
 uint32_t cold__fact_crc(struct slice name, const void *value, size_t value_size)
 {
     return crc32c_extend(crc32c(name.data, name.size), value, value_size);
+}
+
+void cold__seal(struct slice name, uint8_t *stored, size_t size)
+{
+    const uint32_t crc = cold__fact_crc(name, stored + COLD_SEAL_BYTES, size - COLD_SEAL_BYTES);
+    memcpy(stored, &crc, sizeof(crc));
+}
+
+bool cold__is_sealed(struct slice name, struct slice stored)
+{
+    uint32_t crc;
+    if (stored.size < COLD_SEAL_BYTES)
+        return false;
+    memcpy(&crc, stored.data, sizeof(crc));
+    return crc == cold__fact_crc(name, (const uint8_t *)stored.data + COLD_SEAL_BYTES, stored.size - COLD_SEAL_BYTES);
 }

@@ -1,70 +1,183 @@
-/* The object clock as RocksDB has it: a key for each version's place, without a value, newest first. */
+/* The object clock as RocksDB has it, newest first: a key for each version's place, or one for a page's run of
+ * versions that came in order. A walk merges both kinds. A run names version numbers, not a page, so it stays right
+ * if pages are merged or trimmed during the walk. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/versions/cold/cold.h"
+#include "core/versions/cold/cursor.h"
 #include "core/versions/memory.h"
+
+struct place {
+    uint64_t time, number; /* number 0: none */
+};
 
 struct cold_clock {
     const struct cold *cold;
-    rocksdb_iterator_t *iterator;
+    struct slice key;
     bool forward;
-    size_t prefix_size;
-    cold_key prefix;
+    enum sluice_status status;
+    struct place start, single, in_run;
+    uint64_t low, high; /* the numbers of the current run that have not been looked at */
+    struct cold_range singles, runs;
+    struct cursor cursor;
 };
+
+/* In the direction of the walk. */
+static bool comes_before(const struct cold_clock *self, struct place a, struct place b)
+{
+    if (a.time != b.time)
+        return (a.time < b.time) == self->forward;
+    return a.number != b.number && (a.number < b.number) == self->forward;
+}
+
+/* `*reach`: from a run's first version to its last. */
+static struct place place_at(const struct cold_range *range, uint8_t *reach)
+{
+    struct slice name, stored;
+    uint64_t numbers[2];
+    if (!cold__range_at(range, &name, &stored) || name.size != range->from_size)
+        return (struct place){0};
+    memcpy(numbers, (const uint8_t *)name.data + name.size - sizeof(numbers), sizeof(numbers));
+    *reach = stored.size == 0 ? 0 : *(const uint8_t *)stored.data;
+    return (struct place){~__builtin_bswap64(numbers[0]), ~__builtin_bswap64(numbers[1])};
+}
+
+/* The newest comes first, so the way forward in time leads backwards; there filters do not apply. */
+static void step(const struct cold_clock *self, const struct cold_range *range)
+{
+    if (self->forward)
+        rocksdb_iter_prev(range->iterator);
+    else
+        rocksdb_iter_next(range->iterator);
+}
+
+static void open_range(struct cold_clock *self, struct cold_range *range, enum cold_clock_kind kind)
+{
+    cold_key start;
+    char *failure = NULL;
+    const uint32_t group = self->cursor.group;
+    const size_t size = cold__clock_key(start, group, self->key, kind, self->start.time, self->start.number);
+    range->from_size = cold__clock_key(range->from, group, self->key, kind, UINT64_MAX, UINT64_MAX);
+    range->end_size = cold__clock_key(range->end, group, self->key, kind, 0, 0);
+    cold__range_open(range, self->cold, !self->forward);
+    /* A run that begins before the start can reach beyond it. */
+    if (!self->forward || kind == COLD_CLOCK_RUNS) {
+        rocksdb_iter_seek(range->iterator, (const char *)start, size);
+        rocksdb_iter_get_error(range->iterator, &failure);
+    }
+    if (self->forward && failure == NULL && !rocksdb_iter_valid(range->iterator))
+        rocksdb_iter_seek_for_prev(range->iterator, (const char *)start, size);
+    rocksdb_free(failure);
+}
+
+static bool enter_run(struct cold_clock *self)
+{
+    uint8_t reach = 0;
+    self->low = place_at(&self->runs, &reach).number;
+    self->high = self->low + reach;
+    return self->low != 0;
+}
+
+/* NULL: it has been removed since, or `status` says why not. */
+static const struct page_row *move_to(struct cold_clock *self, uint64_t number)
+{
+    struct cursor *cursor = &self->cursor;
+    const bool near = cursor_in(cursor, self->key);
+    if (near && number == cursor->number + 1)
+        cursor_prev(cursor);
+    else if (near && number == cursor->number - 1)
+        cursor_next(cursor);
+    else
+        cursor_seek(cursor, self->key, number);
+    const bool found = cursor_in(cursor, self->key);
+    self->status = found ? cursor->page_status : cursor_status(cursor);
+    return found && cursor->number == number && cursor->page.packed ? cursor_row(cursor) : NULL;
+}
+
+static void next_in_runs(struct cold_clock *self)
+{
+    self->in_run.number = 0;
+    while (self->status == SLUICE_OK) {
+        if (self->low > self->high) {
+            step(self, &self->runs);
+            if (!enter_run(self))
+                return;
+        }
+        const uint64_t number = self->forward ? self->low++ : self->high--;
+        const struct page_row *row = move_to(self, number);
+        if (row != NULL && page_in_run(row->record.flags) &&
+            !comes_before(self, (struct place){row->record.object_time, number}, self->start)) {
+            self->in_run = (struct place){row->record.object_time, number};
+            return;
+        }
+    }
+}
 
 enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, bool delayed,
                                    uint64_t object_time, uint64_t version, bool forward, struct cold_clock **out)
 {
-    cold_key from;
+    uint8_t reach = 0;
     struct cold_clock *walk = memory__allocate_zeroed(1, sizeof(*walk));
     if (walk == NULL)
         return SLUICE_MEMORY;
     walk->cold = self;
+    walk->key = key;
     walk->forward = forward;
-    walk->prefix_size = cold__clock_prefix(walk->prefix, group, key, delayed);
-    size_t size = cold__clock_key(from, group, key, delayed, object_time, version);
-    /* The newest comes first, so the way forward in time leads backwards; there filters do not apply. */
-    walk->iterator = rocksdb_create_iterator(self->db, forward ? self->walk : self->point);
-    if (forward)
-        rocksdb_iter_seek_for_prev(walk->iterator, (const char *)from, size);
-    else
-        rocksdb_iter_seek(walk->iterator, (const char *)from, size);
+    walk->start = (struct place){object_time, version};
+    cursor_init(&walk->cursor, self, group, forward ? self->walk : self->point);
+    open_range(walk, &walk->singles, delayed ? COLD_CLOCK_DELAYED : COLD_CLOCK_SINGLE);
+    walk->single = place_at(&walk->singles, &reach);
+    if (!delayed && cold__packs(self))
+        open_range(walk, &walk->runs, COLD_CLOCK_RUNS);
+    if (enter_run(walk))
+        next_in_runs(walk);
     *out = walk;
     return SLUICE_OK;
 }
 
+static bool run_is_next(const struct cold_clock *self)
+{
+    return self->in_run.number != 0 && (self->single.number == 0 || comes_before(self, self->in_run, self->single));
+}
+
 bool cold_clock_current(const struct cold_clock *self, uint64_t *object_time, uint64_t *version)
 {
-    size_t size;
-    if (!rocksdb_iter_valid(self->iterator))
-        return false;
-    const char *name = rocksdb_iter_key(self->iterator, &size);
-    if (size != self->prefix_size + 16 || memcmp(name, self->prefix, self->prefix_size) != 0)
-        return false;
-    memcpy(object_time, name + self->prefix_size, sizeof(*object_time));
-    memcpy(version, name + self->prefix_size + 8, sizeof(*version));
-    *object_time = ~__builtin_bswap64(*object_time);
-    *version = ~__builtin_bswap64(*version);
-    return true;
+    const struct place *place = run_is_next(self) ? &self->in_run : &self->single;
+    *object_time = place->time;
+    *version = place->number;
+    return self->status == SLUICE_OK && place->number != 0;
+}
+
+enum sluice_status cold_clock_version(const struct cold_clock *self, uint64_t version, bool with_value,
+                                      struct version *out)
+{
+    const struct page *page = &self->cursor.page;
+    if (!cursor_in(&self->cursor, self->key) || self->status != SLUICE_OK || version - page->first >= page->count)
+        return SLUICE_NOT_FOUND;
+    const struct page_row *row = &page->rows[version - page->first];
+    if (with_value && row->value == NULL)
+        return SLUICE_NOT_FOUND;
+    return cold__copied_version(self->key, version, &row->record, row->type, with_value ? row->value : NULL, out);
 }
 
 void cold_clock_next(struct cold_clock *self)
 {
-    if (self->forward)
-        rocksdb_iter_prev(self->iterator);
-    else
-        rocksdb_iter_next(self->iterator);
+    uint8_t reach = 0;
+    if (run_is_next(self)) {
+        next_in_runs(self);
+        return;
+    }
+    step(self, &self->singles);
+    self->single = place_at(&self->singles, &reach);
 }
 
 enum sluice_status cold_clock_close(struct cold_clock *self)
 {
-    char *failure = NULL;
     if (self == NULL)
         return SLUICE_OK;
-    rocksdb_iter_get_error(self->iterator, &failure);
-    rocksdb_iter_destroy(self->iterator);
-    const struct cold *cold = self->cold;
+    const enum sluice_status singles = cold__range_close(&self->singles, self->cold);
+    const enum sluice_status runs = cold__range_close(&self->runs, self->cold), pages = self->status;
+    cursor_deinit(&self->cursor);
     free(self);
-    return failure == NULL ? SLUICE_OK : cold__error(cold, "scanning the event time index", failure);
+    return singles != SLUICE_OK ? singles : runs != SLUICE_OK ? runs : pages;
 }

@@ -12,13 +12,14 @@
 #include "core/versions/cold/cold.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/records.h"
+#include "core/versions/packed/span.h"
 #include "core/versions/values/values.h"
 
 #define CACHE_BYTES        (128u << 20)
 #define VALUES_PART        8u          /* of the cache */
 #define FILTER_PART        8u          /* of its size, beside it */
 #define WRITE_BUFFER_BYTES (64u << 20) /* the index thread flushes long before */
-#define BLOB_BYTES_MIN     512u
+#define BLOB_BYTES_MIN     (COLD_TABLE_BYTES_MAX + 1u)
 #define INFO_LOG_BYTES     (1u << 20)
 #define INFO_LOG_FILES     2u
 #define SORTED_RUNS        6   /* more of them cost reads, fewer cost writes */
@@ -243,7 +244,9 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
     self->cache_bytes = options->cache_bytes == 0 ? CACHE_BYTES : options->cache_bytes;
     self->records = records_create(self->cache_bytes);
     self->filter = key_filter_create(self->cache_bytes / FILTER_PART);
-    if (self->records == NULL || self->filter == NULL) {
+    self->blocks = span_cache_create();
+    if (self->records == NULL || self->filter == NULL || self->blocks == NULL) {
+        span_cache_destroy(self->blocks);
         records_destroy(self->records);
         key_filter_destroy(self->filter);
         snprintf(error, error_size, "no memory for the storage engine");
@@ -287,6 +290,7 @@ void cold_close(struct cold *self)
     rocksdb_cache_destroy(self->cache);
     rocksdb_cache_destroy(self->value_cache);
     records_destroy(self->records);
+    span_cache_destroy(self->blocks);
     if (self->env != NULL)
         rocksdb_env_destroy(self->env);
     *self = (struct cold){0};

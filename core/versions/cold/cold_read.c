@@ -5,11 +5,12 @@
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "core/versions/cold/cold.h"
+#include "core/versions/cold/cursor.h"
 #include "core/versions/cold/fetch.h"
 #include "core/versions/cold/records.h"
 #include "core/versions/corruption/blobs.h"
 #include "core/versions/delta.h"
+#include "core/versions/packed/span.h"
 
 /* A value of one key, pinned where RocksDB has it; NULL with OK: there is none. */
 static enum sluice_status get(const struct cold *self, const void *key, size_t key_size, rocksdb_pinnableslice_t **out)
@@ -69,7 +70,17 @@ enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, ui
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision), size;
     rocksdb_pinnableslice_t *found;
-    enum sluice_status status = get(self, key, key_size, &found);
+    struct cold waiting = *self;
+    waiting.fetches = NULL;
+    enum sluice_status status = span_entry(&waiting, group, revision, out);
+    if (status == SLUICE_OK) {
+        *body_size = out->body->size;
+        buf_unref(out->body);
+        out->body = NULL;
+    }
+    if (status != SLUICE_NOT_FOUND)
+        return status;
+    status = get(self, key, key_size, &found);
     if (status != SLUICE_OK || found == NULL)
         return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
     const char *value = rocksdb_pinnableslice_value(found, &size);
@@ -78,21 +89,93 @@ enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, ui
     return status;
 }
 
-enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last, uint64_t *next)
+/* Among the entries that have records of their own. */
+static enum sluice_status next_record(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last,
+                                      uint64_t *next)
 {
     cold_key from, end;
-    enum sluice_status status = SLUICE_NOT_FOUND;
+    size_t size = cold__entry_key(end, group, last);
+    enum sluice_status status = blobs_first_key(self, from, end, cold__entry_key(from, group, revision));
+    if (status == SLUICE_OK)
+        *next = cold__key_revision((struct slice){from, size});
+    return status;
+}
+
+static enum sluice_status next_stored(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last,
+                                      uint64_t *next)
+{
+    /* An entry of a block counts only if it is still there after the search for an earlier record. */
+    for (;; revision = *next) {
+        const enum sluice_status packed = span_next(self, group, revision, last, next);
+        if (packed == SLUICE_OK ? *next == revision : packed != SLUICE_NOT_FOUND)
+            return packed;
+        const enum sluice_status status = next_record(self, group, revision, packed == SLUICE_OK ? *next : last, next);
+        if (status != SLUICE_NOT_FOUND || packed != SLUICE_OK)
+            return status;
+    }
+}
+
+enum sluice_status cold_next(const struct cold *self, uint32_t group, uint64_t revision, uint64_t last, uint64_t *next)
+{
     if (revision > last)
-        return status;
+        return SLUICE_NOT_FOUND;
     if (revision > self->gaps) {
         *next = revision;
         return SLUICE_OK;
     }
-    (void)cold__entry_key(end, group, last);
-    status = blobs_first_key(self, from, end, cold__entry_key(from, group, revision));
+    /* In growing steps: the search for one form must not cross its deleted records far beyond an entry of the other. */
+    for (uint64_t reach = SPAN_SLOTS - 1;; reach = reach << 8 | UINT8_MAX) {
+        const uint64_t end = (revision | reach) < last ? revision | reach : last;
+        const enum sluice_status status = next_stored(self, group, revision, end, next);
+        if (status != SLUICE_NOT_FOUND || end == last)
+            return status;
+        revision = end + 1;
+    }
+}
+
+enum sluice_status cold__count(const struct cold *self, uint32_t group, uint64_t revision, uint32_t *out)
+{
+    cold_key key;
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    struct cold_count count;
+    size_t key_size = cold__count_key(key, group, revision), size = 0;
+    enum sluice_status status = cold__get_short(self, (struct slice){key, key_size}, stored, &size);
+    if (status != SLUICE_OK)
+        return status;
+    memcpy(&count, stored, sizeof(count));
+    if (size != sizeof(count) || count.crc != cold__count_crc(count.left, key, key_size))
+        return damaged(group, "the version count of revision", revision);
+    *out = count.left;
+    return SLUICE_OK;
+}
+
+enum sluice_status cold_entry_versions(const struct cold *self, uint32_t group, uint64_t revision, uint32_t *out)
+{
+    struct span span;
+    enum sluice_status status = span_read(self, group, revision, &span);
+    *out = (uint32_t)span.left[revision % SPAN_SLOTS];
+    if (status == SLUICE_OK && *out == 0)
+        status = cold__count(self, group, revision, out);
+    if (status != SLUICE_NOT_FOUND)
+        return status;
+    status = next_record(self, group, revision, revision, &revision);
+    *out = status == SLUICE_OK;
+    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
+/* A record that is shorter than its entry holds it as a block of one. */
+static enum sluice_status entry_expand(struct slice encoded, const struct entry *header, struct entry *out)
+{
+    struct block *block = NULL;
+    enum sluice_status status = block_decode(encoded, header->group, &block);
+    if (status == SLUICE_OK)
+        status =
+            block->entries[0].body_crc == header->body_crc ? block_entry(block, header->index, out) : SLUICE_CORRUPT;
+    free(block);
     if (status == SLUICE_OK) {
-        memcpy(next, from + COLD_HEAD_BYTES, sizeof(*next));
-        *next = __builtin_bswap64(*next);
+        struct buf *body = out->body;
+        *out = *header;
+        out->body = body;
     }
     return status;
 }
@@ -106,8 +189,11 @@ static enum sluice_status entry_copy(const struct cold *self, const char *value,
     if (status != SLUICE_OK)
         return status;
     const bool pieces = size == sizeof(struct entry_header) && body_size > 0;
-    if ((!pieces && size != sizeof(struct entry_header) + body_size) || entry.group != group || entry.index != revision)
+    const struct slice rest = {value + sizeof(struct entry_header), size - sizeof(struct entry_header)};
+    if (rest.size > body_size || entry.group != group || entry.index != revision)
         return SLUICE_CORRUPT;
+    if (!pieces && rest.size < body_size)
+        return entry_expand(rest, &entry, out);
     if (pieces && body_size >= COLD_LONG_BYTES && self->fetches != NULL)
         return fetches__entry(self->fetches, self, group, revision, out);
     if (body_size > 0) {
@@ -132,7 +218,10 @@ enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t 
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision);
     rocksdb_pinnableslice_t *found;
-    enum sluice_status status = get(self, key, key_size, &found);
+    enum sluice_status status = span_entry(self, group, revision, out);
+    if (status != SLUICE_NOT_FOUND)
+        return status;
+    status = get(self, key, key_size, &found);
     if (status != SLUICE_OK || found == NULL)
         return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
     size_t size;
@@ -203,10 +292,7 @@ enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, 
     return SLUICE_OK;
 }
 
-/* Makes a version out of its record: without the value from the record alone, with it from the entry. */
-enum sluice_status cold__version(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
-                                 const struct cold_record *record, const char *type, bool with_value,
-                                 struct version *out)
+static void describe(struct slice key, uint64_t number, const struct cold_record *record, struct version *out)
 {
     *out = (struct version){
         .key_size = (uint32_t)key.size,
@@ -219,23 +305,55 @@ enum sluice_status cold__version(const struct cold *self, uint32_t group, struct
         .object_time = record->object_time,
         .operation = record->operation,
     };
-    /* Retention can delete a tombstone's entry at any time, and the record says all that there is to say. */
-    if (!with_value || ((record->flags & VERSION_TOMBSTONE) != 0 && record->value_size == 0)) {
-        struct buf *words = buf_create((uint32_t)key.size + record->type_size);
-        if (words == NULL)
-            return SLUICE_MEMORY;
-        memcpy(words->data, key.data, key.size);
-        memcpy(words->data + key.size, type, record->type_size);
-        out->owner = words;
-        out->key = (const char *)words->data;
-        out->content_type = out->key + key.size;
-        out->value = with_value ? words->data : NULL;
-        return SLUICE_OK;
-    }
-    return cold__is_long(record) ? cold__long_version(self, group, key, number, record, type, out)
-                                 : cold__whole_version(self, group, key, record, out);
 }
 
+/* The key comes first: that tells the hot part that the owner is not the entry's body. */
+enum sluice_status cold__copied_version(struct slice key, uint64_t number, const struct cold_record *record,
+                                        const char *type, const void *value, struct version *out)
+{
+    const size_t words = key.size + record->type_size;
+    describe(key, number, record, out);
+    out->owner = buf_create((uint32_t)(value == NULL ? words : wire_pad(words) + record->value_size));
+    if (out->owner == NULL)
+        return SLUICE_MEMORY;
+    out->key = memcpy(out->owner->data, key.data, key.size);
+    out->content_type = memcpy(out->owner->data + key.size, type, record->type_size);
+    if (value != NULL)
+        out->value = memcpy(out->owner->data + wire_pad(words), value, record->value_size);
+    return SLUICE_OK;
+}
+
+/* Without the value from the record alone, with it from the page or the entry. */
+enum sluice_status cold__version_by(struct cursor *cursor, struct slice key, uint64_t number,
+                                    const struct cold_record *record, const char *type, bool with_value,
+                                    struct version *out)
+{
+    const struct cold *self = cursor->cold;
+    /* Retention can delete a tombstone's entry at any time, and the record says all that there is to say. */
+    if (!with_value || ((record->flags & VERSION_TOMBSTONE) != 0 && record->value_size == 0))
+        return cold__copied_version(key, number, record, type, with_value ? "" : NULL, out);
+    const bool in_page =
+        record->format == 0 ? cold__packs(self) && page_inlines(record) : record->format == COLD_RECORD_INLINE;
+    const struct page_row *row = in_page && cursor_find(cursor, key, number) == SLUICE_OK ? cursor_row(cursor) : NULL;
+    if (row != NULL && row->value != NULL)
+        return cold__copied_version(key, number, &row->record, row->type, row->value, out);
+    describe(key, number, record, out);
+    return cold__is_long(record) ? cold__long_version(self, cursor->group, key, number, record, type, out)
+                                 : cold__whole_version(self, cursor->group, key, record, out);
+}
+
+enum sluice_status cold__version(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
+                                 const struct cold_record *record, const char *type, bool with_value,
+                                 struct version *out)
+{
+    struct cursor cursor;
+    cursor_init(&cursor, self, group, self->point);
+    enum sluice_status status = cold__version_by(&cursor, key, number, record, type, with_value, out);
+    cursor_deinit(&cursor);
+    return status;
+}
+
+/* Without pages, a version's record has a known key, which spares the search in each sorted run. */
 static enum sluice_status read_record(const struct cold *self, uint32_t group, struct slice name,
                                       struct cold_found *out)
 {
@@ -253,25 +371,49 @@ static enum sluice_status read_record(const struct cold *self, uint32_t group, s
     return status == SLUICE_OK ? status : damaged(group, "the index record of version", out->number);
 }
 
-enum sluice_status cold__find(const struct cold *self, uint32_t group, struct slice key, uint64_t version,
-                              struct cold_found *out)
+static enum sluice_status read_row(struct cursor *cursor, struct slice key, struct cold_found *out)
 {
+    enum sluice_status status = cursor_find(cursor, key, out->number);
+    if (cursor->valid && cursor->page_status != SLUICE_OK)
+        return damaged(cursor->group, "the index record of version", out->number);
+    return status == SLUICE_OK ? cursor_copy(cursor, out) : status;
+}
+
+enum sluice_status cold__find_by(struct cursor *cursor, struct slice key, uint64_t version, struct cold_found *out)
+{
+    const struct cold *self = cursor->cold;
+    enum sluice_status status = SLUICE_OK;
     cold_key bytes;
     if (key.size > KEY_BYTES_MAX)
         return SLUICE_NOT_FOUND;
-    const struct slice name = {bytes, cold__index_key(bytes, group, key, version)};
+    const struct slice name = {bytes, cold__index_key(bytes, cursor->group, key, version)};
     out->number = version;
-    enum sluice_status status = records_get(self->records, name, out) ? SLUICE_OK : read_record(self, group, name, out);
+    if (!records_get(self->records, name, out))
+        status = cold__packs(self) ? read_row(cursor, key, out) : read_record(self, cursor->group, name, out);
     return status == SLUICE_OK && out->record.revision > self->until ? SLUICE_NOT_FOUND : status;
+}
+
+enum sluice_status cold__find(const struct cold *self, uint32_t group, struct slice key, uint64_t version,
+                              struct cold_found *out)
+{
+    struct cursor cursor;
+    cursor_init(&cursor, self, group, self->point);
+    enum sluice_status status = cold__find_by(&cursor, key, version, out);
+    cursor_deinit(&cursor);
+    return status;
 }
 
 enum sluice_status cold_by_version(const struct cold *self, uint32_t group, struct slice key, uint64_t version,
                                    bool with_value, struct version *out)
 {
     struct cold_found found;
-    enum sluice_status status = cold__find(self, group, key, version, &found);
-    return status != SLUICE_OK ? status
-                               : cold__version(self, group, key, version, &found.record, found.type, with_value, out);
+    struct cursor cursor;
+    cursor_init(&cursor, self, group, self->point);
+    enum sluice_status status = cold__find_by(&cursor, key, version, &found);
+    if (status == SLUICE_OK)
+        status = cold__version_by(&cursor, key, version, &found.record, found.type, with_value, out);
+    cursor_deinit(&cursor);
+    return status;
 }
 
 enum sluice_status cold_facts(const struct cold *self, uint32_t group,

@@ -1,7 +1,7 @@
 /* What retention has to know of the index. */
 #include <string.h>
 
-#include "core/versions/cold/cold.h"
+#include "core/versions/cold/cursor.h"
 #include "core/versions/retention.h"
 
 struct object {
@@ -33,27 +33,19 @@ enum sluice_status cold__first_kept(const struct cold *self, uint32_t group, str
 enum sluice_status cold__aside_at(const struct cold *self, uint32_t group, struct slice key, uint64_t time,
                                   uint64_t below, uint64_t *number)
 {
-    cold_key name;
-    uint64_t found;
+    struct cursor cursor;
     *number = 0;
-    size_t size = cold__index_key(name, group, key, 0);
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, self->walk);
+    cursor_init(&cursor, self, group, self->walk);
     enum sluice_status status = SLUICE_OK;
-    for (rocksdb_iter_seek_for_prev(iterator, (const char *)name, size); rocksdb_iter_valid(iterator);
-         rocksdb_iter_prev(iterator)) {
-        struct cold_record record;
-        const char *type;
-        if (!cold__stands_in(iterator, group, key, &found) || found >= below)
+    for (cursor_seek_from(&cursor, key, 0); cursor_in(&cursor, key) && cursor.number < below; cursor_prev(&cursor)) {
+        const struct page_row *row = cursor_row(&cursor);
+        status = cursor.page_status;
+        if (row == NULL || row->record.time > time || row->record.revision > self->until)
             break;
-        status = cold__record_here(iterator, &record, &type);
-        if (status != SLUICE_OK || record.time > time || record.revision > self->until)
-            break;
-        *number = found;
+        *number = cursor.number;
     }
-    char *failure = NULL;
-    rocksdb_iter_get_error(iterator, &failure);
-    rocksdb_iter_destroy(iterator);
-    if (failure != NULL)
-        return cold__error(self, "reading the retained versions", failure);
+    if (status == SLUICE_OK)
+        status = cursor_status(&cursor);
+    cursor_deinit(&cursor);
     return status != SLUICE_OK ? status : *number == 0 ? SLUICE_NOT_FOUND : SLUICE_OK;
 }

@@ -3,18 +3,11 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "core/versions/cold/cold.h"
+#include "core/versions/cold/cursor.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/memory.h"
 
 #define NEXT_BEFORE_SEEK 8 /* stepping over a few records is cheaper than seeking past them */
-
-static enum sluice_status iterator_status(const struct cold *self, rocksdb_iterator_t *iterator)
-{
-    char *failure = NULL;
-    rocksdb_iter_get_error(iterator, &failure);
-    return failure == NULL ? SLUICE_OK : cold__error(self, "scanning the index", failure);
-}
 
 bool cold__stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct slice *key, uint64_t *number)
 {
@@ -23,21 +16,6 @@ bool cold__stands_at(const rocksdb_iterator_t *iterator, uint32_t group, struct 
     size_t size;
     const char *name = rocksdb_iter_key(iterator, &size);
     return cold__index_key_parse(name, size, group, key, number);
-}
-
-bool cold__stands_in(const rocksdb_iterator_t *iterator, uint32_t group, struct slice key, uint64_t *number)
-{
-    struct slice at;
-    return cold__stands_at(iterator, group, &at, number) && at.size == key.size &&
-           memcmp(at.data, key.data, key.size) == 0;
-}
-
-enum sluice_status cold__record_here(const rocksdb_iterator_t *iterator, struct cold_record *out, const char **type)
-{
-    size_t name_size, value_size;
-    const char *name = rocksdb_iter_key(iterator, &name_size);
-    const char *value = rocksdb_iter_value(iterator, &value_size);
-    return cold__record_read(name, name_size, value, value_size, out, type);
 }
 
 enum sluice_status cold_latest(const struct cold *self, uint32_t group, struct slice key, bool with_value,
@@ -78,15 +56,17 @@ static uint64_t guess(const struct bounds *self, uint64_t time, uint32_t step)
     return wanted <= self->low ? self->low + 1 : wanted >= self->above ? self->above - 1 : wanted;
 }
 
-enum sluice_status cold_before(const struct cold *self, uint32_t group, struct slice key, uint64_t time, uint64_t above,
-                               uint64_t above_time, bool with_value, struct version *out)
+static enum sluice_status search(struct cursor *cursor, struct slice key, uint64_t time, uint64_t above,
+                                 uint64_t above_time, bool with_value, struct version *out)
 {
+    const struct cold *self = cursor->cold;
+    const uint32_t group = cursor->group;
     struct bounds known = {
         .low_time = self->begins <= time ? self->begins : 0, .above = above, .above_time = above_time};
     struct cold_found probe, found = {0};
     for (uint32_t step = 1; known.above - known.low > 1; step++) {
         uint64_t number = guess(&known, time, step);
-        enum sluice_status status = cold__find(self, group, key, number, &probe);
+        enum sluice_status status = cold__find_by(cursor, key, number, &probe);
         if (status == SLUICE_NOT_FOUND) { /* below the oldest that is kept */
             known.low = number;
             known.low_time = 0;
@@ -109,67 +89,55 @@ enum sluice_status cold_before(const struct cold *self, uint32_t group, struct s
             self->aside ? cold__aside_at(self, group, key, time, above, &low) : SLUICE_NOT_FOUND;
         return status == SLUICE_OK ? cold_by_version(self, group, key, low, with_value, out) : status;
     }
-    return cold__version(self, group, key, low, &found.record, found.type, with_value, out);
+    return cold__version_by(cursor, key, low, &found.record, found.type, with_value, out);
 }
 
-enum sluice_status cold__newest(const struct cold *self, rocksdb_iterator_t *iterator, uint32_t group, struct slice key,
-                                uint64_t below, struct cold_found *out)
+enum sluice_status cold_before(const struct cold *self, uint32_t group, struct slice key, uint64_t time, uint64_t above,
+                               uint64_t above_time, bool with_value, struct version *out)
 {
-    cold_key name;
+    struct cursor cursor;
+    cursor_init(&cursor, self, group, self->point);
+    enum sluice_status status = search(&cursor, key, time, above, above_time, with_value, out);
+    cursor_deinit(&cursor);
+    return status;
+}
+
+/* Is the version at which the cursor stands one that may be seen? A damaged one is: it is told when it is read. */
+static bool seen_here(const struct cursor *cursor)
+{
+    return cursor_row(cursor) == NULL || cursor_row(cursor)->record.revision <= cursor->cold->until;
+}
+
+enum sluice_status cold__newest(struct cursor *cursor, struct slice key, uint64_t below)
+{
     if (key.size > KEY_BYTES_MAX)
         return SLUICE_NOT_FOUND;
-    size_t size = cold__index_key(name, group, key, below == UINT64_MAX ? UINT64_MAX : below - 1);
-    rocksdb_iter_seek(iterator, (const char *)name, size);
-    enum sluice_status status = iterator_status(self, iterator);
-    const char *type = NULL;
-    for (bool seen = false; status == SLUICE_OK && !seen;) {
-        if (!cold__stands_in(iterator, group, key, &out->number))
-            status = SLUICE_NOT_FOUND;
-        else
-            status = cold__record_here(iterator, &out->record, &type);
-        seen = status != SLUICE_OK || out->record.revision <= self->until;
-        if (!seen)
-            rocksdb_iter_next(iterator);
-    }
-    if (status == SLUICE_OK)
-        memcpy(out->type, type, out->record.type_size);
-    return status;
+    for (cursor_seek(cursor, key, below - (below != UINT64_MAX)); cursor_in(cursor, key); cursor_next(cursor))
+        if (seen_here(cursor))
+            return cursor->page_status;
+    enum sluice_status status = cursor_status(cursor);
+    return status == SLUICE_OK ? SLUICE_NOT_FOUND : status;
 }
 
 enum sluice_status cold_by_time(const struct cold *self, uint32_t group, struct slice key, uint64_t time,
                                 uint64_t below, bool with_value, struct version *out)
 {
-    struct cold_found newest;
+    struct cursor cursor;
     cold_key prefix;
     if (key.size > KEY_BYTES_MAX ||
         key_filter_excludes(self->filter, (struct slice){prefix, cold__index_prefix(prefix, group, key)}))
         return SLUICE_NOT_FOUND;
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, self->point);
-    enum sluice_status status = cold__newest(self, iterator, group, key, below, &newest);
-    rocksdb_iter_destroy(iterator);
+    cursor_init(&cursor, self, group, self->point);
+    enum sluice_status status = cold__newest(&cursor, key, below);
     if (status == SLUICE_NOT_FOUND)
         key_filter_missed(self->filter);
-    if (status != SLUICE_OK)
-        return status;
-    if (newest.record.time > time)
-        return cold_before(self, group, key, time, newest.number, newest.record.time, with_value, out);
-    return cold__version(self, group, key, newest.number, &newest.record, newest.type, with_value, out);
-}
-
-/* A view of one record within the walk; released by the caller. The value of what is later than `at` is not read. */
-static enum sluice_status version_here(const struct cold *self, uint32_t group, const rocksdb_iterator_t *iterator,
-                                       uint64_t at, bool with_value, struct version *out)
-{
-    struct slice key;
-    uint64_t number;
-    struct cold_record record;
-    const char *type;
-    bool here = cold__stands_at(iterator, group, &key, &number);
-    ASSERT(here);
-    enum sluice_status status = cold__record_here(iterator, &record, &type);
-    if (status != SLUICE_OK)
-        return status;
-    return cold__version(self, group, key, number, &record, type, with_value && record.time <= at, out);
+    if (status == SLUICE_OK) {
+        const uint64_t newest_time = cursor_row(&cursor)->record.time;
+        status = newest_time > time ? search(&cursor, key, time, cursor.number, newest_time, with_value, out)
+                                    : cursor_version(&cursor, with_value, out);
+    }
+    cursor_deinit(&cursor);
+    return status;
 }
 
 /* Narrows the span's numbers to where its times begin, in the direction of the walk. NOT_FOUND: nothing can match. */
@@ -199,23 +167,18 @@ static enum sluice_status narrow(const struct cold *self, uint32_t group, struct
     return SLUICE_OK;
 }
 
-/* Visits the record at which the iterator stands; *more turns false where the walk ends. */
-static enum sluice_status history_step(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
-                                       const rocksdb_iterator_t *iterator, const struct versions_span *span,
+/* Visits the version at which the cursor stands; *more turns false where the walk ends. */
+static enum sluice_status history_step(const struct cursor *cursor, const struct versions_span *span,
                                        versions_visit visit, void *arg, bool *in_span, bool *more)
 {
-    struct cold_record record;
-    const char *type;
-    enum sluice_status status = cold__record_here(iterator, &record, &type);
-    if (status != SLUICE_OK)
-        return status;
-    if (record.revision > self->until)
-        return SLUICE_OK;
-    *in_span = span->descending ? record.time >= span->time_from : record.time <= span->time_to;
-    if (!*in_span || record.time < span->time_from || record.time > span->time_to)
+    if (cursor_row(cursor) == NULL || !seen_here(cursor))
+        return cursor->page_status;
+    const uint64_t time = cursor_row(cursor)->record.time;
+    *in_span = span->descending ? time >= span->time_from : time <= span->time_to;
+    if (!*in_span || time < span->time_from || time > span->time_to)
         return SLUICE_OK;
     struct version version;
-    status = cold__version(self, group, key, number, &record, type, span->values, &version);
+    enum sluice_status status = cursor_version(cursor, span->values, &version);
     if (status != SLUICE_OK)
         return status;
     *more = visit(arg, &version);
@@ -227,85 +190,63 @@ enum sluice_status cold_history(const struct cold *self, uint32_t group, struct 
                                 const struct versions_span *asked, versions_visit visit, void *arg, bool *more)
 {
     struct versions_span span = *asked;
-    cold_key name;
-    uint64_t number;
+    struct cursor cursor;
     *more = true;
     if (key.size > KEY_BYTES_MAX)
         return SLUICE_OK;
     enum sluice_status status = narrow(self, group, key, &span);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->db, self->walk);
+    cursor_init(&cursor, self, group, self->walk);
     /* The walk ends on its last version: one more step could cross any number of deleted records. */
-    struct cold_found newest;
-    if (!span.descending && cold__newest(self, iterator, group, key, UINT64_MAX, &newest) == SLUICE_OK &&
-        newest.number < span.version_to)
-        span.version_to = newest.number;
+    if (!span.descending && cold__newest(&cursor, key, UINT64_MAX) == SLUICE_OK && cursor.number < span.version_to)
+        span.version_to = cursor.number;
     /* Newest first is the index's own order; ascending walks it backwards. */
-    size_t size = cold__index_key(name, group, key, span.descending ? span.version_to : span.version_from);
     if (span.descending)
-        rocksdb_iter_seek(iterator, (const char *)name, size);
-    else
-        rocksdb_iter_seek_for_prev(iterator, (const char *)name, size);
+        cursor_seek(&cursor, key, span.version_to);
+    else if (span.version_from <= span.version_to)
+        cursor_seek_from(&cursor, key, span.version_from);
     bool in_span = true;
-    while (*more && in_span && cold__stands_in(iterator, group, key, &number) && number >= span.version_from &&
-           number <= span.version_to) {
-        status = history_step(self, group, key, number, iterator, &span, visit, arg, &in_span, more);
-        if (status != SLUICE_OK || number == (span.descending ? span.version_from : span.version_to))
+    /* A corrupt page does not say how far it reaches. */
+    while (*more && in_span && cursor_in(&cursor, key) && cursor.number <= span.version_to &&
+           (cursor.number >= span.version_from || cursor_row(&cursor) == NULL)) {
+        status = history_step(&cursor, &span, visit, arg, &in_span, more);
+        if (status != SLUICE_OK || cursor.number == (span.descending ? span.version_from : span.version_to))
             break;
         if (span.descending)
-            rocksdb_iter_next(iterator);
+            cursor_next(&cursor);
         else
-            rocksdb_iter_prev(iterator);
+            cursor_prev(&cursor);
     }
     if (status == SLUICE_OK)
-        status = iterator_status(self, iterator);
-    rocksdb_iter_destroy(iterator);
+        status = cursor_status(&cursor);
+    cursor_deinit(&cursor);
     return status;
 }
 
 struct cold_keys {
-    const struct cold *cold;
-    rocksdb_iterator_t *iterator;
-    uint32_t group;
     size_t prefix_size;
     size_t key_size;
     enum sluice_status status;
     cold_key prefix;
     uint8_t key[KEY_BYTES_MAX]; /* the current one: the iterator's own bytes move under it */
+    struct cursor cursor;
 };
 
-/* Is the record at which the iterator stands one that may be seen? A damaged one is: it is told when it is read. */
-static bool seen_here(const struct cold *self, const rocksdb_iterator_t *iterator)
-{
-    struct cold_record record;
-    const char *type;
-    return self->until == UINT64_MAX || cold__record_here(iterator, &record, &type) != SLUICE_OK ||
-           record.revision <= self->until;
-}
-
-/* Takes note of the key at which the iterator stands; none: the end. */
+/* Takes note of the key at which the cursor stands; none: the end. */
 static void keys_settle(struct cold_keys *self)
 {
-    while (rocksdb_iter_valid(self->iterator) && !seen_here(self->cold, self->iterator))
-        rocksdb_iter_next(self->iterator);
-    struct slice key;
-    uint64_t number;
+    struct cursor *cursor = &self->cursor;
+    const size_t size = self->prefix_size - COLD_HEAD_BYTES;
+    while (cursor->valid && !seen_here(cursor))
+        cursor_next(cursor);
     self->key_size = 0;
-    size_t size;
-    if (!rocksdb_iter_valid(self->iterator)) {
-        self->status = iterator_status(self->cold, self->iterator);
-        return;
+    if (!cursor->valid) {
+        self->status = cursor_status(cursor);
+    } else if (cursor->key.size >= size && memcmp(cursor->key.data, self->prefix + COLD_HEAD_BYTES, size) == 0) {
+        memcpy(self->key, cursor->key.data, cursor->key.size);
+        self->key_size = cursor->key.size;
     }
-    const char *name = rocksdb_iter_key(self->iterator, &size);
-    if (size < self->prefix_size || memcmp(name, self->prefix, self->prefix_size) != 0)
-        return;
-    if (!cold__stands_at(self->iterator, self->group, &key, &number) || key.size > KEY_BYTES_MAX) {
-        self->status = SLUICE_CORRUPT;
-        return;
-    }
-    memcpy(self->key, key.data, key.size);
-    self->key_size = key.size;
 }
 
 enum sluice_status cold_keys_open(const struct cold *self, uint32_t group, struct slice prefix, struct slice after,
@@ -320,19 +261,17 @@ enum sluice_status cold_keys_open(const struct cold *self, uint32_t group, struc
         prefix.size = prefix.size > KEY_BYTES_MAX + 1 ? KEY_BYTES_MAX + 1 : prefix.size;
         after.size = after.size > KEY_BYTES_MAX ? KEY_BYTES_MAX : after.size;
     }
-    keys->cold = self;
-    keys->group = group;
     keys->prefix_size = cold__head(keys->prefix, 'I', group);
     if (prefix.size > 0)
         memcpy(keys->prefix + keys->prefix_size, prefix.data, prefix.size);
     keys->prefix_size += prefix.size;
-    keys->iterator = rocksdb_create_iterator(self->db, self->walk);
+    cursor_init(&keys->cursor, self, group, self->walk);
     if (after.size > 0) {
         memcpy(keys->key, after.data, after.size);
         keys->key_size = after.size;
         cold_keys_skip(keys);
     } else {
-        rocksdb_iter_seek(keys->iterator, (const char *)keys->prefix, keys->prefix_size);
+        cursor_seek_name(&keys->cursor, keys->prefix, keys->prefix_size);
         keys_settle(keys);
     }
     *out = keys;
@@ -341,7 +280,7 @@ enum sluice_status cold_keys_open(const struct cold *self, uint32_t group, struc
 
 void cold_keys_close(struct cold_keys *self)
 {
-    rocksdb_iter_destroy(self->iterator);
+    cursor_deinit(&self->cursor);
     free(self);
 }
 
@@ -358,41 +297,33 @@ bool cold_keys_current(const struct cold_keys *self, struct slice *key)
 
 enum sluice_status cold_keys_newest(const struct cold_keys *self, uint64_t at, bool with_value, struct version *out)
 {
-    return version_here(self->cold, self->group, self->iterator, at, with_value, out);
-}
-
-static void keys_seek_past(struct cold_keys *self)
-{
-    cold_key name;
-    size_t size = cold__index_end(name, self->group, (struct slice){self->key, self->key_size});
-    rocksdb_iter_seek(self->iterator, (const char *)name, size);
+    const struct page_row *row = cursor_row(&self->cursor);
+    return cursor_version(&self->cursor, with_value && row != NULL && row->record.time <= at, out);
 }
 
 void cold_keys_skip(struct cold_keys *self)
 {
-    uint64_t number;
+    struct cursor *cursor = &self->cursor;
     struct slice current = {self->key, self->key_size};
     int steps = 0;
     /* One step past the oldest kept version would cross all that retention has deleted and RocksDB not compacted. */
-    while (steps < NEXT_BEFORE_SEEK && cold__stands_in(self->iterator, self->group, current, &number) &&
-           number <= NEXT_BEFORE_SEEK) {
-        rocksdb_iter_next(self->iterator);
+    while (steps < NEXT_BEFORE_SEEK && cursor_in(cursor, current) && cursor->page.first <= NEXT_BEFORE_SEEK) {
+        cursor_next_page(cursor);
         steps++;
     }
-    if (steps == 0 || cold__stands_in(self->iterator, self->group, current, &number))
-        keys_seek_past(self);
+    if (steps == 0 || cursor_in(cursor, current))
+        cursor_seek_past(cursor, current);
     keys_settle(self);
 }
 
 enum sluice_status cold_keys_count(struct cold_keys *self, uint64_t below, uint64_t limit, uint64_t *out)
 {
-    uint64_t number;
+    struct cursor *cursor = &self->cursor;
     struct slice current = {self->key, self->key_size};
-    *out = 0;
-    while (*out < limit && cold__stands_in(self->iterator, self->group, current, &number)) {
-        if (number < below && seen_here(self->cold, self->iterator))
-            ++*out;
-        rocksdb_iter_next(self->iterator);
+    for (*out = 0; *out < limit && cursor_in(cursor, current); cursor_next(cursor)) {
+        if (cursor_row(cursor) == NULL)
+            return cursor->page_status;
+        *out += cursor->number < below && seen_here(cursor);
     }
     cold_keys_skip(self);
     return self->status;

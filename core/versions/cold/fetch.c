@@ -240,6 +240,7 @@ static struct fetch *begin(struct fetches *self, const struct cold *cold, uint32
     fetch->fetcher = self->fetcher;
     fetch->cold = *cold;
     fetch->cold.fetches = NULL;
+    fetch->cold.frozen = true;
     fetch->snapshot = rocksdb_create_snapshot(cold->db);
     fetch->point = fetch->cold.point = rocksdb_readoptions_create();
     rocksdb_readoptions_set_snapshot(fetch->point, fetch->snapshot);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/versions/cold/cursor.h"
 #include "core/versions/memory.h"
 #include "core/versions/versions__.h"
 
@@ -28,16 +29,18 @@ static void *look_up(void *arg)
 {
     struct lookup *self = arg;
     const struct cold *cold = self->versions->cold;
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(cold->db, cold->point);
+    struct cursor cursor;
+    cursor_init(&cursor, cold, self->versions->group, cold->point);
     uint32_t from;
     while ((from = atomic_fetch_add(&self->next, SHARE)) < self->count)
         for (uint32_t i = from; i < from + SHARE && i < self->count; i++) {
             struct cold_found *found = &self->found[i];
             /* What can't be read is met again by who needs it, and told then. */
-            if (cold__newest(cold, iterator, self->versions->group, self->keys[i], UINT64_MAX, found) != SLUICE_OK)
+            if (cold__newest(&cursor, self->keys[i], UINT64_MAX) != SLUICE_OK ||
+                cursor_copy(&cursor, found) != SLUICE_OK)
                 found->number = 0;
         }
-    rocksdb_iter_destroy(iterator);
+    cursor_deinit(&cursor);
     return NULL;
 }
 

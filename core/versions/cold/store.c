@@ -11,6 +11,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/random.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/memory.h"
 
@@ -59,6 +60,7 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
         before = true;
     }
     self->cold.damaged = &self->damaged;
+    self->cold.current_format = &self->format;
     if (may_set_aside)
         *options->set_aside = before;
     return status;
@@ -112,7 +114,9 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     self->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(self->write_options, 1);
     self->fetcher = fetcher_create(value_read, self);
-    status = self->fetcher == NULL ? SLUICE_MEMORY : values_open(self, options);
+    self->packer = memory__allocate_zeroed(1, sizeof(*self->packer));
+    self->name_seed = random_os();
+    status = self->fetcher == NULL || self->packer == NULL ? SLUICE_MEMORY : values_open(self, options);
     if (status == SLUICE_IO)
         snprintf(error, error_size, "the value files in %s cannot be listed", self->path);
     if (status == SLUICE_OK)
@@ -123,6 +127,7 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     return SLUICE_OK;
 
 fail_after_cold:
+    free(self->packer);
     values_close(self);
     fetcher_destroy(self->fetcher);
     rocksdb_writeoptions_destroy(self->write_options);
@@ -170,6 +175,9 @@ void store_close(struct store *self)
     pthread_mutex_destroy(&self->rewrite_mutex);
     pthread_mutex_destroy(&self->space_mutex);
     pthread_mutex_destroy(&self->mutex);
+    blocks_deinit(self->packer);
+    merge_deinit(self->packer);
+    free(self->packer);
     free(self->sweep_marks);
     free(self);
 }
@@ -332,6 +340,11 @@ enum sluice_status store__drain(struct store_group *group)
     return reach(group->store, group, ITEM_BARRIER);
 }
 
+enum sluice_status store__tidy(struct store_group *group)
+{
+    return reach(group->store, group, ITEM_TIDY);
+}
+
 enum sluice_status store__erase(struct store_group *group)
 {
     return reach(group->store, group, ITEM_ERASE);
@@ -442,6 +455,11 @@ static enum sluice_status find_progress(struct store_group *group, struct store_
     const struct cold *cold = &group->store->cold;
     found->held = found->gaps = 0;
     enum sluice_status status = cold_progress(cold, 'P', group->group, group->epoch, &found->held);
+    /* An ended epoch has left nothing but the beginning of a snapshot, which must not be taken for this epoch's. */
+    if (status == SLUICE_NOT_FOUND && found->held != 0 && found->state.applied == 0) {
+        found->held = 0;
+        status = store__erase(group);
+    }
     if (status == SLUICE_OK || status == SLUICE_NOT_FOUND) {
         found->held = status == SLUICE_OK ? found->held : 0;
         status = cold_progress(cold, 'R', group->group, group->epoch, &found->gaps);
@@ -479,6 +497,7 @@ enum sluice_status store__group_open(struct store *self, uint32_t group_number, 
     atomic_store(&group->indexed, state->applied);
     group->written = state->applied;
     group->written_time = state->time;
+    group->highest = found->held > state->applied ? found->held : state->applied;
     pthread_mutex_lock(&self->mutex);
     group->next = self->groups;
     self->groups = group;

@@ -60,8 +60,10 @@ enum sluice_status store__sweep_floor(struct store_group *group, struct slice ke
 enum sluice_status store__repair(struct store_group *group, const struct entry *entry) SLUICE_MUST_CHECK;
 /* The highest revision of the group that can be read from the store. */
 uint64_t store__indexed(const struct store_group *group);
-/* Waits until all that was pushed can be read from the store. */
+/* Waits until all that was pushed for this group can be read from the store. */
 enum sluice_status store__drain(struct store_group *group) SLUICE_MUST_CHECK;
+/* The same, and until all merges and rewrites that would follow in the background are done. */
+enum sluice_status store__tidy(struct store_group *group) SLUICE_MUST_CHECK;
 /* Drops all of the group, durably. */
 enum sluice_status store__erase(struct store_group *group) SLUICE_MUST_CHECK;
 

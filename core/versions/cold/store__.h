@@ -11,6 +11,7 @@
 #include "core/versions/cold/records.h"
 #include "core/versions/cold/store.h"
 #include "core/versions/hot/hot.h"
+#include "core/versions/packed/packer.h"
 #include "core/versions/values/values.h"
 
 #define STORE_BATCH_BYTES_MAX (4u << 20)
@@ -24,8 +25,10 @@
 /* If so many entries have come by then, it waits for a full batch, which costs less for each of them. */
 #define STORE_GATHER_BUSY    16u
 #define STORE_GATHER_BUSY_NS 64000000
+/* The longest that an entry waits in the window. */
+#define STORE_WINDOW_NS UINT64_C(1000000000)
 /* Versions or facts that are sorted at a time. */
-#define STORE_SORTED_MAX (4 * STORE_BATCH_ENTRIES)
+#define STORE_SORTED_MAX 32768u
 
 /* Is it enough for a batch? Some more comes until the index thread runs. */
 static inline bool store__gathered(uint64_t entries, uint64_t bytes)
@@ -49,7 +52,13 @@ struct store_group {
     uint64_t written, written_time;  /* in the batch that is being built */
     uint64_t ingested;               /* of snapshots, up to here; 0: nothing since the last batch */
     uint64_t marked;                 /* the last revision of a snapshot that a mark was made for */
-    struct store_item *first, *last; /* its entries in the batch that is being built */
+    struct store_item *first, *last; /* its entries in the window */
+    struct store_item *first_dedup, *last_dedup;
+    uint64_t last_deduplicated;          /* the highest revision of those */
+    uint64_t oldest_time;                /* of its versions in the window */
+    uint64_t highest;                    /* the store and the window have no later revision */
+    uint64_t compact_upto, compact_gaps; /* a compaction that waits for the window; 0: none */
+    uint64_t compacted;                  /* below, no entry without versions is left */
     bool touched;
     struct store_group *next_touched;
     struct hot_place swept; /* the next object that a scan visits */
@@ -71,6 +80,15 @@ struct item_made {
     struct cold_record record;
     uint64_t version;
     uint32_t key_size;
+    bool stored; /* the index has it already */
+};
+
+/* Where an entry goes. */
+enum item_form {
+    FORM_RECORD, /* of its own */
+    FORM_TABLE,
+    FORM_FILE,
+    FORM_STORED, /* a block has it already */
 };
 
 enum item_type {
@@ -84,6 +102,7 @@ enum item_type {
     ITEM_ERASE,
     ITEM_CLOSE,
     ITEM_BARRIER,
+    ITEM_TIDY,
     ITEM_FLUSH,
     ITEM_STOP
 };
@@ -95,7 +114,7 @@ struct store_item {
     bool *reached; /* ITEM_BARRIER, ITEM_ERASE, ITEM_FINISH, ITEM_REPAIR: set under the store's mutex when the index
                       thread has come here */
     struct entry entry;  /* one reference */
-    uint64_t upto, gaps; /* ITEM_COMPACT; upto and time: ITEM_FINISH */
+    uint64_t upto, gaps; /* ITEM_COMPACT; upto and time: ITEM_FINISH; entry.index to upto: ITEM_DEDUP */
     uint64_t held;       /* ITEM_INGEST, ITEM_FINISH: beyond this nothing of a snapshot was written */
     uint64_t time;
     const struct versions_fact *facts; /* ITEM_FINISH */
@@ -103,10 +122,20 @@ struct store_item {
     uint32_t fact_count;
     uint64_t cost;            /* of memory */
     struct value_set *values; /* in value files, while its batch is being written; borrowed */
+    bool again;               /* the store may have the entry already */
+    enum item_form form;
+    uint32_t versions;              /* of the entry, with those that are stored already */
+    uint32_t file_bytes;            /* FORM_FILE */
+    struct value_place block_place; /* of the file block that it begins */
     uint32_t made_count;
     uint32_t facts_size;
     struct item_made made[]; /* then the facts: struct item_fact, name, value, each */
 };
+
+static inline struct slice store__made_key(const struct store_item *item, const struct item_made *made)
+{
+    return (struct slice){item->entry.body->data + made->record.key_offset, made->key_size};
+}
 
 struct item_fact {
     uint32_t name_size, value_size;
@@ -117,9 +146,9 @@ struct item_fact {
 struct store_sorted {
     const uint8_t *name; /* a fact's value follows it */
     const struct store_item *item;
-    uint32_t name_size;
-    uint32_t order; /* of arrival */
     uint32_t which; /* of the item's versions; the size of a fact's value */
+    uint16_t name_size;
+    uint16_t next, last; /* with the same name; `next` 0: none */
     bool fresh;
 };
 
@@ -131,7 +160,8 @@ struct store {
     _Atomic uint64_t rung; /* counted before each write of it, so that store_poll reads only when it has to */
     uint64_t heard;        /* store_poll's: the sum of what it has read */
     rocksdb_writeoptions_t *write_options;
-    atomic_uint_fast64_t behind_bytes, behind_entries;
+    atomic_uint_fast64_t behind_bytes, behind_entries; /* not yet in the window */
+    atomic_uint_fast64_t window_bytes;
     atomic_int error;        /* enum sluice_status; not OK: nothing more is written */
     pthread_mutex_t mutex;   /* groups, barriers, flush state; never held during I/O */
     pthread_cond_t progress; /* the index thread got on, or a barrier was reached */
@@ -168,17 +198,25 @@ struct store {
     atomic_bool hurried; /* that is posted */
     /* The index thread's. */
     rocksdb_writebatch_t *batch;
-    struct store_group *touched;
+    struct store_group *touched; /* those with a part of the window */
+    uint64_t window_versions, window_large_bytes, window_ends_ns;
+    bool packs; /* the window that is being written goes to pages and blocks */
+    struct packer *packer;
     struct value_batch values;
     struct store_sorted sorted[STORE_SORTED_MAX];
+    const struct store_sorted *names[STORE_SORTED_MAX];
+    uint16_t name_table[2 * STORE_SORTED_MAX];
+    uint64_t name_seed;
 };
 
 /* store.c. Under the mutex. */
 void store__unlink_group(struct store_group **list, const struct store_group *group);
 /* store_item.c */
-/* All of an item but its versions and facts. */
+/* All of an item but its versions, its facts and its block. */
 void store__item_encode(struct store *self, const struct store_item *item);
 void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made);
+void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made);
+uint16_t store__record_format(struct store *self, const struct store_item *item, const struct cold_record *record);
 void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
@@ -186,13 +224,18 @@ void store__entry_encode(struct store *self, uint32_t group, const struct entry 
                          struct value_set *values);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
-/* store_batch.c. Adds the group's waiting entries to the batch, and frees them. */
+/* store_window.c. Takes the item. True: the window is full. */
+bool store__window_add(struct store *self, struct store_item *item);
+/* Writes the group's part of the window, or (NULL) all of it. */
+void store__window_write(struct store *self, struct store_group *group);
+/* store_batch.c. Adds the group's part of the window to the batch. */
 void store__group_encode(struct store *self, struct store_group *group);
 /* store_dedup.c */
-void store__dedup_encode(struct store *self, const struct store_item *item);
+void store__dedup_encode(struct store *self, const struct store_group *group);
 /* store_ingest.c, for the index thread: what these items ask for. */
 void store__run_finish(struct store *self, const struct store_item *item);
-void store__run_compact(struct store *self, const struct store_item *item);
+/* Unless it has to wait for the window. */
+void store__run_compact(struct store *self, struct store_group *group);
 void store__run_repair(struct store *self, const struct store_item *item);
 /* store_retain.c, likewise. */
 void store__run_sweep(struct store *self, const struct store_item *item);
@@ -204,9 +247,31 @@ void store__forget_schedule(struct store_group *group);
 bool store__stale_encode(struct store *self, const struct store_item *item);
 /* How many versions an entry made, where that is more than one. */
 void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
-/* store_records.c, likewise. The batch, one of entries, was written: the record cache and the key filter take its
- * records. */
-void store__records_written(struct store *self);
+/* So many more bytes are dead: requests a compaction if that is worth it now. */
+void store__ask_space_back(struct store *self, uint64_t bytes);
+/* store_drop.c, likewise. A version as a cursor has met it; number 0: none. */
+struct store_version {
+    uint64_t number, revision, time, object_time;
+    uint32_t value_size;
+    uint16_t flags;
+    bool packed, alone; /* in its page */
+};
+struct store_drop {
+    struct store *store;
+    uint32_t group;
+    enum sluice_status status; /* not OK: no further version is dropped */
+    uint64_t count, bytes;
+    struct bytes entries;
+    struct page_trimmer trimmer;
+};
+void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group);
+/* A key's versions must come together and in order. */
+void store__drop_version(struct store_drop *self, struct slice key, const struct store_version *version);
+/* Completes the batch, which must not be written before. `purge`: the blocks are rewritten without delay. */
+void store__drop_end(struct store_drop *self, bool purge);
+/* store_records.c, likewise. The item was written: the record cache, the key filter and the schedule take its
+ * versions. */
+void store__records_written(struct store *self, const struct store_item *item);
 /* Reading the index into that cache after a start. NULL: it can't be, and reads go to RocksDB. */
 struct store_load *store__load_create(const struct cold *cold);
 /* A piece of some milliseconds. False: that was the last one. */
@@ -224,6 +289,10 @@ void store__hurry(struct store *self);
 void store__delete_kind(struct store *self, char kind, uint32_t group);
 /* Writes the batch as it is; false: it failed, and the store with it. */
 bool store__write_now(struct store *self, const char *what);
+/* The same, and the batch counts toward a flush. */
+bool store__write_upkeep(struct store *self, const char *what);
+/* Under the mutex. Begins a flush if that is due. */
+void store__count_written(struct store *self, uint64_t bytes);
 void *store__index_run(void *arg);
 void *store__flush_run(void *arg);
 /* Keeps the first error, and wakes everybody who waits. */
@@ -246,6 +315,8 @@ uint64_t store__room(const struct store *self, uint64_t *total);
 /* Before RocksDB is opened: could all tables be rewritten? */
 bool store__tables_fit(const struct store *self);
 bool store__flush_fits(const struct store *self);
+/* May background work write? It leaves the room for a flush and a compaction. */
+bool store__has_upkeep_room(const struct store *self);
 /* An estimate of the tables' size without erased groups. */
 uint64_t store__live_table_bytes(const struct store *self);
 /* Updates what store_space returns. May wait for the disk. */

@@ -1,6 +1,7 @@
 /* Deduplication records in RocksDB; cold.h has their keys. They are grouped in generations as long as the window: a
  * lookup reads two generations, and one range deletion expires an older one. A key occurs at most once in a generation,
- * so a record is never overwritten with a different one. */
+ * so a record is never overwritten with a different one. From format 5, the records of PACK_RECORDS consecutive
+ * revisions are stored together, under the last of those revisions. */
 #include <string.h>
 
 #include "core/base/log/log.h"
@@ -9,6 +10,15 @@
 
 #define BY_KEY      'k'
 #define BY_REVISION 'r'
+
+#define PACK_RECORDS        8u
+#define PACK_LAST(revision) ((revision) | (PACK_RECORDS - 1))
+
+struct pack {
+    size_t count;
+    struct dedup_record records[PACK_RECORDS]; /* by revision */
+};
+_Static_assert(sizeof(struct pack) <= COLD_TABLE_BYTES_MAX, "a pack stays in the tables");
 
 /* Follows an item of type ITEM_DEDUP. */
 struct item_dedup {
@@ -47,6 +57,43 @@ static size_t revision_name(cold_key out, uint32_t group, uint32_t generation, u
     return size + sizeof(revision);
 }
 
+/* Copies up to `*count` elements of `size` bytes, at least one, and says how many there were. */
+static enum sluice_status unseal(struct slice name, struct slice sealed, void *out, size_t size, size_t *count)
+{
+    uint32_t crc;
+    const size_t bytes = sealed.size - sizeof(crc);
+    if (sealed.size > sizeof(crc) && bytes % size == 0 && bytes / size <= *count) {
+        memcpy(&crc, (const char *)sealed.data + bytes, sizeof(crc));
+        memcpy(out, sealed.data, bytes);
+        *count = bytes / size;
+        if (crc == cold__fact_crc(name, out, bytes))
+            return SLUICE_OK;
+    }
+    LOG_ERROR("store", "a deduplication record is corrupt");
+    return SLUICE_CORRUPT;
+}
+
+static enum sluice_status get(const struct cold *cold, struct slice name, void *out, size_t size, size_t *count)
+{
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    struct slice sealed = {stored, 0};
+    enum sluice_status status = cold__get_short(cold, name, stored, &sealed.size);
+    return status == SLUICE_OK ? unseal(name, sealed, out, size, count) : status;
+}
+
+/* What is stored under this revision; empty if nothing is. */
+static enum sluice_status get_pack(const struct store_group *group, uint32_t generation, uint64_t revision,
+                                   struct pack *out)
+{
+    cold_key key;
+    const struct slice name = {key, revision_name(key, group->group, generation, revision)};
+    out->count = PACK_RECORDS;
+    enum sluice_status status = get(&group->store->cold, name, out->records, sizeof(*out->records), &out->count);
+    if (status != SLUICE_OK)
+        out->count = 0;
+    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
 /* ---- Writing ---- */
 
 enum sluice_status store__dedup_push(struct store_group *group, const struct dedup_record *records, uint32_t count,
@@ -59,67 +106,100 @@ enum sluice_status store__dedup_push(struct store_group *group, const struct ded
     *item = (struct store_item){.type = ITEM_DEDUP, .group = group, .cost = size};
     struct item_dedup *dedup = (struct item_dedup *)(void *)item->made;
     *dedup = (struct item_dedup){.expire_before = expire_before, .count = count};
-    if (count > 0)
+    if (count > 0) {
         memcpy(dedup->records, records, count * sizeof(*records));
+        item->entry.index = records[0].revision;
+        item->upto = records[count - 1].revision;
+    }
     return store__push(group, item);
 }
 
 static void put(struct store *self, struct slice name, const void *value, size_t size)
 {
-    char sealed[sizeof(struct dedup_record) + sizeof(uint32_t)];
+    char sealed[sizeof(struct pack) + sizeof(uint32_t)];
     uint32_t crc = cold__fact_crc(name, value, size);
     memcpy(sealed, value, size);
     memcpy(sealed + size, &crc, sizeof(crc));
     rocksdb_writebatch_put(self->batch, name.data, name.size, sealed, size + sizeof(crc));
 }
 
-void store__dedup_encode(struct store *self, const struct store_item *item)
+/* The pack that is being filled. */
+struct open_pack {
+    uint32_t generation;
+    uint64_t last; /* the revision in its key; 0: none is open */
+    struct pack pack;
+};
+
+static void close_pack(const struct store_group *group, struct open_pack *open)
 {
-    const struct item_dedup *dedup = (const struct item_dedup *)(const void *)item->made;
-    uint32_t group = item->group->group;
-    cold_key name, end;
-    for (const struct dedup_record *record = dedup->records; record < dedup->records + dedup->count; record++) {
-        uint32_t generation = store__dedup_generation(record->second);
-        put(self, (struct slice){name, key_name(name, group, generation, record->key)}, &record->revision,
-            sizeof(record->revision));
-        put(self, (struct slice){name, revision_name(name, group, generation, record->revision)}, record,
-            sizeof(*record));
+    cold_key name;
+    if (open->last != 0)
+        put(group->store, (struct slice){name, revision_name(name, group->group, open->generation, open->last)},
+            open->pack.records, open->pack.count * sizeof(struct dedup_record));
+    open->last = open->pack.count = 0;
+}
+
+/* An earlier batch or an interrupted snapshot may have written a part of the pack. */
+static void add_record(const struct store_group *group, struct open_pack *open, const struct dedup_record *record)
+{
+    struct store *store = group->store;
+    struct pack *pack = &open->pack;
+    cold_key name;
+    const uint32_t generation = store__dedup_generation(record->second);
+    const uint64_t last = store->packs ? PACK_LAST(record->revision) : record->revision;
+    put(store, (struct slice){name, key_name(name, group->group, generation, record->key)}, &record->revision,
+        sizeof(record->revision));
+    if (last != open->last || generation != open->generation) {
+        close_pack(group, open);
+        open->generation = generation;
+        open->last = last;
+        const enum sluice_status status = store->packs ? get_pack(group, generation, last, pack) : SLUICE_OK;
+        if (status != SLUICE_OK)
+            store__fail(store, status);
     }
-    if (dedup->expire_before == 0)
+    size_t at = 0;
+    while (at < pack->count && pack->records[at].revision < record->revision)
+        at++;
+    if (pack->count == PACK_RECORDS || (at < pack->count && pack->records[at].revision == record->revision))
         return;
-    size_t size = generation_name(name, group, 0);
-    generation_name(end, group, dedup->expire_before);
+    memmove(&pack->records[at + 1], &pack->records[at], (pack->count++ - at) * sizeof(*record));
+    pack->records[at] = *record;
+}
+
+void store__dedup_encode(struct store *self, const struct store_group *group)
+{
+    struct open_pack open = {0};
+    uint32_t expire_before = 0;
+    cold_key name, end;
+    for (const struct store_item *item = group->first_dedup; item != NULL; item = item->next) {
+        const struct item_dedup *dedup = (const struct item_dedup *)(const void *)item->made;
+        for (uint32_t i = 0; i < dedup->count; i++)
+            add_record(group, &open, &dedup->records[i]);
+        expire_before = dedup->expire_before > expire_before ? dedup->expire_before : expire_before;
+    }
+    close_pack(group, &open);
+    if (expire_before == 0)
+        return;
+    size_t size = generation_name(name, group->group, 0);
+    generation_name(end, group->group, expire_before);
     rocksdb_writebatch_delete_range(self->batch, (const char *)name, size, (const char *)end, size);
 }
 
 /* ---- Reading ---- */
 
-static enum sluice_status unseal(struct slice name, struct slice sealed, void *out, size_t size)
+static enum sluice_status get_record(const struct store_group *group, uint32_t generation, uint64_t revision,
+                                     struct dedup_record *out)
 {
-    uint32_t crc;
-    if (sealed.size == size + sizeof(crc)) {
-        memcpy(&crc, (const char *)sealed.data + size, sizeof(crc));
-        memcpy(out, sealed.data, size);
-        if (crc == cold__fact_crc(name, out, size))
+    struct pack pack;
+    enum sluice_status status = get_pack(group, generation, revision, &pack);
+    if (status == SLUICE_OK && pack.count == 0)
+        status = get_pack(group, generation, PACK_LAST(revision), &pack);
+    for (size_t i = 0; i < pack.count; i++)
+        if (pack.records[i].revision == revision) {
+            *out = pack.records[i];
             return SLUICE_OK;
-    }
-    LOG_ERROR("store", "a deduplication record is corrupt");
-    return SLUICE_CORRUPT;
-}
-
-static enum sluice_status get(const struct cold *cold, struct slice name, void *out, size_t size)
-{
-    char *failure = NULL;
-    rocksdb_pinnableslice_t *found = rocksdb_get_pinned(cold->db, cold->point, name.data, name.size, &failure);
-    if (failure != NULL)
-        return cold__error(cold, "reading a deduplication record", failure);
-    if (found == NULL)
-        return SLUICE_NOT_FOUND;
-    struct slice sealed;
-    sealed.data = rocksdb_pinnableslice_value(found, &sealed.size);
-    enum sluice_status status = unseal(name, sealed, out, size);
-    rocksdb_pinnableslice_destroy(found);
-    return status;
+        }
+    return status == SLUICE_OK ? SLUICE_CORRUPT : status; /* it was written in one batch with its key */
 }
 
 enum sluice_status store__dedup_find(const struct store_group *group, uint32_t second, const uint8_t *key,
@@ -130,14 +210,11 @@ enum sluice_status store__dedup_find(const struct store_group *group, uint32_t s
     for (uint32_t age = 0; age < 2 && age <= newest; age++) {
         cold_key name;
         uint64_t revision = 0;
-        size_t size = key_name(name, group->group, newest - age, key);
-        enum sluice_status status = get(cold, (struct slice){name, size}, &revision, sizeof(revision));
+        size_t size = key_name(name, group->group, newest - age, key), count = 1;
+        enum sluice_status status = get(cold, (struct slice){name, size}, &revision, sizeof(revision), &count);
         if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && revision > applied))
             continue;
-        size = revision_name(name, group->group, newest - age, revision);
-        if (status == SLUICE_OK)
-            status = get(cold, (struct slice){name, size}, out, sizeof(*out));
-        return status == SLUICE_NOT_FOUND ? SLUICE_CORRUPT : status; /* both were written in one batch */
+        return status == SLUICE_OK ? get_record(group, newest - age, revision, out) : status;
     }
     return SLUICE_NOT_FOUND;
 }
@@ -154,7 +231,7 @@ enum sluice_status store__dedup_read(const struct store_group *group, uint32_t s
     for (uint32_t generation = newest == 0 ? 0 : newest - 1; generation <= newest && failure == NULL; generation++) {
         cold_key first, last;
         size_t size = revision_name(first, group->group, generation, from);
-        revision_name(last, group->group, generation, upto);
+        revision_name(last, group->group, generation, PACK_LAST(upto));
         for (rocksdb_iter_seek(iterator, (const char *)first, size);
              status == SLUICE_OK && *count < room && rocksdb_iter_valid(iterator); rocksdb_iter_next(iterator)) {
             struct slice name, sealed;
@@ -162,7 +239,14 @@ enum sluice_status store__dedup_read(const struct store_group *group, uint32_t s
             if (name.size != size || memcmp(name.data, last, size) > 0)
                 break;
             sealed.data = rocksdb_iter_value(iterator, &sealed.size);
-            status = unseal(name, sealed, &out[(*count)++], sizeof(*out));
+            struct pack pack = {.count = PACK_RECORDS};
+            status = unseal(name, sealed, pack.records, sizeof(*out), &pack.count);
+            /* A record that came twice can be there in both formats. */
+            for (size_t i = 0; status == SLUICE_OK && i < pack.count && *count < room; i++)
+                if (pack.records[i].revision >= from && pack.records[i].revision <= upto) {
+                    out[(*count)++] = pack.records[i];
+                    from = pack.records[i].revision + 1;
+                }
         }
         rocksdb_iter_get_error(iterator, &failure);
     }

@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/retention.h"
 
 void store__ring_news(struct store *self)
 {
@@ -54,81 +56,11 @@ static void flush_begin(struct store *self)
     pthread_cond_signal(&self->flush_wanted);
 }
 
-/* Writes the batch and publishes what is readable now. */
-static void write_batch(struct store *self, uint64_t entries, uint64_t bytes)
+void store__count_written(struct store *self, uint64_t bytes)
 {
-    char *failure = NULL;
-    if (self->touched == NULL)
-        return;
-    const uint64_t value_bytes = values_write_batch(self);
-    for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
-        store__group_encode(self, group);
-        if (group->written > 0)
-            store__state_encode(self, group);
-        if (group->ingested > 0)
-            store__progress_encode(self, group, 'P', group->ingested);
-        group->ingested = 0;
-    }
-    size_t size;
-    rocksdb_writebatch_data(self->batch, &size);
-    if (!failed(self))
-        rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
-    if (failure != NULL)
-        store__fail(self, cold__error(&self->cold, "writing", failure));
-    if (!failed(self))
-        store__records_written(self);
-    values_publish(self);
-    for (const struct store_group *group = self->touched; group != NULL; group = group->next_touched)
-        values_indexed(group, group->written);
-    rocksdb_writebatch_clear(self->batch);
-
-    pthread_mutex_lock(&self->mutex);
-    self->since_flush += size + value_bytes / STORE_VALUE_DISCOUNT;
-    while (self->touched != NULL) {
-        struct store_group *group = self->touched;
-        self->touched = group->next_touched;
-        group->touched = false;
-        if (!failed(self)) {
-            atomic_store(&group->indexed, group->written);
-            group->news = true;
-        }
-    }
+    self->since_flush += bytes;
     if (self->since_flush >= STORE_FLUSH_BYTES)
         flush_begin(self);
-    atomic_fetch_sub(&self->behind_entries, entries);
-    atomic_fetch_sub(&self->behind_bytes, bytes);
-    if (self->waiters > 0)
-        pthread_cond_broadcast(&self->progress);
-    pthread_mutex_unlock(&self->mutex);
-    store__ring_news(self);
-}
-
-static void append(struct store_group *group, struct store_item *item)
-{
-    *(group->first == NULL ? &group->first : &group->last->next) = item;
-    group->last = item;
-}
-
-/* Takes the item. */
-static void add_entry(struct store *self, struct store_item *item)
-{
-    struct store_group *group = item->group;
-    if (item->type == ITEM_DEDUP) {
-        store__dedup_encode(self, item);
-        store__item_destroy(item);
-    } else if (item->type == ITEM_INGEST) {
-        append(group, item);
-        group->ingested = item->held;
-    } else {
-        append(group, item);
-        group->written = item->entry.index;
-        group->written_time = item->entry.time;
-    }
-    if (!group->touched) {
-        group->touched = true;
-        group->next_touched = self->touched;
-        self->touched = group;
-    }
 }
 
 /* A failed flush leaves the data in memory and RocksDB refusing writes: nothing becomes durable any more. */
@@ -166,6 +98,28 @@ bool store__write_now(struct store *self, const char *what)
     return failure == NULL;
 }
 
+bool store__write_upkeep(struct store *self, const char *what)
+{
+    size_t size;
+    if (rocksdb_writebatch_count(self->batch) == 0)
+        return true;
+    rocksdb_writebatch_data(self->batch, &size);
+    bool written = store__write_now(self, what);
+    pthread_mutex_lock(&self->mutex);
+    store__count_written(self, size);
+    pthread_mutex_unlock(&self->mutex);
+    return written;
+}
+
+static void tidy_all(struct store *self)
+{
+    self->packer->tidy_revision = self->packer->tidy_group = 0;
+    while (tidy_step(self, true))
+        continue;
+    while (merge_due_ns(self->packer) != UINT64_MAX)
+        merge_step(self);
+}
+
 /* Drops all keys of the group: marked as gone here, and by and by from the disk. That is durable on return, unless the
  * disk has no room for a flush: then a crash leaves the group as a crash just before this call would. */
 static void erase_group(struct store *self, uint32_t group)
@@ -191,6 +145,8 @@ static void control(struct store *self, struct store_item *item)
         store__run_finish(self, item);
     else if (item->type == ITEM_REPAIR && !failed(self))
         store__run_repair(self, item);
+    else if (item->type == ITEM_TIDY && !failed(self))
+        tidy_all(self);
     if (item->type == ITEM_ERASE || item->type == ITEM_FINISH)
         store__forget_schedule(item->group);
     pthread_mutex_lock(&self->mutex);
@@ -198,7 +154,7 @@ static void control(struct store *self, struct store_item *item)
         struct store_group *group = item->group;
         atomic_store(&group->indexed, 0);
         group->durable = group->flushing = 0;
-        group->written = group->written_time = group->marked = 0;
+        group->written = group->written_time = group->marked = group->highest = group->compacted = 0;
         group->news = false;
     }
     if (item->type == ITEM_FINISH && !failed(self)) {
@@ -228,42 +184,104 @@ static void close_group(struct store *self, struct store_group *group)
     free(group);
 }
 
-/* Takes what is queued, a batch at a time. False once it is told to stop. */
+/* Retention does not need the window's versions while they are younger than all its cutoffs. */
+static void sweep(struct store *self, const struct store_item *item)
+{
+    const struct item_sweep *asked = (const struct item_sweep *)(const void *)item->made;
+    if (asked->floor != 0 ||
+        item->group->oldest_time <= MAX(retention__time(&asked->retention), asked->retention.purged_time))
+        store__window_write(self, item->group);
+    if (!failed(self))
+        store__run_sweep(self, item);
+}
+
+/* Anything but an entry. It ends no other group's window. */
+static void obey(struct store *self, struct store_item *item)
+{
+    const enum item_type type = item->type;
+    if (type != ITEM_COMPACT && type != ITEM_SWEEP)
+        store__window_write(self, item->group);
+    if (type == ITEM_COMPACT) {
+        item->group->compact_upto = item->upto;
+        item->group->compact_gaps = item->gaps;
+        if (!failed(self))
+            store__run_compact(self, item->group);
+    } else if (type == ITEM_SWEEP) {
+        sweep(self, item);
+    } else if (type == ITEM_CLOSE) {
+        close_group(self, item->group);
+    } else {
+        if (type != ITEM_STOP)
+            control(self, item);
+        return;
+    }
+    store__item_destroy(item);
+}
+
+/* So much has left the queue. */
+static void make_room(struct store *self, uint64_t entries, uint64_t bytes)
+{
+    if (entries == 0)
+        return;
+    pthread_mutex_lock(&self->mutex);
+    entries = atomic_fetch_sub(&self->behind_entries, entries);
+    bytes = atomic_fetch_sub(&self->behind_bytes, bytes);
+    if (self->waiters > 0)
+        pthread_cond_broadcast(&self->progress);
+    pthread_mutex_unlock(&self->mutex);
+    if (store__gathered(entries, bytes)) /* with less, the reactor waits for nothing */
+        store__ring_news(self);
+}
+
+/* When work is due that no item asks for. */
+static uint64_t due_ns(struct store *self)
+{
+    const uint64_t window_ns = self->touched != NULL ? self->window_ends_ns : UINT64_MAX;
+    if (failed(self) || !cold__packs(&self->cold) || atomic_load(&self->damaged))
+        return window_ns;
+    const uint64_t merge_ns = merge_due_ns(self->packer);
+    return MIN(window_ns, MIN(self->packer->tidy_ns, merge_ns));
+}
+
+static void do_due_work(struct store *self)
+{
+    const uint64_t now = clock_monotonic_ns();
+    if (now >= self->window_ends_ns)
+        store__window_write(self, NULL);
+    if (now < due_ns(self))
+        return;
+    if (now >= self->packer->tidy_ns)
+        (void)tidy_step(self, false);
+    else
+        merge_step(self);
+    sched_yield(); /* whoever answers requests on this processor goes first */
+}
+
+/* Takes what is queued. False once it is told to stop. */
 static bool drain(struct store *self)
 {
-    uint64_t entries = 0, bytes = 0;
-    bool goes_on = true;
-    struct store_item *item;
-    while (goes_on && (item = queue_pop(self->queue)) != NULL) {
-        enum item_type type = item->type;
-        bool is_entry = type == ITEM_ENTRY || type == ITEM_INGEST || type == ITEM_DEDUP;
-        if (is_entry) {
+    for (;;) {
+        uint64_t entries = 0, bytes = 0;
+        bool full = false;
+        struct store_item *item = NULL;
+        while (!full && entries < STORE_BATCH_ENTRIES && (item = queue_pop(self->queue)) != NULL &&
+               (item->type == ITEM_ENTRY || item->type == ITEM_INGEST || item->type == ITEM_DEDUP)) {
             entries++;
             bytes += item->cost;
-            add_entry(self, item);
+            full = store__window_add(self, item);
+            item = NULL;
         }
-        if (!is_entry || entries >= STORE_BATCH_ENTRIES || bytes >= STORE_BATCH_BYTES_MAX) {
-            write_batch(self, entries, bytes);
-            entries = bytes = 0;
-            sched_yield(); /* whoever answers requests on this processor goes first */
-        }
-        if (type == ITEM_STOP) {
-            goes_on = false;
-        } else if (type == ITEM_COMPACT || type == ITEM_SWEEP) {
-            if (!failed(self) && type == ITEM_COMPACT)
-                store__run_compact(self, item);
-            else if (!failed(self))
-                store__run_sweep(self, item);
-            store__item_destroy(item);
-        } else if (type == ITEM_CLOSE) {
-            close_group(self, item->group);
-            store__item_destroy(item);
-        } else if (!is_entry) {
-            control(self, item);
-        }
+        if (full || self->window_ends_ns == 0)
+            store__window_write(self, NULL);
+        make_room(self, entries, bytes);
+        if (item != NULL)
+            obey(self, item);
+        if (item == &self->stop_item)
+            return false;
+        do_due_work(self);
+        if (item == NULL && !full && entries < STORE_BATCH_ENTRIES)
+            return true;
     }
-    write_batch(self, entries, bytes);
-    return goes_on;
 }
 
 /* Fills the record cache while nothing else is to do. False once it is told to stop. */
@@ -315,13 +333,15 @@ void *store__index_run(void *arg)
     if (!load_records(self))
         return NULL;
     while (drain(self)) {
-        if (queue_prepare_sleep(self->queue)) {
+        const uint64_t until_ns = due_ns(self), now = clock_monotonic_ns();
+        int rung = until_ns > now;
+        if (rung && queue_prepare_sleep(self->queue)) {
             struct pollfd bell = {.fd = queue_fd(self->queue), .events = POLLIN};
-            while (poll(&bell, 1, -1) < 0)
+            while ((rung = poll(&bell, 1, until_ns == UINT64_MAX ? -1 : (int)((until_ns - now) / NS_PER_MS + 1))) < 0)
                 ASSERT(errno == EINTR);
             queue_awake(self->queue);
         }
-        if (gather(self, STORE_GATHER_NS) && atomic_load(&self->behind_entries) >= STORE_GATHER_BUSY)
+        if (rung && gather(self, STORE_GATHER_NS) && atomic_load(&self->behind_entries) >= STORE_GATHER_BUSY)
             (void)gather(self, STORE_GATHER_BUSY_NS);
     }
     return NULL;

@@ -1,5 +1,6 @@
 /* What the index thread does for snapshots, compaction and repair. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/log/log.h"
 #include "core/versions/cold/store__.h"
@@ -44,7 +45,7 @@ static bool had_pieces(struct store *self, const struct store_item *item)
     return had && item->entry.body != NULL;
 }
 
-void store__run_repair(struct store *self, const struct store_item *item)
+static void repair_record(struct store *self, const struct store_item *item)
 {
     struct value_extent extent;
     struct value_set *values = NULL;
@@ -52,37 +53,57 @@ void store__run_repair(struct store *self, const struct store_item *item)
         values_extent_find(&self->cold, item->group->group, item->entry.index, &extent) == SLUICE_OK)
         values = values_write_one(self, item->entry.body);
     store__entry_encode(self, item->group->group, &item->entry, had_pieces(self, item), values);
+}
+
+/* Retention or a purge may have removed the entry while a peer was sending it. */
+static bool was_removed(const struct store *self, const struct store_item *item)
+{
+    const struct store_group *group = item->group;
+    uint64_t gaps = 0;
+    uint32_t left = 0;
+    return cold_progress(&self->cold, 'R', group->group, group->epoch, &gaps) == SLUICE_OK &&
+           item->entry.index <= gaps &&
+           cold_entry_versions(&self->cold, group->group, item->entry.index, &left) == SLUICE_OK && left == 0;
+}
+
+void store__run_repair(struct store *self, const struct store_item *item)
+{
+    struct span span;
+    if (was_removed(self, item))
+        return;
+    if (span_read(&self->cold, item->group->group, item->entry.index, &span) != SLUICE_OK) {
+        atomic_store(&self->damaged, true); /* a directory is a part of the index */
+        return;
+    }
+    if (span.block[item->entry.index - span.first] == 0) {
+        repair_record(self, item);
+    } else {
+        blocks_move_out(self, &span, &item->entry);
+        span.flags |= SPAN_URGENT;
+        blocks_put_span(self, &span, true);
+    }
     if (store__write_now(self, "writing a repaired entry"))
         store__flush_now(self);
 }
 
-/* The revision that a key of entries that may be dropped names; false when it is none of this group up to `upto`. */
-static bool droppable(const rocksdb_iterator_t *iterator, const cold_key from, uint64_t upto, uint64_t *revision)
+void store__run_compact(struct store *self, struct store_group *group)
 {
-    size_t size;
-    if (!rocksdb_iter_valid(iterator))
-        return false;
-    const char *key = rocksdb_iter_key(iterator, &size);
-    if (size != COLD_HEAD_BYTES + sizeof(*revision) || memcmp(key, from, COLD_HEAD_BYTES) != 0)
-        return false;
-    memcpy(revision, key + COLD_HEAD_BYTES, sizeof(*revision));
-    *revision = __builtin_bswap64(*revision);
-    return *revision <= upto;
-}
-
-void store__run_compact(struct store *self, const struct store_item *item)
-{
-    struct store_group *group = item->group;
-    cold_key from;
-    uint64_t revision;
+    const uint64_t upto = group->compact_upto;
+    struct cold_range range;
+    struct slice name, nothing;
     uint32_t count = 0;
     bool ok = true;
-    size_t size = cold__dropable_key(from, group->group, 0);
+    if (upto == 0 || (group->first != NULL && upto >= group->first->entry.index))
+        return;
+    group->compact_upto = 0;
+    range.from_size = cold__dropable_key(range.from, group->group, MIN(group->compacted, upto));
+    range.end_size = cold__dropable_key(range.end, group->group, upto + 1);
     /* Before anything is missing it is said that something may be. */
-    store__progress_encode(self, group, 'R', item->gaps);
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk);
-    for (rocksdb_iter_seek(iterator, (const char *)from, size); ok && droppable(iterator, from, item->upto, &revision);
-         rocksdb_iter_next(iterator)) {
+    store__progress_encode(self, group, 'R', group->compact_gaps);
+    cold__range_open(&range, &self->cold, false);
+    for (rocksdb_iter_seek_to_first(range.iterator); ok && cold__range_at(&range, &name, &nothing);
+         rocksdb_iter_next(range.iterator)) {
+        const uint64_t revision = cold__key_revision(name);
         cold_key key;
         size_t key_size = cold__entry_key(key, group->group, revision);
         rocksdb_writebatch_delete(self->batch, (const char *)key, key_size);
@@ -91,11 +112,8 @@ void store__run_compact(struct store *self, const struct store_item *item)
         if (++count % COMPACT_BATCH == 0)
             ok = store__write_now(self, "compacting");
     }
-    char *failure = NULL;
-    rocksdb_iter_get_error(iterator, &failure);
-    rocksdb_iter_destroy(iterator);
-    if (failure != NULL)
-        cold__error(&self->cold, "compacting", failure); /* nothing is lost: what could not be read stays */
+    if (cold__range_close(&range, &self->cold) == SLUICE_OK) /* else nothing is lost: what could not be read stays */
+        group->compacted = upto;
     if (ok)
         ok = store__write_now(self, "compacting");
     if (ok && count > 0)

@@ -49,6 +49,7 @@ struct store_item *store__item_create(struct store_group *group, const struct en
         .group = group,
         .entry = *entry,
         .cost = size + (entry->body == NULL ? 0 : entry->body->size),
+        .versions = made_count,
         .made_count = made_count,
         .facts_size = (uint32_t)facts_size,
     };
@@ -103,24 +104,31 @@ static bool in_pieces(struct store *self, const struct store_item *item)
            item->entry.body->size >= COLD_LONG_BYTES && atomic_load(&self->format) >= COLD_FORMAT_PIECES;
 }
 
+uint16_t store__record_format(struct store *self, const struct store_item *item, const struct cold_record *record)
+{
+    if (self->packs && !item->entry.lost && page_inlines(record))
+        return COLD_RECORD_INLINE;
+    return in_pieces(self, item) ? COLD_RECORD_PIECES : 1;
+}
+
 void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made)
 {
     cold_key name;
     struct cold_record record = made->record;
-    const uint8_t *body = item->entry.body->data;
-    size_t size = cold__index_key(name, item->group->group, (struct slice){body + record.key_offset, made->key_size},
-                                  made->version);
-    const uint8_t *type = body + record.type_offset;
-    if (in_pieces(self, item))
-        record.format = COLD_RECORD_PIECES;
+    size_t size = cold__index_key(name, item->group->group, store__made_key(item, made), made->version);
+    const uint8_t *type = item->entry.body->data + record.type_offset;
     record.crc = cold__record_crc(&record, type, name, size);
     put_parts(self, name, size, &record, sizeof(record), type, record.type_size);
-    schedule_note(&item->group->schedule, (struct slice){body + record.key_offset, made->key_size}, made->version,
-                  record.time, record.flags);
-    if (!version_is_clocked(record.flags))
+    store__clock_encode(self, item, made);
+}
+
+void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made)
+{
+    cold_key name;
+    if (!version_is_clocked(made->record.flags))
         return;
-    size = cold__clock_key(name, item->group->group, (struct slice){body + record.key_offset, made->key_size},
-                           version_is_delayed(record.flags), record.object_time, made->version);
+    size_t size = cold__clock_key(name, item->group->group, store__made_key(item, made),
+                                  cold__clock_of(made->record.flags), made->record.object_time, made->version);
     rocksdb_writebatch_put(self->batch, (const char *)name, size, "", 0);
 }
 
@@ -184,18 +192,35 @@ void store__entry_encode(struct store *self, uint32_t group, const struct entry 
               header.body_size);
 }
 
+static void encode_record(struct store *self, const struct store_item *item)
+{
+    const struct entry *entry = &item->entry;
+    const uint32_t group = item->group->group;
+    const struct slice block = item->values == NULL && !item->again ? blocks_shrink(self, item) : (struct slice){0};
+    cold_key key;
+    if (block.size > 0) {
+        struct entry_header header;
+        entry_header_write(entry, &header);
+        put_parts(self, key, cold__entry_key(key, group, entry->index), &header, sizeof(header), block.data,
+                  block.size);
+    } else {
+        store__entry_encode(self, group, entry, in_pieces(self, item), item->values);
+    }
+    if (item->versions > 1)
+        store__count_encode(self, group, entry->index, item->versions);
+    if (item->versions == 0)
+        rocksdb_writebatch_put(self->batch, (const char *)key, cold__dropable_key(key, group, entry->index), "", 0);
+    else if (item->again && item->made_count > 0) /* it may have come without its versions before */
+        rocksdb_writebatch_delete(self->batch, (const char *)key, cold__dropable_key(key, group, entry->index));
+}
+
 void store__item_encode(struct store *self, const struct store_item *item)
 {
     const struct entry *entry = &item->entry;
     struct store_group *group = item->group;
     cold_key key;
-    store__entry_encode(self, group->group, entry, in_pieces(self, item), item->values);
-    if (item->made_count > 1)
-        store__count_encode(self, group->group, entry->index, item->made_count);
-    if (item->made_count == 0) {
-        size_t size = cold__dropable_key(key, group->group, entry->index);
-        rocksdb_writebatch_put(self->batch, (const char *)key, size, "", 0);
-    }
+    if (item->form == FORM_RECORD)
+        encode_record(self, item);
     /* A snapshot has gaps: there each first entry of a run is marked. */
     bool mark = item->type == ITEM_INGEST ? entry->index / COLD_MARK_EVERY != group->marked / COLD_MARK_EVERY
                                           : entry->index % COLD_MARK_EVERY == 0;

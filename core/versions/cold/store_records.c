@@ -5,6 +5,7 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
@@ -18,41 +19,31 @@
 #define DELETED_STEPS_MAX 8192u           /* in a row, over what retention dropped and no merge has cleared away yet */
 #define PIECE_NS          (2 * NS_PER_MS) /* between two looks at the queue */
 
-static void was_put(void *arg, const char *key, size_t key_size, const char *value, size_t value_size)
+void store__records_written(struct store *self, const struct store_item *item)
 {
-    const struct cold *cold = arg;
-    struct cold_record record;
-    const struct slice name = {key, key_size};
-    if (key[0] != 'I')
-        return;
-    ASSERT(value_size >= sizeof(record));
-    memcpy(&record, value, sizeof(record));
-    bool first = cold__index_key_version(key, key_size) == 1;
-    key_filter_add(cold->filter, (struct slice){key, key_size - sizeof(uint64_t)}, first);
-    if (first)
-        records_forget(cold->records, name);
-    else
-        records_put(cold->records, name, &record, value + sizeof(record));
-}
-
-static void was_deleted(void *arg, const char *key, size_t key_size)
-{
-    (void)arg;
-    ASSERT(key_size > 0 && key[0] != 'I');
-}
-
-void store__records_written(struct store *self)
-{
-    rocksdb_writebatch_iterate(self->batch, &self->cold, was_put, was_deleted);
-    key_filter_maintain(self->cold.filter, &self->cold);
+    const struct cold *cold = &self->cold;
+    for (const struct item_made *made = item->made; made < item->made + item->made_count; made++) {
+        cold_key bytes;
+        const struct cold_record *record = &made->record;
+        const struct slice key = store__made_key(item, made);
+        const struct slice name = {bytes, cold__index_key(bytes, item->group->group, key, made->version)};
+        schedule_note(&item->group->schedule, key, made->version, record->time, record->flags);
+        if (made->stored)
+            continue;
+        key_filter_add(cold->filter, (struct slice){bytes, name.size - sizeof(uint64_t)}, made->version == 1);
+        if (made->version == 1)
+            records_forget(cold->records, name);
+        else
+            records_put(cold->records, name, record, (const char *)item->entry.body->data + record->type_offset);
+    }
 }
 
 struct store_load {
     const struct cold *cold;
     rocksdb_readoptions_t *options;
-    rocksdb_iterator_t *iterator; /* during a piece */
-    uint64_t room, versions;      /* how many the cache takes and the store has, about */
-    uint64_t wanted;              /* of them, in this round */
+    struct cursor cursor;    /* during a piece */
+    uint64_t room, versions; /* how many the cache takes and the store has, about */
+    uint64_t wanted;         /* of them, in this round */
     uint64_t steps, began_ns;
     /* Where it goes on: at this version of this object, or (0) behind the object. No key: before all of the group. */
     uint32_t group;
@@ -77,7 +68,7 @@ struct store_load *store__load_create(const struct cold *cold)
     rocksdb_readoptions_set_max_skippable_internal_keys(self->options, DELETED_STEPS_MAX);
     self->room = cold->cache_bytes / RECORD_BYTES;
     self->wanted = self->room / 4;
-    self->versions = keys / 2; /* a record and an entry each */
+    self->versions = cold__packs(cold) ? keys * PAGE_ROWS_MAX : keys / 2; /* at most; a record and an entry each */
     self->began_ns = clock_monotonic_ns();
     return self;
 }
@@ -102,21 +93,21 @@ static uint64_t wanted_from(const struct store_load *self, uint32_t group)
 /* To the top of the page, since versions may have come meanwhile. */
 static void seek(struct store_load *self)
 {
-    cold_key name;
     const struct slice key = {self->object.key, self->object.size};
-    size_t size = self->number == 0 ? cold__index_end(name, self->group, key)
-                                    : cold__index_key(name, self->group, key, self->number | (RECORDS_PER_PAGE - 1));
-    rocksdb_iter_seek(self->iterator, (const char *)name, size);
+    if (self->number == 0)
+        cursor_seek_past(&self->cursor, key);
+    else
+        cursor_seek(&self->cursor, key, self->number | (RECORDS_PER_PAGE - 1));
 }
 
-/* Notes the record at which the iterator stands as the next one. False: there is none. */
+/* Notes the record at which the cursor stands as the next one. False: there is none. */
 static bool note_next(struct store_load *self)
 {
-    struct slice key;
-    uint32_t group;
-    if (!cold__group_at(self->iterator, 'I', &group) || !cold__stands_at(self->iterator, group, &key, &self->number) ||
-        key.size > KEY_BYTES_MAX)
+    if (!self->cursor.valid && !cursor_next_group(&self->cursor))
         return false;
+    const struct slice key = self->cursor.key;
+    const uint32_t group = self->cursor.group;
+    self->number = self->cursor.number;
     if (group != self->group || self->object.size == 0)
         self->from = wanted_from(self, group);
     self->group = group;
@@ -139,18 +130,16 @@ static bool pass_deleted(struct store_load *self)
 
 static void step(struct store_load *self)
 {
-    rocksdb_iter_next(self->iterator);
+    cursor_next(&self->cursor);
     self->steps++;
 }
 
 /* Takes the record at which the iterator stands if it is that version's, whole and wanted, and moves on. */
 static bool take(struct store_load *self, struct slice key, uint64_t number, struct cold_found *out)
 {
-    const char *type;
-    if (!cold__stands_in(self->iterator, self->group, key, &out->number) || out->number != number ||
-        cold__record_here(self->iterator, &out->record, &type) != SLUICE_OK || out->record.revision < self->from)
+    if (!cursor_in(&self->cursor, key) || cursor_copy(&self->cursor, out) != SLUICE_OK || out->number != number ||
+        out->record.revision < self->from)
         return false;
-    memcpy(out->type, type, out->record.type_size);
     step(self);
     return true;
 }
@@ -172,7 +161,7 @@ static void load_page(struct store_load *self)
         size_t size = cold__index_key(name, self->group, key, newest - i);
         records_put(self->cold->records, (struct slice){name, size}, &self->page[i].record, self->page[i].type);
     }
-    if (count < most && rocksdb_iter_valid(self->iterator)) { /* the rest is too old, gone or damaged */
+    if (count < most && self->cursor.valid) { /* the rest is too old, gone or damaged */
         self->number = 0;
         self->steps += SEEK_STEPS;
         seek(self);
@@ -183,9 +172,12 @@ static void load_page(struct store_load *self)
  * recent past of all, and a second one goes further back. False: there is no further one. */
 static bool next_round(struct store_load *self)
 {
-    if (self->wanted == self->room || self->versions <= self->wanted)
+    /* With pages, only what the last round has loaded tells how much fits. */
+    const uint64_t factor = self->cold->cache_bytes / (records_figures(self->cold->records).index_bytes + 1);
+    const uint64_t wanted = cold__packs(self->cold) ? self->wanted * MIN(factor, PAGE_ROWS_MAX) : self->room;
+    if (wanted <= self->wanted || self->versions <= self->wanted)
         return false;
-    self->wanted = self->room;
+    self->wanted = wanted;
     self->group = 0;
     self->object.size = 0;
     self->number = 0;
@@ -204,7 +196,7 @@ bool store__load_piece(struct store_load *self)
 {
     char *failure = NULL;
     uint64_t until_ns = clock_monotonic_ns() + PIECE_NS;
-    self->iterator = rocksdb_create_iterator(self->cold->db, self->options);
+    cursor_init(&self->cursor, self->cold, self->group, self->options);
     seek(self);
     bool more = note_next(self);
     while (more) {
@@ -214,8 +206,8 @@ bool store__load_piece(struct store_load *self)
         if (has_enough(self) || clock_monotonic_ns() >= until_ns)
             break;
     }
-    rocksdb_iter_get_error(self->iterator, &failure);
-    rocksdb_iter_destroy(self->iterator);
+    rocksdb_iter_get_error(self->cursor.iterator, &failure);
+    cursor_deinit(&self->cursor);
     if (failure != NULL && strstr(failure, "Result incomplete") == failure)
         more = pass_deleted(self);
     else if (failure != NULL) /* it is met again by who needs it, and dealt with then */

@@ -2,6 +2,7 @@
  * and deletes what is not kept, the oldest first, so that what is left has no gaps whenever that ends. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
@@ -18,7 +19,6 @@
 #define MARKS             8192u
 #define MARK_NUMBER_MIN   32u /* below, a key has too few deleted records to matter */
 #define MARK_USES         256u
-#define ENTRY_COST        128u        /* what a small entry takes beside its value */
 #define RECLAIM_BYTES_MIN (64u << 20) /* dropped: then the space is asked back */
 
 static enum sluice_status queue_sweep(struct store_group *group, const struct item_sweep *sweep, uint64_t upto,
@@ -83,133 +83,68 @@ struct sweep {
     uint32_t group;
     uint64_t upto;
     const struct versions_retention *retention;
-    rocksdb_iterator_t *iterator;
-    uint32_t dropped;
-    uint64_t bytes;
-    bool failed; /* what cannot be read stays */
     bool unsure; /* a read failed, so the next pass must try again */
-    bool atomic; /* nothing may be written before the end */
+    struct cursor cursor;
+    struct store_drop drop;
 };
 
-/* One record as the sweep meets it; number 0: none. */
-struct met {
-    uint64_t number, revision, time, object_time;
-    uint32_t value_size;
-    uint16_t flags;
-};
+static void sweep_begin(struct sweep *self, struct store *store, uint32_t group)
+{
+    memset(self, 0, offsetof(struct sweep, cursor));
+    self->store = store;
+    self->group = group;
+    self->cold = store->cold;
+    self->cold.aside = true;
+    cursor_init(&self->cursor, &self->cold, group, self->cold.walk);
+    store__drop_begin(&self->drop, store, group);
+}
+
+static void sweep_end(struct sweep *self, bool purge)
+{
+    cursor_deinit(&self->cursor);
+    store__drop_end(&self->drop, purge);
+}
+
+/* What cannot be read stays. */
+static bool has_failed(const struct sweep *self)
+{
+    return self->drop.status != SLUICE_OK;
+}
 
 static void check_iterator(struct sweep *self)
 {
     char *failure = NULL;
-    rocksdb_iter_get_error(self->iterator, &failure);
+    rocksdb_iter_get_error(self->cursor.iterator, &failure);
     self->unsure = self->unsure || failure != NULL;
     rocksdb_free(failure);
 }
 
-static void meet(struct sweep *self, struct slice key, struct met *out)
+static void meet(struct sweep *self, struct slice key, struct store_version *out)
 {
-    struct cold_record record;
-    const char *type;
-    uint64_t number;
-    *out = (struct met){0};
-    if (!cold__stands_in(self->iterator, self->group, key, &number) ||
-        cold__record_here(self->iterator, &record, &type) != SLUICE_OK) {
+    const struct page_row *row = cursor_in(&self->cursor, key) ? cursor_row(&self->cursor) : NULL;
+    *out = (struct store_version){0};
+    if (row == NULL) {
         check_iterator(self);
         return;
     }
-    *out = (struct met){.number = number,
-                        .revision = record.revision,
-                        .time = record.time,
-                        .object_time = record.object_time,
-                        .value_size = record.value_size,
-                        .flags = record.flags};
-}
-
-struct dropped {
-    uint64_t revision, time;
-    uint32_t value_size;
-};
-
-/* An entry goes with the last version that it made. How many are left is counted where there were several; a count must
- * be written before the next version of the same entry asks for it. */
-static void drop_entry(struct sweep *self, const struct dropped *version, uint32_t versions)
-{
-    const uint64_t revision = version->revision;
-    cold_key key;
-    size_t key_size = cold__count_key(key, self->group, revision), size = 0;
-    struct cold_count count = {0};
-    char *failure = NULL;
-    struct store *store = self->store;
-    char *found = rocksdb_get(store->cold.db, store->cold.point, (const char *)key, key_size, &size, &failure);
-    if (failure != NULL) {
-        (void)cold__error(&store->cold, "reading how many versions an entry has", failure);
-        self->failed = true;
-        return;
-    }
-    if (found != NULL) {
-        if (size == sizeof(count))
-            memcpy(&count, found, sizeof(count));
-        rocksdb_free(found);
-        if (size != sizeof(count) || count.crc != cold__count_crc(count.left, key, key_size)) {
-            LOG_ERROR("store", "group=%u the version count of revision %llu is corrupt; retention keeps that entry",
-                      self->group, (unsigned long long)revision);
-            return;
-        }
-        if (count.left > versions) {
-            store__count_encode(store, self->group, revision, count.left - versions);
-            self->failed = self->atomic ? self->failed : !store__write_now(store, "dropping history");
-            return;
-        }
-        rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
-        if (version->value_size < VALUE_BYTES_MIN) /* another version of the entry may have been large */
-            values_entry_drop(store, self->group, revision);
-    }
-    store__entry_delete(store, self->group, revision, version->value_size);
-    /* The entry's size is not known here, only whether it can have been large. The previous release needs the marks to
-     * search quickly. */
-    bool marked = revision % COLD_MARK_EVERY == 0 || size > 0 || version->value_size >= COLD_MARK_BYTES / 2;
-    if (marked && atomic_load(&store->format) >= COLD_FORMAT_VALUES) {
-        key_size = cold__mark_key(key, self->group, version->time, revision);
-        rocksdb_writebatch_delete(store->batch, (const char *)key, key_size);
-    }
-}
-
-static void drop_record(struct sweep *self, struct slice key, const struct met *version)
-{
-    cold_key name;
-    size_t size = cold__index_key(name, self->group, key, version->number);
-    records_forget(self->cold.records, (struct slice){name, size});
-    rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
-    if (version_is_clocked(version->flags)) {
-        size = cold__clock_key(name, self->group, key, version_is_delayed(version->flags), version->object_time,
-                               version->number);
-        rocksdb_writebatch_delete(self->store->batch, (const char *)name, size);
-    }
-    self->dropped++;
-    self->bytes += version->value_size + ENTRY_COST;
-}
-
-static void drop(struct sweep *self, struct slice key, const struct met *version)
-{
-    drop_record(self, key, version);
-    drop_entry(self, &(struct dropped){version->revision, version->time, version->value_size}, 1);
-}
-
-static void seek(const struct sweep *self, struct slice key, uint64_t number)
-{
-    cold_key name;
-    size_t size = cold__index_key(name, self->group, key, number);
-    rocksdb_iter_seek(self->iterator, (const char *)name, size);
+    *out = (struct store_version){.number = self->cursor.number,
+                                  .revision = row->record.revision,
+                                  .time = row->record.time,
+                                  .object_time = row->record.object_time,
+                                  .value_size = row->record.value_size,
+                                  .flags = row->record.flags,
+                                  .packed = self->cursor.page.packed,
+                                  .alone = self->cursor.page.count == 1};
 }
 
 /* What a delta builds on stays with it, back to a whole value. 0: that can't be told. */
 static uint64_t back_to_whole(struct sweep *self, struct slice key, uint64_t first)
 {
-    struct met version;
-    seek(self, key, first);
+    struct store_version version;
+    cursor_seek(&self->cursor, key, first);
     meet(self, key, &version);
     while (version.number == first && (version.flags & VERSION_DELTA)) {
-        rocksdb_iter_next(self->iterator);
+        cursor_next(&self->cursor);
         meet(self, key, &version);
         if (version.number != --first)
             return 0;
@@ -223,18 +158,18 @@ struct chain {
     uint64_t held; /* the newest one that a hold keeps, with all before it; 0: none */
 };
 
-static bool is_held(const struct sweep *self, const struct met *version, const struct met *next)
+static bool is_held(const struct sweep *self, const struct store_version *version, const struct store_version *next)
 {
     return next->number == version->number + 1 && retention__holds_between(self->retention, version->time, next->time);
 }
 
 /* Looks ahead, from the version where the iterator stands, and comes back there. */
-static struct chain chain_from(struct sweep *self, struct slice key, const struct met *from)
+static struct chain chain_from(struct sweep *self, struct slice key, const struct store_version *from)
 {
     struct chain chain = {0};
-    struct met version = *from, next;
+    struct store_version version = *from, next;
     for (;; version = next) {
-        rocksdb_iter_prev(self->iterator);
+        cursor_prev(&self->cursor);
         meet(self, key, &next);
         chain.last = version.number;
         if (is_held(self, &version, &next))
@@ -242,7 +177,7 @@ static struct chain chain_from(struct sweep *self, struct slice key, const struc
         if (next.number != version.number + 1 || !(next.flags & VERSION_DELTA))
             break;
     }
-    seek(self, key, from->number);
+    cursor_seek(&self->cursor, key, from->number);
     return chain;
 }
 
@@ -275,25 +210,23 @@ void store__forget_sweep_marks(struct store *self)
     self->sweep_marks = NULL;
 }
 
-static void meet_oldest(struct sweep *self, struct slice key, struct sweep_mark *mark, struct met *out)
+static void meet_oldest(struct sweep *self, struct slice key, struct sweep_mark *mark, struct store_version *out)
 {
-    cold_key name;
     /* A restore or a snapshot may have brought older versions back, so a mark is not trusted for ever. */
     if (mark != NULL && mark->number > MARK_NUMBER_MIN && ++mark->uses % MARK_USES != 0) {
-        rocksdb_iter_seek_for_prev(self->iterator, (const char *)name,
-                                   cold__index_key(name, self->group, key, mark->number));
+        cursor_seek_from(&self->cursor, key, mark->number);
         meet(self, key, out);
         if (out->number == mark->number && out->time == mark->time)
             return;
     }
-    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, cold__index_key(name, self->group, key, 0));
+    cursor_seek_from(&self->cursor, key, 0);
     meet(self, key, out);
 }
 
 /* From the oldest version on, which is last in the index. What comes after one says until when that was there. */
 static void sweep_object(struct sweep *self, struct slice key, struct schedule_visit *visit)
 {
-    struct met version, next;
+    struct store_version version, next;
     struct chain chain = {0};
     bool held_before = false;
     const uint64_t first = back_to_whole(self, key, visit->first);
@@ -307,14 +240,18 @@ static void sweep_object(struct sweep *self, struct slice key, struct schedule_v
             return;
         if (self->retention->hold_count > 0 && version.number > chain.last)
             chain = chain_from(self, key, &version);
-        rocksdb_iter_prev(self->iterator);
+        if (!self->cursor.valid) {
+            self->unsure = true;
+            return;
+        }
+        cursor_prev(&self->cursor);
         meet(self, key, &next);
         if (version.revision > self->upto)
             visit->blocked = version.revision;
-        if (visit->blocked != 0 || self->dropped >= SWEEP_VERSIONS || self->failed)
+        if (visit->blocked != 0 || self->drop.count >= SWEEP_VERSIONS || has_failed(self))
             return;
         if (version.number > chain.held && !held_before)
-            drop(self, key, &version);
+            store__drop_version(&self->drop, key, &version);
         else
             visit->held = true;
         held_before = is_held(self, &version, &next);
@@ -322,17 +259,15 @@ static void sweep_object(struct sweep *self, struct slice key, struct schedule_v
 }
 
 /* False: the piece ended before the floor. */
-static bool sweep_floor(struct sweep *self, struct slice key, uint64_t floor)
+static bool sweep_floor(struct sweep *self, struct slice key, uint64_t floor, uint64_t versions_max)
 {
-    cold_key name;
-    struct met version;
-    size_t size = cold__index_key(name, self->group, key, 0);
-    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
+    struct store_version version;
+    cursor_seek_from(&self->cursor, key, 0);
     for (meet(self, key, &version); version.number != 0 && version.number < floor; meet(self, key, &version)) {
-        if (self->dropped >= SWEEP_VERSIONS || self->failed)
+        if (self->drop.count >= versions_max || has_failed(self))
             return false;
-        drop(self, key, &version);
-        rocksdb_iter_prev(self->iterator);
+        store__drop_version(&self->drop, key, &version);
+        cursor_prev(&self->cursor);
     }
     return true;
 }
@@ -341,7 +276,7 @@ static bool sweep_floor(struct sweep *self, struct slice key, uint64_t floor)
 struct history {
     struct sweep *sweep;
     struct slice key;
-    struct met versions[SHORT_VERSIONS + 1];
+    struct store_version versions[SHORT_VERSIONS + 1];
     uint32_t count;
     bool whole;
 };
@@ -355,11 +290,9 @@ static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out
         at--;
     if (at == 0) /* a search would step over all deleted records of the previous key */
         return false;
-    struct met version = history->versions[at - 1];
+    struct store_version version = history->versions[at - 1];
     if (!history->whole && version.number != number) {
-        cold_key name;
-        rocksdb_iter_seek_for_prev(self->iterator, (const char *)name,
-                                   cold__index_key(name, self->group, history->key, number));
+        cursor_seek_from(&self->cursor, history->key, number);
         meet(self, history->key, &version);
     }
     *out = (struct schedule_version){version.number, version.time, version.flags};
@@ -369,7 +302,8 @@ static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out
 static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__newest *out)
 {
     const struct history *history = arg;
-    for (const struct met *version = history->versions; version < history->versions + history->count; version++)
+    for (const struct store_version *version = history->versions; version < history->versions + history->count;
+         version++)
         if (version->time <= time) {
             *out = (struct retention__newest){version->number, version->time, version->flags};
             return SLUICE_OK;
@@ -385,12 +319,12 @@ static bool visit_key(struct sweep *self, struct schedule *schedule, struct slic
     self->unsure = cold__first_kept(&self->cold, self->group, key, self->retention, &visit.first) != SLUICE_OK;
     if (!self->unsure && visit.first > 1)
         sweep_object(self, key, &visit);
-    if (self->dropped >= SWEEP_VERSIONS)
+    if (self->drop.count >= SWEEP_VERSIONS)
         return false;
-    seek(self, key, UINT64_MAX);
+    cursor_seek(&self->cursor, key, UINT64_MAX);
     meet(self, key, &history.versions[0]);
     struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
-    if (self->unsure || self->failed)
+    if (self->unsure || has_failed(self))
         due = schedule_due_at(SCHEDULE_REVISION, 0);
     schedule_set(schedule, key, &due);
     return true;
@@ -402,12 +336,11 @@ static bool pass_by(struct sweep *self, struct schedule *schedule, struct slice 
 {
     struct history history = {.sweep = self, .key = key, .whole = true};
     struct schedule_visit visit = {0};
-    uint64_t number;
-    while (cold__stands_in(self->iterator, self->group, key, &number)) {
+    while (cursor_in(&self->cursor, key)) {
         meet(self, key, &history.versions[history.count]);
         if (history.versions[history.count].number == 0 || ++history.count > SHORT_VERSIONS)
             return false;
-        rocksdb_iter_next(self->iterator);
+        cursor_next(&self->cursor);
     }
     if (history.count == 0 || retention__first_kept(self->retention, newest_at, &history, &visit.first) != SLUICE_OK ||
         visit.first > history.versions[history.count - 1].number)
@@ -422,7 +355,7 @@ static bool sweep_due(struct sweep *self, struct schedule *schedule)
 {
     struct slice key;
     for (uint32_t i = 0; schedule_next(schedule, &key); i++)
-        if (i == SWEEP_OBJECTS || self->failed || !visit_key(self, schedule, key))
+        if (i == SWEEP_OBJECTS || has_failed(self) || !visit_key(self, schedule, key))
             return false;
     return true;
 }
@@ -430,22 +363,19 @@ static bool sweep_due(struct sweep *self, struct schedule *schedule)
 /* The same for a scan from `place` on, which it moves. */
 static bool sweep_all(struct sweep *self, struct schedule *schedule, struct hot_place *place)
 {
-    cold_key name;
     struct slice key = {place->key, place->size}; /* empty: before all */
-    uint64_t number;
-    rocksdb_iter_seek(self->iterator, (const char *)name, cold__index_prefix(name, self->group, key));
-    for (uint32_t steps = 0;
-         cold__stands_at(self->iterator, self->group, &key, &number) && key.size <= sizeof(place->key); steps++) {
-        key.data = memcpy(place->key, key.data, key.size);
-        place->size = key.size;
-        if (steps >= SWEEP_OBJECTS * VISIT_STEPS || self->failed)
+    cursor_seek(&self->cursor, key, UINT64_MAX);
+    for (uint32_t steps = 0; self->cursor.valid; steps++) {
+        memcpy(place->key, self->cursor.key.data, self->cursor.key.size);
+        key.size = place->size = self->cursor.key.size;
+        if (steps >= SWEEP_OBJECTS * VISIT_STEPS || has_failed(self))
             return false;
         if (pass_by(self, schedule, key))
             continue;
         if (!visit_key(self, schedule, key))
             return false;
         steps += VISIT_STEPS;
-        rocksdb_iter_seek(self->iterator, (const char *)name, cold__index_end(name, self->group, key));
+        cursor_seek_past(&self->cursor, key);
     }
     self->unsure = false;
     check_iterator(self);
@@ -481,7 +411,7 @@ static bool sweep_piece(struct sweep *self, struct store_group *group)
     return schedule->running;
 }
 
-static void ask_space_back(struct store *self, uint64_t bytes)
+void store__ask_space_back(struct store *self, uint64_t bytes)
 {
     uint64_t total = 0;
     self->dropped_bytes += bytes;
@@ -490,8 +420,8 @@ static void ask_space_back(struct store *self, uint64_t bytes)
     /* Value files are cheap to free, so on a filling disk they wait for less. */
     const uint64_t values = self->cold.values == NULL ? 0 : value_files_figures(self->cold.values).allocated_bytes;
     const uint64_t room = store__room(self, &total);
-    if (self->dropped_bytes <
-        (store__property(self, "rocksdb.live-blob-file-size") + (values < room ? values : room)) / 4)
+    const uint64_t tables = store__property(self, "rocksdb.live-sst-files-size");
+    if (self->dropped_bytes < (store__property(self, "rocksdb.live-blob-file-size") + MIN(values + tables, room)) / 4)
         return;
     self->dropped_bytes = 0;
     store__reclaim(self);
@@ -502,20 +432,18 @@ void store__run_sweep(struct store *self, const struct store_item *item)
     struct store_group *group = item->group;
     struct item_sweep asked;
     memcpy(&asked, item->made, sizeof(asked));
-    struct sweep sweep = {.store = self,
-                          .cold = self->cold,
-                          .group = group->group,
-                          .upto = item->upto,
-                          .retention = &asked.retention,
-                          .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
-    sweep.cold.aside = true;
+    struct sweep sweep;
+    sweep_begin(&sweep, self, group->group);
+    sweep.upto = item->upto;
+    sweep.retention = &asked.retention;
     /* Before anything is missing it is said that something may be. */
-    store__progress_encode(self, group, 'R', item->upto);
+    store__progress_encode(self, group, 'R', MIN(item->upto, store__indexed(group)));
     const struct slice key = {asked.key.key, asked.key.size};
-    bool more = asked.floor != 0 ? !sweep_floor(&sweep, key, asked.floor) && !sweep.failed : sweep_piece(&sweep, group);
-    rocksdb_iter_destroy(sweep.iterator);
-    if (store__write_now(self, "dropping history"))
-        ask_space_back(self, sweep.bytes);
+    bool more = asked.floor != 0 ? !sweep_floor(&sweep, key, asked.floor, SWEEP_VERSIONS) && !has_failed(&sweep)
+                                 : sweep_piece(&sweep, group);
+    sweep_end(&sweep, asked.floor != 0);
+    if (store__write_upkeep(self, "dropping history"))
+        store__ask_space_back(self, sweep.drop.bytes);
     atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep, more ? SWEEP_MORE : SWEEP_DONE);
 }
 
@@ -534,68 +462,24 @@ enum sluice_status store__stale_add(struct bytes *stale, struct slice key, uint6
     return status == SLUICE_OK ? bytes_append(stale, key.data, key.size) : status;
 }
 
-static enum sluice_status drop_stale_records(struct sweep *self, struct slice key, uint64_t floor,
-                                             struct bytes *dropped)
-{
-    cold_key name;
-    struct met version;
-    enum sluice_status status = SLUICE_OK;
-    size_t size = cold__index_key(name, self->group, key, 0);
-    rocksdb_iter_seek_for_prev(self->iterator, (const char *)name, size);
-    for (meet(self, key, &version); status == SLUICE_OK && version.number != 0 && version.number < floor;
-         meet(self, key, &version)) {
-        drop_record(self, key, &version);
-        status = bytes_append(dropped, &(struct dropped){version.revision, version.time, version.value_size},
-                              sizeof(struct dropped));
-        rocksdb_iter_prev(self->iterator);
-    }
-    char *failure = NULL;
-    rocksdb_iter_get_error(self->iterator, &failure);
-    return failure != NULL ? cold__error(&self->store->cold, "dropping deleted objects", failure) : status;
-}
-
-static int by_revision(const void *left, const void *right)
-{
-    uint64_t a = ((const struct dropped *)left)->revision, b = ((const struct dropped *)right)->revision;
-    return (a > b) - (a < b);
-}
-
-/* Each entry's count is changed once, since the batch cannot be read back. */
-static void drop_stale_entries(struct sweep *self, struct dropped *versions, size_t count)
-{
-    if (count > 0)
-        qsort(versions, count, sizeof(*versions), by_revision);
-    for (size_t from = 0, to = 0; from < count; from = to) {
-        while (to < count && versions[to].revision == versions[from].revision)
-            to++;
-        drop_entry(self, &versions[from], (uint32_t)(to - from));
-    }
-}
-
 bool store__stale_encode(struct store *self, const struct store_item *item)
 {
-    struct sweep sweep = {.store = self,
-                          .cold = self->cold,
-                          .group = item->group->group,
-                          .atomic = true,
-                          .iterator = rocksdb_create_iterator(self->cold.db, self->cold.walk)};
-    struct bytes dropped = {0};
+    struct sweep sweep;
     enum sluice_status status = SLUICE_OK;
+    sweep_begin(&sweep, self, item->group->group);
     for (size_t at = 0; status == SLUICE_OK && at < item->stale.size;) {
         struct stale_head head;
         const uint8_t *data = (const uint8_t *)item->stale.data + at;
         memcpy(&head, data, sizeof(head));
-        status = drop_stale_records(&sweep, (struct slice){data + sizeof(head), head.key_size}, head.floor, &dropped);
+        (void)sweep_floor(&sweep, (struct slice){data + sizeof(head), head.key_size}, head.floor, UINT64_MAX);
+        status = has_failed(&sweep) ? sweep.drop.status : cursor_status(&sweep.cursor);
         at += sizeof(head) + head.key_size;
     }
-    rocksdb_iter_destroy(sweep.iterator);
-    if (status == SLUICE_OK) {
-        drop_stale_entries(&sweep, (struct dropped *)(void *)dropped.data, dropped.size / sizeof(struct dropped));
-        self->dropped_bytes += sweep.bytes;
-    } else {
+    sweep_end(&sweep, true);
+    self->dropped_bytes += sweep.drop.bytes;
+    if (status != SLUICE_OK) {
         rocksdb_writebatch_clear(self->batch);
         store__fail(self, status);
     }
-    bytes_free(&dropped);
     return status == SLUICE_OK;
 }

@@ -19,7 +19,7 @@ struct store_space store_space(const struct store *self)
     return (struct store_space){.reserve_bytes = atomic_load(&self->reserve_bytes),
                                 .background_errors = atomic_load(&self->background_errors),
                                 .compacting_bytes = atomic_load(&self->compacting_bytes),
-                                .queued_bytes = atomic_load(&self->behind_bytes),
+                                .queued_bytes = atomic_load(&self->behind_bytes) + atomic_load(&self->window_bytes),
                                 .low = atomic_load(&self->space_low)};
 }
 
@@ -40,18 +40,13 @@ bool versions_stores_at_least(const struct versions *self, uint64_t bytes)
     if (self->cold == NULL)
         return false;
     cold_key from;
-    struct slice key;
-    struct cold_record record;
-    const char *type = NULL;
-    uint64_t sum = 0, number = 0;
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(self->cold->db, self->cold->walk);
-    rocksdb_iter_seek(iterator, (const char *)from, cold__head(from, 'I', self->group));
-    while (sum < bytes && cold__stands_at(iterator, self->group, &key, &number) &&
-           cold__record_here(iterator, &record, &type) == SLUICE_OK) {
-        sum += VERSION_COST + key.size + record.value_size;
-        rocksdb_iter_next(iterator);
-    }
-    rocksdb_iter_destroy(iterator);
+    struct cursor cursor;
+    uint64_t sum = 0;
+    cursor_init(&cursor, self->cold, self->group, self->cold->walk);
+    cursor_seek_name(&cursor, from, cold__head(from, 'I', self->group));
+    for (; sum < bytes && cursor.valid && cursor_row(&cursor) != NULL; cursor_next(&cursor))
+        sum += VERSION_COST + cursor.key.size + cursor_row(&cursor)->record.value_size;
+    cursor_deinit(&cursor);
     return sum >= bytes;
 }
 
@@ -167,6 +162,14 @@ bool store__flush_fits(const struct store *self)
 {
     uint64_t total = 0;
     return store__room(self, &total) > store__property(self, "rocksdb.cur-size-all-mem-tables") + (1u << 20);
+}
+
+bool store__has_upkeep_room(const struct store *self)
+{
+    uint64_t total = 0;
+    return store__room(self, &total) > store__property(self, "rocksdb.live-sst-files-size") +
+                                           store__property(self, "rocksdb.cur-size-all-mem-tables") +
+                                           FLUSH_RESERVE_BYTES / 2;
 }
 
 uint64_t store__live_table_bytes(const struct store *self)

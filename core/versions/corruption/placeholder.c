@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "core/base/crc.h"
+#include "core/versions/cold/cursor.h"
 #include "core/versions/versions__.h"
 
 /* The value of each operation. Snapshots carry it, so the layout is frozen. */
@@ -22,8 +23,8 @@ struct placeholder_search {
     uint32_t missing; /* versions that may still be found */
     uint32_t count;   /* operations up to the last one that was found */
     bool restored;
-    size_t from_size;
-    cold_key from; /* the next index record */
+    struct hot_place key; /* of the next version to look at; empty: the first of all */
+    uint64_t number;
     struct wire_operation *operations[WIRE_OPERATIONS_MAX];
 };
 
@@ -32,21 +33,10 @@ bool placeholder_possible(const struct versions *versions)
     return versions->cold != NULL;
 }
 
-static bool may_exist(const struct cold *cold, const cold_key key, size_t size)
-{
-    char *failure = NULL;
-    rocksdb_pinnableslice_t *found = rocksdb_get_pinned(cold->db, cold->point, (const char *)key, size, &failure);
-    const bool may = found != NULL || failure != NULL;
-    if (found != NULL)
-        rocksdb_pinnableslice_destroy(found);
-    rocksdb_free(failure);
-    return may;
-}
-
 struct placeholder_search *placeholder_search_create(struct versions *versions, uint64_t revision,
                                                      uint64_t restored_cut)
 {
-    cold_key key;
+    uint32_t left = 0;
     struct entry header;
     struct placeholder_search *self = calloc(1, sizeof(*self));
     if (self == NULL)
@@ -55,9 +45,8 @@ struct placeholder_search *placeholder_search_create(struct versions *versions, 
     self->revision = revision;
     self->restored_cut = restored_cut;
     self->time = versions_header(versions, revision, &header) == SLUICE_OK ? header.time : 0;
-    const bool several = may_exist(versions->cold, key, cold__count_key(key, versions->group, revision));
+    const bool several = cold_entry_versions(versions->cold, versions->group, revision, &left) != SLUICE_OK || left > 1;
     self->missing = several ? WIRE_OPERATIONS_MAX : 1;
-    self->from_size = cold__head(self->from, 'I', versions->group);
     return self;
 }
 
@@ -95,44 +84,39 @@ static enum sluice_status add_operation(struct placeholder_search *self, struct 
     return SLUICE_OK;
 }
 
-static enum sluice_status visit(struct placeholder_search *self, const rocksdb_iterator_t *iterator, struct slice key,
-                                uint64_t number)
+static enum sluice_status visit(struct placeholder_search *self, const struct cursor *cursor)
 {
-    struct cold_record record;
-    const char *type = NULL;
-    enum sluice_status status = cold__record_here(iterator, &record, &type);
-    if (status != SLUICE_OK || record.revision != self->revision)
-        return status;
+    const struct page_row *row = cursor_row(cursor);
+    if (row == NULL || row->record.revision != self->revision)
+        return cursor->page_status;
     self->missing--;
-    self->restored = (record.flags & VERSION_RESTORED) != 0;
-    self->time = MAX(self->time, record.time + self->restored);
-    return add_operation(self, key, number, &record, type);
+    self->restored = (row->record.flags & VERSION_RESTORED) != 0;
+    self->time = MAX(self->time, row->record.time + self->restored);
+    return add_operation(self, cursor->key, cursor->number, &row->record, row->type);
 }
 
 static enum sluice_status scan(struct placeholder_search *self, uint32_t records)
 {
     const struct cold *cold = self->versions->cold;
-    const uint32_t group = self->versions->group;
     enum sluice_status status = SLUICE_OK;
-    struct slice key;
-    uint64_t number = 0;
-    rocksdb_iterator_t *iterator = rocksdb_create_iterator(cold->db, cold->walk);
-    rocksdb_iter_seek(iterator, (const char *)self->from, self->from_size);
-    while (status == SLUICE_OK && self->missing > 0 && cold__stands_at(iterator, group, &key, &number)) {
-        if (key.size > KEY_BYTES_MAX) {
-            status = SLUICE_CORRUPT;
-        } else if (records-- == 0) {
-            self->from_size = cold__index_key(self->from, group, key, number);
+    struct cursor cursor;
+    cursor_init(&cursor, cold, self->versions->group, cold->walk);
+    cursor_seek(&cursor, (struct slice){self->key.key, self->key.size}, self->number);
+    while (status == SLUICE_OK && self->missing > 0 && cursor.valid) {
+        if (records-- == 0) {
+            memcpy(self->key.key, cursor.key.data, cursor.key.size);
+            self->key.size = cursor.key.size;
+            self->number = cursor.number;
             status = SLUICE_AGAIN;
         } else {
-            status = visit(self, iterator, key, number);
-            rocksdb_iter_next(iterator);
+            status = visit(self, &cursor);
+            cursor_next(&cursor);
         }
     }
-    char *failure = NULL;
-    rocksdb_iter_get_error(iterator, &failure);
-    rocksdb_iter_destroy(iterator);
-    return failure != NULL ? cold__error(cold, "searching for the versions of a corrupt entry", failure) : status;
+    if (status == SLUICE_OK)
+        status = cursor_status(&cursor);
+    cursor_deinit(&cursor);
+    return status;
 }
 
 /* An operation that left no version gets a key that has none, so that the others keep their numbers. */

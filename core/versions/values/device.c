@@ -109,6 +109,10 @@ static int device_read(void *context, int handle, uint64_t offset, void *data, u
         const struct iovec rest = {(uint8_t *)data + done, size - done};
         const ssize_t got = waits ? pread(handle, rest.iov_base, rest.iov_len, (off_t)(offset + done))
                                   : preadv2(handle, &rest, 1, (off_t)(offset + done), RWF_NOWAIT);
+        if (got < 0 && !waits && errno == EOPNOTSUPP) { /* the file system cannot tell */
+            waits = true;
+            continue;
+        }
         if (got <= 0 && !waits)
             return EAGAIN; /* a read that waits finds the cause */
         if (got == 0 || (got < 0 && errno != EINTR))

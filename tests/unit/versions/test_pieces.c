@@ -40,7 +40,7 @@ static uint8_t *put_long(struct twin *twin, uint64_t number)
 
 static void open_with_pieces(struct twin *twin)
 {
-    twin_open(twin, TWIN_REOPENED);
+    twin_open_at(twin, TWIN_REOPENED, 1);
     cr_assert_eq(store_use_format(twin->store, COLD_FORMAT_PIECES), SLUICE_OK);
 }
 
@@ -222,7 +222,7 @@ Test(pieces, what_an_earlier_release_wrote_whole_is_read_as_ever, .timeout = 60)
 {
     struct twin twin;
     struct version version;
-    twin_open(&twin, TWIN_REOPENED);
+    twin_open_at(&twin, TWIN_REOPENED, 1);
     uint8_t *first = put_long(&twin, 1);
     twin_drain(&twin);
     cr_assert_eq(pieces_held(&twin), 0, "an earlier release can still read all that is there");

@@ -16,6 +16,7 @@
 #include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/versions/versions__.h"
+#include "protocol/release.h"
 #include "tests/unit/versions/writer.h"
 #include "twin.h"
 
@@ -55,6 +56,7 @@ static struct store *open_store_with(const struct store_options *options)
     struct store *store = NULL;
     char error[512] = "";
     cr_assert_eq(store_open(options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
+    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 
@@ -456,7 +458,8 @@ static bool damage_one_byte(const char *path, struct random *random)
     struct dirent *entry;
     while ((entry = readdir(directory)) != NULL && count < 64) {
         const char *ending = strrchr(entry->d_name, '.');
-        if (ending != NULL && (strcmp(ending, ".sst") == 0 || strcmp(ending, ".blob") == 0))
+        if (ending != NULL &&
+            (strcmp(ending, ".sst") == 0 || strcmp(ending, ".blob") == 0 || strcmp(ending, ".values") == 0))
             snprintf(names[count++], sizeof(names[0]), "%s/%s", path, entry->d_name);
     }
     closedir(directory);
@@ -575,7 +578,7 @@ Test(store, a_time_is_found_without_reading_large_values)
     uint8_t *value = malloc(LARGE);
     for (size_t i = 0; i < LARGE; i++)
         value[i] = (uint8_t)random_next(&random);
-    twin_open(&twin, TWIN_REOPENED);
+    twin_open_at(&twin, TWIN_REOPENED, 1); /* with blob files */
     for (uint64_t i = 1; i <= 100; i++) {
         const struct twin_put put = {
             .key = "film", .value = value, .value_size = i % 3 == 0 ? 10 : LARGE, .version = i};

@@ -84,8 +84,7 @@ Test(sweep_marks, a_stream_under_retention_leaves_no_key_behind, .timeout = 60)
     static const uint8_t frame[COLD_MARK_BYTES];
     struct twin twin;
     uint64_t count = 0, keys[3];
-    twin_open(&twin, TWIN_REOPENED);
-    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_VALUES), SLUICE_OK);
+    twin_open_at(&twin, TWIN_REOPENED, COLD_FORMAT_VALUES);
     const uint64_t pinned = twin_put(&twin, "settings", 1, "stays");
     for (uint64_t round = 0; round < 3; round++) {
         put_more(&twin, &count);

@@ -24,7 +24,7 @@ static void let_go(void)
     struct twin *twin = held_back;
     held_back = NULL;
     (void)pthread_mutex_unlock(&gate);
-    cr_assert_eq(store__drain(twin->versions->stored), SLUICE_OK);
+    cr_assert_eq(store__tidy(twin->versions->stored), SLUICE_OK);
 }
 
 static void before_look(void)
@@ -175,18 +175,23 @@ static bool race_once(struct twin *twin, read_function *read, uint64_t argument,
 }
 
 /* The answer is the one from before the deletions or the one from after them, and no corruption is logged. */
-static void race(read_function *read, uint64_t arguments)
+static unsigned race_in(uint32_t format, read_function *read, uint64_t arguments)
 {
     struct twin twin;
     unsigned races = 0;
-    twin_open(&twin, TWIN_EVICTED);
-    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_PIECES), SLUICE_OK);
+    twin_open_at(&twin, TWIN_EVICTED, format);
     for (uint64_t argument = 0; argument < arguments; argument++)
         for (unsigned look = 1; race_once(&twin, read, argument, look); look++)
             races++;
-    cr_assert_gt(races, 0);
     cr_assert_eq(errors_logged, 0);
     twin_close(&twin);
+    return races;
+}
+
+static void race(read_function *read, uint64_t arguments)
+{
+    cr_assert_gt(race_in(COLD_FORMAT_PIECES, read, arguments), 0);
+    (void)race_in(COLD_FORMAT_PACKED, read, arguments); /* some reads take a single look at a page */
 }
 
 /* Six arguments in a row give each key with and without its value. */

@@ -66,7 +66,7 @@ static enum sluice_status read_noise(const struct store *store, const char *key,
 
 static void open_with_files(struct twin *twin)
 {
-    twin_open(twin, TWIN_REOPENED);
+    twin_open_at(twin, TWIN_REOPENED, 1);
     cr_assert_eq(store_use_format(twin->store, COLD_FORMAT_VALUES), SLUICE_OK);
 }
 
@@ -122,7 +122,7 @@ Test(value_files, take_only_large_values_that_do_not_compress_and_only_from_thei
 {
     static uint8_t text[FRAME];
     struct twin twin;
-    twin_open(&twin, TWIN_REOPENED);
+    twin_open_at(&twin, TWIN_REOPENED, 1);
     cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_PIECES), SLUICE_OK);
     put_noise(&twin, "camera", 1, FRAME);
     twin_drain(&twin);

@@ -78,12 +78,19 @@ void twin_reopen(struct twin *self)
     versions_applied(self->versions, &self->time);
 }
 
-void twin_open(struct twin *self, enum twin_kind kind)
+void twin_open_at(struct twin *self, enum twin_kind kind, uint32_t format)
 {
     log_set_level(LOG_LEVEL_ERROR);
     *self = (struct twin){.kind = kind, .cache_bytes = kind == TWIN_REOPENED ? 1 : 0};
     twin_directory(self->path);
     twin_reopen(self);
+    if (self->store != NULL)
+        cr_assert_eq(store_use_format(self->store, format), SLUICE_OK);
+}
+
+void twin_open(struct twin *self, enum twin_kind kind)
+{
+    twin_open_at(self, kind, COLD_FORMAT);
 }
 
 void twin_close(struct twin *self)

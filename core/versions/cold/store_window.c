@@ -1,0 +1,184 @@
+/* The window: applied entries that the index thread gathers before it writes them, so that they fill pages and blocks.
+ * The WAL has them meanwhile, and the in-memory tier serves them. A group's part is written in one atomic batch. */
+#include <sched.h>
+#include <sys/param.h>
+
+#include "core/base/clock.h"
+#include "core/versions/cold/key_filter.h"
+#include "core/versions/cold/store__.h"
+
+#define WINDOW_VERSIONS    32768u
+#define WINDOW_BYTES_MAX   (16u << 20)
+#define WINDOW_BYTES_MIN   (1u << 20)
+#define WINDOW_CACHE_SHARE 4u
+/* A packed entry and each of its versions count as so many bytes toward a flush, which bounds the time of a replay. */
+#define REPLAY_BYTES 160u
+
+static bool failed(const struct store *self)
+{
+    return atomic_load(&self->error) != SLUICE_OK;
+}
+
+static uint64_t versions_of(const struct store_item *item)
+{
+    return MAX(item->made_count, 1);
+}
+
+static uint64_t large_bytes_of(const struct store_item *item)
+{
+    return item->entry.body != NULL && item->entry.body->size > SPAN_BODY_BYTES_MAX ? item->cost : 0;
+}
+
+/* Frees the items, and returns what they add to a replay. */
+static uint64_t retire(struct store *self, struct store_item **list)
+{
+    uint64_t bytes = 0, replayed = 0;
+    while (*list != NULL) {
+        struct store_item *item = *list;
+        *list = item->next;
+        if (!failed(self))
+            store__records_written(self, item);
+        self->window_versions -= versions_of(item);
+        self->window_large_bytes -= large_bytes_of(item);
+        bytes += item->cost;
+        replayed += self->packs && item->type == ITEM_ENTRY ? REPLAY_BYTES * (1 + (uint64_t)item->made_count) : 0;
+        store__item_destroy(item);
+    }
+    self->window_bytes -= bytes;
+    return replayed;
+}
+
+/* Returns the bytes that count toward a flush. */
+static uint64_t write_records(struct store *self)
+{
+    char *failure = NULL;
+    size_t size = 0;
+    self->packs = cold__packs(&self->cold);
+    uint64_t value_bytes = self->packs ? blocks_prepare(self) : 0;
+    value_bytes += values_write_batch(self);
+    for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
+        store__group_encode(self, group);
+        if (group->written > 0)
+            store__state_encode(self, group);
+        if (group->ingested > 0)
+            store__progress_encode(self, group, 'P', group->ingested);
+        group->ingested = 0;
+        sched_yield(); /* whoever answers requests on this processor goes first */
+    }
+    (void)rocksdb_writebatch_data(self->batch, &size);
+    if (!failed(self))
+        rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
+    if (failure != NULL)
+        store__fail(self, cold__error(&self->cold, "writing", failure));
+    rocksdb_writebatch_clear(self->batch);
+    values_publish(self);
+    return size + value_bytes / STORE_VALUE_DISCOUNT;
+}
+
+/* Writes the touched groups, and publishes what is readable now. */
+static void write_touched(struct store *self)
+{
+    const uint64_t before = self->window_versions, bytes = write_records(self);
+    uint64_t replayed = 0;
+    for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
+        replayed += retire(self, &group->first);
+        (void)retire(self, &group->first_dedup);
+        values_indexed(group, group->written);
+    }
+    key_filter_maintain(self->cold.filter, &self->cold);
+
+    pthread_mutex_lock(&self->mutex);
+    for (struct store_group *group = self->touched; group != NULL && !failed(self); group = group->next_touched) {
+        atomic_store(&group->indexed, group->written);
+        group->news = true;
+    }
+    store__count_written(self, MAX(bytes, replayed));
+    pthread_mutex_unlock(&self->mutex);
+    store__ring_news(self);
+
+    for (; self->touched != NULL; self->touched = self->touched->next_touched) {
+        self->touched->touched = false;
+        if (!failed(self))
+            store__run_compact(self, self->touched);
+    }
+    if (self->packs && !failed(self))
+        merge_after_window(self, before - self->window_versions);
+}
+
+void store__window_write(struct store *self, struct store_group *group)
+{
+    struct store_group *others = NULL, **at = &others;
+    if (group == NULL ? self->touched == NULL : !group->touched)
+        return;
+    if (group != NULL) {
+        for (others = self->touched; *at != group;)
+            at = &(*at)->next_touched;
+        *at = group->next_touched;
+        group->next_touched = NULL;
+        self->touched = group;
+    }
+    write_touched(self);
+    self->touched = others;
+}
+
+/* A batch cannot be read back, so a group's revisions must rise within it. A snapshot can repeat or overtake others. */
+static bool follows(const struct store_group *group, const struct store_item *item)
+{
+    if (item->type == ITEM_DEDUP)
+        return item->upto == 0 || item->entry.index > group->last_deduplicated;
+    return group->first == NULL || item->entry.index > group->last->entry.index;
+}
+
+static void add_entry(struct store_group *group, struct store_item *item)
+{
+    *(group->first == NULL ? &group->first : &group->last->next) = item;
+    group->last = item;
+    item->again = item->entry.index <= group->highest;
+    group->highest = MAX(group->highest, item->entry.index);
+    for (uint32_t i = 0; i < item->made_count; i++)
+        group->oldest_time = MIN(group->oldest_time, item->made[i].record.time);
+    if (item->type == ITEM_INGEST) {
+        group->ingested = item->held;
+        group->compacted = MIN(group->compacted, item->entry.index);
+    } else {
+        group->written = item->entry.index;
+        group->written_time = item->entry.time;
+    }
+}
+
+static bool is_full(const struct store *self)
+{
+    if (!cold__packs(&self->cold))
+        return self->window_versions >= STORE_BATCH_ENTRIES || self->window_bytes >= STORE_BATCH_BYTES_MAX;
+    const uint64_t bytes_max =
+        MIN(MAX(self->cold.cache_bytes / WINDOW_CACHE_SHARE, WINDOW_BYTES_MIN), WINDOW_BYTES_MAX);
+    return self->window_versions >= WINDOW_VERSIONS || self->window_bytes >= bytes_max ||
+           self->window_large_bytes >= STORE_BATCH_BYTES_MAX;
+}
+
+bool store__window_add(struct store *self, struct store_item *item)
+{
+    struct store_group *group = item->group;
+    if (!follows(group, item))
+        store__window_write(self, group);
+    if (self->touched == NULL)
+        self->window_ends_ns = cold__packs(&self->cold) ? clock_monotonic_ns() + STORE_WINDOW_NS : 0;
+    if (!group->touched) {
+        group->touched = true;
+        group->oldest_time = UINT64_MAX;
+        group->last_deduplicated = 0;
+        group->next_touched = self->touched;
+        self->touched = group;
+    }
+    if (item->type == ITEM_DEDUP) {
+        *(group->first_dedup == NULL ? &group->first_dedup : &group->last_dedup->next) = item;
+        group->last_dedup = item;
+        group->last_deduplicated = MAX(group->last_deduplicated, item->upto);
+    } else {
+        add_entry(group, item);
+    }
+    self->window_versions += versions_of(item);
+    self->window_large_bytes += large_bytes_of(item);
+    self->window_bytes += item->cost;
+    return is_full(self);
+}

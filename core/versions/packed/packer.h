@@ -1,0 +1,95 @@
+/* How the index thread writes and rewrites pages and blocks. These functions add to the store's batch, which reads do
+ * not see: the caller writes it before the same key or span is changed again. Private to core/versions. */
+#ifndef VERSIONS_PACKED_PACKER_H
+#define VERSIONS_PACKED_PACKER_H
+
+#include "core/versions/cold/cursor.h"
+#include "core/versions/packed/span.h"
+
+#define PACKER_ROWS          (3 * PAGE_ROWS_MAX)
+#define PACKER_SCRATCH_BYTES (SPAN_SLOTS * SPAN_ENTRY_BYTES_MAX)
+
+struct store;
+struct store_group;
+struct store_item;
+
+struct packer {
+    void *compressor;
+    /* tidy.c */
+    uint64_t tidy_ns; /* of the next step; UINT64_MAX: no span is untidy */
+    uint64_t lap_ns;  /* of the next walk over the untidy spans, while one is under way */
+    uint32_t tidy_group;
+    uint64_t tidy_revision;
+    /* merge.c */
+    struct bytes due_keys;
+    struct unmerged *unmerged;
+    uint64_t calm_ns;       /* from then on, unless another busy window comes first */
+    uint64_t garbage_bytes; /* that merges have left in the tables */
+    bool was_busy;
+
+    struct page_row rows[PACKER_ROWS];
+    uint8_t scratch[PACKER_SCRATCH_BYTES];
+};
+
+/* ---- pages.c ---- */
+
+/* Stores consecutive versions that no page has. With `more`, it leaves out the last rows, which may not fill a page.
+ * Returns how many it stored. */
+size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
+                 size_t count, bool more);
+/* Deletes the page that holds exactly these rows. */
+void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
+                  size_t count);
+
+/* Removes versions from pages, each of which it rewrites once. */
+struct page_trimmer {
+    struct store *store;
+    struct cursor cursor; /* in the page that is being trimmed */
+    bool open;
+    bool removed[PAGE_ROWS_MAX];
+};
+void page_trimmer_init(struct page_trimmer *self, struct store *store, uint32_t group);
+/* A key's versions must come together and in order. */
+enum sluice_status page_trimmer_remove(struct page_trimmer *self, struct slice key, uint64_t number) SLUICE_MUST_CHECK;
+/* Rewrites the last page. */
+void page_trimmer_deinit(struct page_trimmer *self);
+
+/* ---- merge.c ---- */
+
+/* A window has brought `count` versions of the key, up to this one. */
+void merge_note(struct store *store, uint32_t group, struct slice key, uint64_t number,
+                const struct cold_record *record, size_t count);
+/* After a window with so many versions was written. Writes the batch. */
+void merge_after_window(struct store *store, uint64_t versions);
+/* When merge_step has work; UINT64_MAX: never. */
+uint64_t merge_due_ns(const struct packer *self);
+/* Some milliseconds of work. Writes the batch. */
+void merge_step(struct store *store);
+void merge_deinit(struct packer *self);
+
+/* ---- blocks.c ---- */
+
+/* Chooses the form of the batch's entries, and writes and syncs their file blocks. Returns the bytes written. */
+uint64_t blocks_prepare(struct store *store);
+/* The blocks and directories of the group's entries. */
+void blocks_encode(struct store *store, struct store_group *group);
+/* A large batch of small values, encoded by column for a record of its own. Empty: it is stored as it is. */
+struct slice blocks_shrink(struct store *store, const struct store_item *item);
+/* Adds table blocks of these entries, whose slots have no block. */
+void blocks_put_table(struct store *store, struct span *span, const struct entry *entries, size_t count);
+/* Deletes a block, and takes it out of its slots. */
+void blocks_delete(struct store *store, struct span *span, size_t head);
+/* Moves an entry, or the mark of its loss, to a record of its own. */
+void blocks_move_out(struct store *store, struct span *span, const struct entry *entry);
+/* Stores the directory without the blocks that have no entry left. `untidy`: also have the others rewritten. */
+void blocks_put_span(struct store *store, struct span *span, bool untidy);
+void blocks_deinit(struct packer *self);
+
+/* ---- tidy.c ---- */
+
+/* Has the span's blocks rewritten soon, also after a restart. */
+void tidy_request(struct store *store, struct span *span);
+/* Rewrites some spans that are due, or with `all` some of all untidy ones. Writes the batch. True: there are more. */
+bool tidy_step(struct store *store, bool all);
+
+#endif

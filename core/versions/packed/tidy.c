@@ -1,0 +1,171 @@
+/* Rewrites the blocks of a span that has lost entries, or that several windows have filled.
+ *
+ * Table blocks are packed anew. The entries that are left in a file block move to records of their own, so none is
+ * copied twice. A span waits until it has not changed for a while, because retention usually goes on to remove all of
+ * it. No removed entry stays for good: a later purge of its key could not find it. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/base/clock.h"
+#include "core/base/log/log.h"
+#include "core/versions/cold/store__.h"
+
+#define DELAY_NS   (5 * NS_PER_S)
+#define RETRY_NS   (60 * NS_PER_S) /* after a read error */
+#define LAP_GAP_NS NS_PER_S        /* at least, between two walks over spans that are not due */
+#define STEP_NS    (2 * NS_PER_MS)
+
+static void wake_at(struct packer *self, uint64_t due_ns)
+{
+    self->tidy_ns = MIN(self->tidy_ns, due_ns);
+    self->lap_ns = MIN(self->lap_ns, due_ns);
+}
+
+static void put_mark(struct store *store, uint32_t group, uint64_t revision, uint64_t due_ns)
+{
+    cold_key key;
+    rocksdb_writebatch_put(store->batch, (const char *)key, span_key(key, 'H', group, revision), (const char *)&due_ns,
+                           sizeof(due_ns));
+    wake_at(store->packer, due_ns);
+}
+
+void tidy_request(struct store *store, struct span *span)
+{
+    span->flags |= SPAN_UNTIDY;
+    put_mark(store, span->group, span->first, (span->flags & SPAN_URGENT) != 0 ? 0 : clock_monotonic_ns() + DELAY_NS);
+}
+
+/* It reads as corrupt from then on as it did before, and a repair can still replace it. */
+static void move_out_lost(struct store *store, struct span *span, size_t slot)
+{
+    const struct entry lost = {.index = span->first + slot, .group = span->group, .lost = true};
+    LOG_ERROR("store", "group=%u revision %llu is corrupt; its next read will ask the other replicas for it",
+              span->group, (unsigned long long)lost.index);
+    blocks_move_out(store, span, &lost);
+}
+
+/* A read error may pass, so only a wrong checksum makes an entry lost. */
+static enum sluice_status dissolve_file_block(struct store *store, struct span *span, size_t head)
+{
+    bool whole = true;
+    for (size_t slot = head; slot < SPAN_SLOTS; slot++)
+        whole = whole && (span->block[slot] != span->block[head] || span->left[slot] > 0);
+    if (whole)
+        return SLUICE_OK;
+    uint8_t *bytes = store->packer->scratch;
+    const uint32_t size = span_file_offset(span, head, SPAN_SLOTS);
+    const bool loaded = span_read_file_block(&store->cold, span, head, 0, size, true, bytes) == SLUICE_OK;
+    enum sluice_status result = SLUICE_OK;
+    for (size_t slot = head; slot < SPAN_SLOTS; slot++) {
+        struct entry entry = {0};
+        if (span->block[slot] != span->block[head] || span->left[slot] == 0)
+            continue;
+        const uint32_t from = span_file_offset(span, head, slot), length = (uint32_t)span->size[slot];
+        enum sluice_status status = SLUICE_IO;
+        if (loaded || span_read_file_block(&store->cold, span, head, from, length, true, bytes + from) == SLUICE_OK)
+            status = span_file_entry(&store->cold, (struct slice){bytes + from, length}, span->group,
+                                     span->first + slot, &entry);
+        if (status == SLUICE_OK)
+            blocks_move_out(store, span, &entry);
+        else if (status == SLUICE_CORRUPT)
+            move_out_lost(store, span, slot);
+        else
+            result = status;
+        buf_unref(entry.body);
+    }
+    store->dropped_bytes += result == SLUICE_OK ? size : 0;
+    return result;
+}
+
+/* Copies the entries that are left to their slots in `entries`, and deletes the block. */
+static enum sluice_status take_table_block(struct store *store, struct span *span, size_t head, struct entry *entries)
+{
+    struct block *block = NULL;
+    enum sluice_status status = span_read_table_block(&store->cold, span, head, &block);
+    for (size_t slot = head; status == SLUICE_OK && slot < SPAN_SLOTS; slot++)
+        if (span->block[slot] == span->block[head] && span->left[slot] > 0)
+            status = block_entry(block, span->first + slot, &entries[slot]);
+    free(block);
+    if (status == SLUICE_OK)
+        blocks_delete(store, span, head);
+    return status;
+}
+
+static enum sluice_status rewrite_blocks(struct store *store, struct span *span)
+{
+    struct entry entries[SPAN_SLOTS] = {0}, taken[SPAN_SLOTS];
+    enum sluice_status result = SLUICE_OK;
+    size_t count = 0;
+    for (size_t slot = 0; slot < SPAN_SLOTS; slot++) {
+        enum sluice_status status = SLUICE_OK;
+        if (span_is_head(span, slot))
+            status = span_in_file(span, slot) ? dissolve_file_block(store, span, slot)
+                                              : take_table_block(store, span, slot, entries);
+        result = result != SLUICE_OK ? result : status;
+        if (span->block[slot] == 0 && span->left[slot] > 0)
+            taken[count++] = entries[slot];
+    }
+    blocks_put_table(store, span, taken, count);
+    for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
+        buf_unref(entries[slot].body);
+    return result;
+}
+
+static void tidy_span(struct store *store, uint32_t group, uint64_t revision)
+{
+    cold_key key;
+    struct span span;
+    enum sluice_status status = span_read(&store->cold, group, revision, &span);
+    if (status == SLUICE_OK) {
+        status = rewrite_blocks(store, &span);
+        span.flags = status == SLUICE_OK ? 0 : span.flags;
+        blocks_put_span(store, &span, false);
+    }
+    if (status == SLUICE_OK) {
+        rocksdb_writebatch_delete(store->batch, (const char *)key, span_key(key, 'H', group, revision));
+        return;
+    }
+    LOG_WARN("store", "group=%u the blocks from revision %llu on cannot be rewritten yet: %s", group,
+             (unsigned long long)revision, sluice_status_text(status));
+    put_mark(store, group, revision, clock_monotonic_ns() + RETRY_NS);
+}
+
+bool tidy_step(struct store *store, bool all)
+{
+    struct packer *self = store->packer;
+    struct cold_range range = {.end = "I", .end_size = 1};
+    struct slice name, stored;
+    const uint64_t now = clock_monotonic_ns();
+    if (!store__has_upkeep_room(store)) {
+        self->tidy_ns = now + LAP_GAP_NS;
+        return false;
+    }
+    if (self->tidy_group == 0 && self->tidy_revision == 0)
+        self->lap_ns = UINT64_MAX;
+    range.from_size = span_key(range.from, 'H', self->tidy_group, self->tidy_revision);
+    cold__range_open(&range, &store->cold, false);
+    bool more = false;
+    for (rocksdb_iter_seek_to_first(range.iterator); !more && cold__range_at(&range, &name, &stored);
+         rocksdb_iter_next(range.iterator)) {
+        uint64_t due_ns = 0;
+        memcpy(&due_ns, stored.data, MIN(stored.size, sizeof(due_ns)));
+        (void)cold__group_at(range.iterator, 'H', &self->tidy_group);
+        self->tidy_revision = cold__key_revision(name) + SPAN_SLOTS;
+        /* A time far ahead is from before a reboot. */
+        if (all || due_ns <= now || due_ns > now + RETRY_NS)
+            tidy_span(store, self->tidy_group, cold__key_revision(name));
+        else
+            wake_at(self, MAX(due_ns, now + LAP_GAP_NS));
+        more = clock_monotonic_ns() >= now + STEP_NS;
+    }
+    if (cold__range_close(&range, &store->cold) != SLUICE_OK)
+        wake_at(self, now + RETRY_NS);
+    self->tidy_ns = more ? 0 : self->lap_ns;
+    if (!more)
+        self->tidy_revision = self->tidy_group = 0;
+    if (!store__write_upkeep(store, "rewriting blocks"))
+        return false;
+    store__ask_space_back(store, 0);
+    return more;
+}
