@@ -9,9 +9,11 @@
 #include "core/rdma/tcp/tcp__stream.h"
 
 #define CHUNK_BYTES         (16u << 10)
-#define SPARE_MAX           64u
-#define REFERENCE_BYTES_MIN 4096u /* a smaller payload is cheaper to copy than to reference */
+#define WIDE_CHUNK_BYTES    (6 * CHUNK_BYTES) /* holds a full message of 1 KiB entries */
+#define SPARE_MAX           64u               /* times CHUNK_BYTES */
+#define REFERENCE_BYTES_MIN 4096u             /* a smaller payload is cheaper to copy than to reference */
 #define DIRECT_BYTES_MIN    (16u << 10)
+#define DIRECT_PIECE_MIN    2048u       /* on average; many small entries are better sent together with what follows */
 #define BATCH_BYTES_MAX     (64u << 10) /* the receiver sees a run of frames when it is complete */
 #define VECTORS_MAX         64
 #define STAGING_BYTES       (64u << 10)
@@ -38,12 +40,15 @@ struct tcp__chunk {
 static struct tcp__chunk *chunk_create(struct fabric *self, uint32_t capacity)
 {
     struct tcp__chunk *chunk = NULL;
-    if (capacity <= CHUNK_BYTES && self->spare) {
+    if (capacity <= WIDE_CHUNK_BYTES && self->spare) {
         chunk = self->spare;
         self->spare = chunk->next;
-        self->spare_count--;
-    } else {
-        capacity = capacity < CHUNK_BYTES ? CHUNK_BYTES : capacity;
+        self->spare_count -= chunk->capacity / CHUNK_BYTES;
+    }
+    if (!chunk || chunk->capacity < capacity) {
+        free(chunk);
+        if (capacity <= WIDE_CHUNK_BYTES)
+            capacity = capacity <= CHUNK_BYTES ? CHUNK_BYTES : WIDE_CHUNK_BYTES;
         chunk = malloc(sizeof(*chunk) + capacity);
         if (!chunk)
             return NULL;
@@ -68,10 +73,10 @@ static struct tcp__chunk *chunk_reference(struct buf *buf, const uint8_t *data, 
 static void chunk_destroy(struct fabric *self, struct tcp__chunk *chunk)
 {
     buf_unref(chunk->buf);
-    if (chunk->capacity == CHUNK_BYTES && self->spare_count < SPARE_MAX) {
+    if (chunk->capacity != 0 && chunk->capacity <= WIDE_CHUNK_BYTES && self->spare_count < SPARE_MAX) {
         chunk->next = self->spare;
         self->spare = chunk;
-        self->spare_count++;
+        self->spare_count += chunk->capacity / CHUNK_BYTES;
         return;
     }
     free(chunk);
@@ -280,7 +285,7 @@ enum sluice_status tcp__place(struct fabric_link *link, const struct ring__plan 
         }
     }
     if (!tcp->out_first && !tcp->blocked && !tcp->session && !reference && plan->payload_size >= DIRECT_BYTES_MIN &&
-        pieces <= VECTORS_MAX)
+        pieces <= VECTORS_MAX && plan->payload_size / pieces >= DIRECT_PIECE_MIN)
         return place_direct(link, plan, message, offset);
     if (tcp->batch && tcp->batch_bytes >= BATCH_BYTES_MAX)
         batch_end(link);
