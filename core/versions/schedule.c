@@ -242,10 +242,10 @@ void schedule_deinit(struct schedule *self)
 
 /* ---- When a key is due ---- */
 
-void schedule_note(struct schedule *self, struct slice key, uint64_t number, uint64_t time, uint32_t flags)
+bool schedule_note(struct schedule *self, struct slice key, uint64_t number, uint64_t time, uint32_t flags)
 {
     if (!self->active)
-        return;
+        return true;
     struct schedule_due due = never();
     if (self->age.keep != 0 && (number > 1 || (flags & VERSION_TOMBSTONE) != 0))
         due.at[SCHEDULE_AGE] = time;
@@ -253,6 +253,7 @@ void schedule_note(struct schedule *self, struct slice key, uint64_t number, uin
         due.at[SCHEDULE_COUNT] = time;
     if (precedes_scan(self, &due))
         update(self, key, &due, false);
+    return number > MAX(self->count.keep, 1);
 }
 
 struct schedule_due schedule_due(const struct schedule *self, const struct schedule_visit *visit,

@@ -46,8 +46,9 @@ struct schedule {
 bool schedule_release(struct schedule *self, int64_t *steps);
 void schedule_deinit(struct schedule *self);
 
-/* Call it for every version that sweeps can see from now on. */
-void schedule_note(struct schedule *self, struct slice key, uint64_t number, uint64_t time, uint32_t flags);
+/* Call it for every version that sweeps can see from now on. True: the key's later versions need no call until it has
+ * been visited. */
+bool schedule_note(struct schedule *self, struct slice key, uint64_t number, uint64_t time, uint32_t flags);
 /* Makes the next pass scan all keys. */
 void schedule_rescan(struct schedule *self);
 

@@ -31,6 +31,10 @@
 #define RELEASES_MAX     2u    /* chunks per arena_tend: 0.3 ms with small pages */
 #define COLLECTS_MAX     1024u /* blocks per call */
 
+#define LINE_BYTES         64u
+#define PREFETCH_BYTES_MIN 512u
+#define PREFETCH_BYTES_MAX 2048u
+
 #define FREE 1u
 
 struct block {
@@ -265,6 +269,15 @@ static bool collect(void)
     return arena.collecting != NULL;
 }
 
+/* Values often have one size, and memory that retention has freed is in no cache. */
+static inline void prefetch_next(const struct heap *heap, uint32_t size)
+{
+    struct place at;
+    const char *next = (const char *)find(heap, size, &at);
+    for (uint32_t offset = 0; next != NULL && offset < size + LINE_BYTES; offset += LINE_BYTES)
+        __builtin_prefetch(next + offset, 1);
+}
+
 void *arena_allocate(size_t bytes)
 {
     if (!is_owner || bytes > ARENA_BYTES_MAX)
@@ -293,6 +306,8 @@ void *arena_allocate(size_t bytes)
         enlist(heap, block_at(block, size), whole - size);
     else
         block_at(block, size)->before = 0;
+    if (size >= PREFETCH_BYTES_MIN && size <= PREFETCH_BYTES_MAX)
+        prefetch_next(heap, size);
     return &block->next;
 }
 

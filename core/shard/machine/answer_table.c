@@ -1,6 +1,16 @@
 #include "core/shard/machine/answer_table.h"
 
-#define BUCKETS_FIRST 32u
+#define BUCKETS_FIRST 16u
+
+/* Without memory, answers are allocated singly. */
+static void add_block(struct answer_table *self)
+{
+    self->block = malloc(ANSWER_SPARES_MAX * sizeof(*self->block));
+    for (uint32_t i = ANSWER_SPARES_MAX; self->block != NULL && i-- > 0; self->spare_count++) {
+        self->block[i].next = self->spares;
+        self->spares = &self->block[i];
+    }
+}
 
 bool answer_table_grow(struct answer_table *self)
 {
@@ -15,6 +25,8 @@ bool answer_table_grow(struct answer_table *self)
     free((void *)self->buckets);
     self->buckets = buckets;
     self->bucket_count = count;
+    if (count == 2 * BUCKETS_FIRST)
+        add_block(self);
     return true;
 }
 
@@ -25,14 +37,17 @@ bool answer_table_release(struct answer_table *self, int64_t *steps)
             return false;
         struct answer *answer = self->oldest;
         self->oldest = answer->newer;
-        free(answer);
+        if (!answer_in_block(self, answer))
+            free(answer);
     }
     while (self->spares != NULL) {
         struct answer *answer = self->spares;
         self->spares = answer->next;
-        free(answer);
+        if (!answer_in_block(self, answer))
+            free(answer);
     }
     free((void *)self->buckets);
+    free(self->block);
     *self = (struct answer_table){0};
     return true;
 }

@@ -42,6 +42,7 @@ struct answer_table {
     struct answer *oldest, *newest;
     struct answer *spares;
     uint32_t spare_count;
+    struct answer *block; /* of a busy shard: ANSWER_SPARES_MAX answers on few pages, which are never freed singly */
 };
 
 /* Doubles the buckets. False: no memory. */
@@ -64,6 +65,20 @@ static inline struct answer *answer_table_find(const struct answer_table *self, 
     return found;
 }
 
+/* The next write will need this answer. NULL is fine. */
+static inline void answer_prefetch(const struct answer *answer)
+{
+    if (answer == NULL)
+        return;
+    __builtin_prefetch(answer, 1);
+    __builtin_prefetch((const void *)&answer->session, 1);
+}
+
+static inline bool answer_in_block(const struct answer_table *self, const struct answer *answer)
+{
+    return self->block != NULL && (uintptr_t)answer - (uintptr_t)self->block < ANSWER_SPARES_MAX * sizeof(*answer);
+}
+
 /* Adds the newest answer. The caller fills in its fact and its session. NULL: no memory. */
 static inline struct answer *answer_table_add(struct answer_table *self, uint8_t kind, const uint64_t id[2])
 {
@@ -73,6 +88,7 @@ static inline struct answer *answer_table_add(struct answer_table *self, uint8_t
     if (answer != NULL) {
         self->spares = answer->next;
         self->spare_count--;
+        answer_prefetch(self->spares);
     } else if ((answer = malloc(sizeof(*answer))) == NULL) {
         return NULL;
     }
@@ -94,13 +110,14 @@ static inline struct answer *answer_table_add(struct answer_table *self, uint8_t
 static inline void answer_table_remove(struct answer_table *self, struct answer *answer)
 {
     struct answer **link = &self->buckets[answer->hash & (self->bucket_count - 1)];
+    answer_prefetch(answer->newer);
     while (*link != answer)
         link = &(*link)->next;
     *link = answer->next;
     *(answer->older != NULL ? &answer->older->newer : &self->oldest) = answer->newer;
     *(answer->newer != NULL ? &answer->newer->older : &self->newest) = answer->older;
     self->count--;
-    if (self->spare_count == ANSWER_SPARES_MAX) {
+    if (self->spare_count >= ANSWER_SPARES_MAX && !answer_in_block(self, answer)) {
         free(answer);
         return;
     }

@@ -3,6 +3,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/machine/machine_prefetch.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
@@ -244,11 +245,28 @@ static uint64_t compact_upto(const struct replica *self)
     return upto > self->compacted ? upto : self->compacted;
 }
 
+/* Prepares for applying the entries from `index` on, and returns the index after them. */
+static uint64_t prefetch(struct replica *self, uint64_t index, uint64_t last)
+{
+    const struct buf *bodies[PREFETCH_KEYS_MAX];
+    uint32_t count = 0;
+    for (; index <= last && count < PREFETCH_KEYS_MAX; index++) {
+        __builtin_prefetch(&pending_slot(self, index)->type);
+        if (slot(self, index)->body != NULL)
+            bodies[count++] = slot(self, index)->body;
+    }
+    if (count > 0 && self->machine != NULL)
+        machine_prefetch(self->machine, bodies, count);
+    return index;
+}
+
 static void effect_stable(struct replica *self, uint64_t stable)
 {
     struct host *host = self->host;
-    uint64_t drained = 0;
+    uint64_t drained = 0, prefetched = 0;
     for (uint64_t index = versions_applied(self->versions, NULL) + 1; index <= stable; index++) {
+        if (index >= prefetched && index < stable)
+            prefetched = prefetch(self, index, stable);
         struct entry *entry = slot(self, index);
         ASSERT(entry->index == index);
         struct machine_outcome outcome = {

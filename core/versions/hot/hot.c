@@ -334,8 +334,9 @@ enum sluice_status hot_apply(struct hot *self, const struct entry *entry, const 
         if (i == 0)
             share += entry->body->size % made_count;
         version_add(self, objects[i], &made[i], entry->body, share);
-        schedule_note(&self->schedule, (struct slice){made[i].key, made[i].key_size}, made[i].version, made[i].time,
-                      made[i].flags);
+        if (!objects[i]->scheduled)
+            objects[i]->scheduled = schedule_note(&self->schedule, (struct slice){made[i].key, made[i].key_size},
+                                                  made[i].version, made[i].time, made[i].flags);
         objects[i]->pending = false;
         objects[i]->referenced = true;
     }

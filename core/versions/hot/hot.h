@@ -85,6 +85,7 @@ struct hot_object {
     uint8_t height;
     bool referenced; /* since the clock's hand last passed */
     bool pending;    /* named by the entry that is being applied */
+    bool scheduled;  /* see schedule_note */
     struct hot_version one;
     struct hot_aside *aside; /* by rising number; over a store until it has them */
     uint32_t aside_count, aside_capacity;

@@ -8,7 +8,8 @@
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
 
-#define SCHEDULE_SHARE 32u /* the schedule may take this part of what the shard holds */
+#define PREFETCH_VERSIONS 8u
+#define SCHEDULE_SHARE    32u /* the schedule may take this part of what the shard holds */
 
 const struct hot_aside *hot_aside_find(const struct hot_object *object, uint64_t number)
 {
@@ -176,6 +177,15 @@ static void drop_oldest(struct hot *self, struct hot_object *object)
     object->first++;
 }
 
+/* Freeing a body touches both its ends, which left the processor's cache long ago. */
+static void prefetch_drop(const struct hot *self, const struct hot_version *version)
+{
+    __builtin_prefetch(version->body, 1);
+    __builtin_prefetch(version->body->data + version->charge, 1);
+    if (version->revision >= self->first)
+        __builtin_prefetch(&hot_slot(self, version->revision)->body, 1);
+}
+
 static enum sluice_status sweep_object(struct hot *self, struct hot_object *object,
                                        const struct versions_retention *retention, uint64_t upto, uint64_t first,
                                        uint32_t *dropped)
@@ -183,7 +193,9 @@ static enum sluice_status sweep_object(struct hot *self, struct hot_object *obje
     struct chain chain = {0};
     if (object->aside_count > 0)
         *dropped += sweep_aside(self, object, retention, upto);
-    while (object->first < first && *dropped < HOT_SWEEP_VERSIONS) {
+    for (uint64_t ahead = object->first; object->first < first && *dropped < HOT_SWEEP_VERSIONS;) {
+        for (; ahead < first && ahead < object->first + PREFETCH_VERSIONS; ahead++)
+            prefetch_drop(self, hot_at(object, ahead));
         struct hot_version *oldest = &object->versions[object->start];
         const struct hot_aside *before = hot_aside_find(object, object->first - 1);
         bool keeps = is_needed(object, retention, &chain, object->first) ||
@@ -240,6 +252,7 @@ static enum sluice_status visit_key(struct hot *self, struct slice key, struct h
     struct schedule_due due = schedule_due_at(SCHEDULE_REVISION, UINT64_MAX);
     if (object != NULL) {
         const uint64_t objects = self->objects, first = first_by_rules(object, retention);
+        object->scheduled = false;
         enum sluice_status status = sweep_object(self, object, retention, upto, first_kept(object, first), dropped);
         if (status != SLUICE_OK || *dropped >= HOT_SWEEP_VERSIONS)
             return status != SLUICE_OK ? status : SLUICE_AGAIN;
