@@ -155,6 +155,13 @@ static int device_write(void *context, int handle, uint64_t offset, const void *
     return 0;
 }
 
+static int device_write_back(void *context, int handle)
+{
+    (void)context;
+    const unsigned flags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    return sync_file_range(handle, 0, 0, flags) == 0 || errno == ENOSYS ? 0 : errno;
+}
+
 static int device_sync(void *context, int handle)
 {
     (void)context;
@@ -197,6 +204,7 @@ struct value_device value_device_directory(char *directory)
                                  .close = device_close,
                                  .read = device_read,
                                  .write = device_write,
+                                 .write_back = device_write_back,
                                  .sync = device_sync,
                                  .punch = device_punch,
                                  .remove = device_remove};

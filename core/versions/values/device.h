@@ -28,6 +28,8 @@ struct value_device {
     int (*read)(void *context, int handle, uint64_t offset, void *data, uint32_t size, bool waits);
     /* Begins on a block, and fills the last one with zeros. Until `sync`, a crash can lose any part of it. */
     int (*write)(void *context, int handle, uint64_t offset, const void *data, uint32_t size);
+    /* Waits until the disk has taken what was written, which does not make it durable. May be NULL. */
+    int (*write_back)(void *context, int handle);
     int (*sync)(void *context, int handle);
     /* A crash can undo these two. */
     int (*punch)(void *context, int handle, uint64_t offset, uint64_t size);

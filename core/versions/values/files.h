@@ -75,6 +75,7 @@ struct value_set {
     bool lost;          /* the body has zeros in place of its values, which could not be read */
     /* Under the files' mutex. */
     bool staged, recorded, findable;
+    bool logged; /* an entry in the WAL waits for it */
     uint32_t refs;
     const struct value_lane *lane;
     TAILQ_ENTRY(value_set) by_age;
@@ -103,6 +104,8 @@ void value_files_unpin(struct value_files *self, uint32_t group, uint64_t epoch,
 /* The group's present entries are void once `ticket` is durable, which value_files_forgotten then reports. */
 void value_files_forget(struct value_files *self, uint32_t group, uint64_t epoch, uint64_t ticket);
 void value_files_forgotten(struct value_files *self, uint64_t ticket);
+/* The WAL has finished a group commit. Staged values leave the disk some time for the next ones. */
+void value_files_note_commit(struct value_files *self);
 
 /* ---- write.c. A value that cannot be written gets no place. ---- */
 

@@ -38,6 +38,7 @@ struct value_lane {
     int handle;
     uint32_t unsynced_bytes;
     bool failed;
+    bool backlog; /* it has taken further sets from its queue */
     uint64_t retry_at_ns;
     void *compressor;
 };
@@ -78,6 +79,7 @@ struct value_files {
     LIST_HEAD(, value_set) buckets[VALUE_BUCKETS];
     struct value_pin *pins;
     atomic_uint void_pins;
+    atomic_uint commits; /* of the WAL */
     struct value_recent *recent;
     struct value_lane lanes[VALUE_LANES];
 };

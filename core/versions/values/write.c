@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 #include <zstd.h>
 
 #include "core/base/clock.h"
@@ -15,6 +16,11 @@
 #define SAMPLE_BYTES (16u << 10)
 #define SAMPLES_MAX  8u
 #define SAMPLE_LEVEL (-1) /* like LZ4, it finds repetitions and does no entropy coding */
+
+#define PACED_BYTES  (128u << 10)
+#define PACED_NS     (500 * NS_PER_MS) /* of one set, so that a long one is done before its leader stops waiting */
+#define PAUSE_NS_MAX (5 * NS_PER_MS)
+#define COMMITS_NS   (10 * NS_PER_MS) /* for so long after a group commit, another is expected */
 
 /* An estimate of the value's size after RocksDB's compression. */
 static uint64_t packed_bytes(struct value_lane *self, const struct value_set *set, const struct value_part *part)
@@ -112,10 +118,53 @@ static bool belongs(struct value_lane *self, const struct value_set *set, const 
            packed_bytes(self, set, part) * 8 > size * 7;
 }
 
+void value_files_note_commit(struct value_files *self)
+{
+    atomic_fetch_add_explicit(&self->commits, 1, memory_order_relaxed);
+}
+
+/* Pacing delays only this set's own client, and so never limits the throughput of several. */
+static bool may_pace(struct value_lane *self, const struct value_set *set)
+{
+    struct value_files *files = self->files;
+    if (self != &files->lanes[VALUE_LANE_LONG] || !files->options.threads || files->options.device.write_back == NULL)
+        return false;
+    pthread_mutex_lock(&files->mutex);
+    const bool awaited = set->logged || self->backlog || !STAILQ_EMPTY(&self->queued);
+    pthread_mutex_unlock(&files->mutex);
+    return !awaited && clock_monotonic_ns() < atomic_load(&self->busy_since_ns) + PACED_NS;
+}
+
+/* A sync of the WAL waits for all that the disk has been given. While the WAL is busy, a staged value therefore goes in
+ * small pieces, and leaves the disk alone for half of the time. */
+static int write_part(struct value_lane *self, const struct value_set *set, const struct value_part *part)
+{
+    const struct value_device *device = &self->files->options.device;
+    const uint8_t *data = set->body->data + part->at;
+    const uint64_t offset = part->span.place.offset;
+    unsigned commits = atomic_load(&self->files->commits);
+    uint32_t done = 0;
+    for (uint64_t busy_until_ns = 0; part->span.size - done > PACED_BYTES && may_pace(self, set); done += PACED_BYTES) {
+        const uint64_t began_ns = clock_monotonic_ns();
+        const unsigned before = commits;
+        commits = atomic_load(&self->files->commits);
+        if (commits != before)
+            busy_until_ns = began_ns + COMMITS_NS;
+        int error = device->write(device->context, self->handle, offset + done, data + done, PACED_BYTES);
+        if (error == 0 && began_ns < busy_until_ns) {
+            error = device->write_back(device->context, self->handle);
+            const uint64_t took_ns = clock_monotonic_ns() - began_ns;
+            (void)nanosleep(&(struct timespec){.tv_nsec = (long)MIN(took_ns, PAUSE_NS_MAX)}, NULL);
+        }
+        if (error != 0)
+            return error;
+    }
+    return device->write(device->context, self->handle, offset + done, data + done, part->span.size - done);
+}
+
 static void append(struct value_lane *self, const struct value_set *set, struct value_part *part)
 {
     struct value_files *files = self->files;
-    const struct value_device *device = &files->options.device;
     const uint32_t padded = roundup(part->span.size, VALUE_BLOCK_BYTES);
     pthread_mutex_lock(&files->mutex);
     struct value_file *file = value__file(files, self->next.file);
@@ -126,9 +175,7 @@ static void append(struct value_lane *self, const struct value_set *set, struct 
     pthread_mutex_unlock(&files->mutex);
     self->next.offset += padded;
     self->unsynced_bytes += padded;
-    (void)succeeded(self, "writing",
-                    device->write(device->context, self->handle, part->span.place.offset, set->body->data + part->at,
-                                  part->span.size));
+    (void)succeeded(self, "writing", write_part(self, set, part));
 }
 
 static bool is_unsynced(const struct value_lane *self, const struct value_part *part)
@@ -222,6 +269,7 @@ static void write_queued(struct value_lane *self)
     while (!STAILQ_EMPTY(&taken)) {
         struct value_set *set = STAILQ_FIRST(&taken);
         STAILQ_REMOVE_HEAD(&taken, in_lane);
+        self->backlog = !STAILQ_EMPTY(&taken);
         atomic_store(&self->busy_since_ns, self->files->options.threads ? clock_monotonic_ns() : 0);
         write_set(self, set);
     }
@@ -241,6 +289,7 @@ struct value_set *value_set_queue(struct value_files *files, struct buf *body, b
         return NULL;
     pthread_mutex_lock(&files->mutex);
     set->staged = set->staged || staged;
+    set->logged = set->logged || !staged;
     if (found == NULL) {
         value__set_make_findable(set);
         set->lane = lane;

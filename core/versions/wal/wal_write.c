@@ -186,6 +186,8 @@ static void publish(struct wal *self)
     const struct wal_progress *now = &self->gathered, *before = &self->progress;
     if (now->all == before->all && now->others == before->others && now->behind_count == before->behind_count)
         return;
+    if (self->values != NULL)
+        value_files_note_commit(self->values);
     if (self->values != NULL && now->all != before->all)
         value_files_forgotten(self->values, now->all);
     pthread_mutex_lock(&self->mutex);
