@@ -12,7 +12,7 @@ WORKDIR /src
 COPY scripts/deps scripts/packages.txt scripts/
 RUN scripts/deps build && rm -rf /var/lib/apt/lists/*
 COPY . .
-RUN make -j"$(nproc)" BUILD=/build CFLAGS=-g0 CXXFLAGS=-g0 install DESTDIR=/stage \
+RUN make -j"$(nproc)" BUILD=/build MODE=lto CFLAGS=-g0 CXXFLAGS=-g0 install DESTDIR=/stage \
     && strip /stage/usr/local/bin/* /stage/usr/local/lib/libsluice.so.*.*
 
 FROM debian:bookworm-slim

@@ -38,7 +38,16 @@ $(out)/libsluice.map: $(out)/libsluice.symbols
 $(shared_library): $(out)/libsluice.map $(foreach d,$(shared_folders),$(call library,$(d)))
 	$(call say,LINK,$@)$(CXX) $(mode) $(LDFLAGS) -shared -pthread -o $@ -Wl,-soname,$(soname),-z,defs,--version-script=$< \
 	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.a,$^) -Wl,--as-needed $(libs)
-all: $(if $(filter release,$(MODE)),$(shared_library))
+all: $(if $(filter release lto,$(MODE)),$(shared_library))
+
+# --- Link-time optimization ------------------------------------------------------------------------------------------
+
+# GCC does not see the symbols that top-level assembly defines. Lambdas gain nothing, and are built as users build them.
+ifeq ($(MODE),lto)
+without_lto := $(patsubst %,$(out)/%.o,$(shell grep -lF .incbin $(call sources,$(folders) cli))) $(out)/gen/console/files.c.o \
+               $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter)
+$(without_lto): private common += -fno-lto
+endif
 
 # --- Manual pages ----------------------------------------------------------------------------------------------------
 
@@ -122,7 +131,7 @@ deb_tree := $(out)/deb/sluice
 deb: ## build Debian packages in build/deb
 	@scripts/deps build package
 	@rm -rf $(out)/deb; mkdir -p $(deb_tree); cp -r packaging/debian $(deb_tree)/
-	@$(MAKE) --no-print-directory -j$(jobs) install DESTDIR=$(call quoted,$(abspath $(deb_tree))/root) PREFIX=/usr SYSCONFDIR=/etc \
+	@$(MAKE) --no-print-directory -j$(jobs) MODE=lto install DESTDIR=$(call quoted,$(abspath $(deb_tree))/root) PREFIX=/usr SYSCONFDIR=/etc \
 	    LIBDIR=/usr/lib/$$(dpkg-architecture -qDEB_HOST_MULTIARCH)
 	@printf 'sluice (%s) unstable; urgency=medium\n\n  * Release %s.\n\n -- %s  %s\n' '$(DEB_VERSION)' '$(version)' \
 	    "$$(sed -n 's/^Maintainer: //p' packaging/debian/control)" "$$(date -R $${SOURCE_DATE_EPOCH:+-d @$$SOURCE_DATE_EPOCH})" >$(deb_tree)/debian/changelog
