@@ -292,7 +292,7 @@ static void found(void *arg, const struct wal_damage *damage)
             (unsigned long long)damage->offset, damage->what);
 }
 
-static void lie(struct sim_node *node)
+static void lie(struct sim_node *node, enum sim_lie kind)
 {
     static const char *const kinds[] = {"",
                                         "has flipped bits",
@@ -300,7 +300,6 @@ static void lie(struct sim_node *node)
                                         "has misdirected a write",
                                         "can't be read in one place",
                                         "has lost a segment"};
-    enum sim_lie kind = sim_values_rot(&node->disk) ? SIM_FLIPPED : sim_device_damage(&node->disk);
     if (kind == SIM_LIE_NONE)
         return;
     node->disk.lied = node->marks_in_doubt = true;
@@ -331,6 +330,9 @@ enum sluice_status sim_disk_mend(void *arg, uint32_t group, uint64_t epoch)
     return wal_mend(((struct sim_node *)arg)->disk.wal, group, epoch);
 }
 
+/* How often a start finds corrupt values, in the runs that have this fault. */
+#define ROT_PPM 700000u
+
 void sim_disk_open(struct sim_node *node)
 {
     struct sim_disk *disk = &node->disk;
@@ -344,7 +346,10 @@ void sim_disk_open(struct sim_node *node)
     if (!disk->lied && random_chance(&sim.random, sim.faults.damage))
         check_damage(node);
     if (sim_fault(sim.faults.lie) && sim_may_lie(node))
-        lie(node);
+        lie(node, sim_device_damage(disk));
+    else if (disk->value_disk != NULL && !sim.memory_only && sim.seed % 3 != 0 && sim_fault(ROT_PPM) &&
+             sim_may_lie(node) && sim_values_rot(disk))
+        lie(node, SIM_FLIPPED);
     const struct wal_options options = {.device = sim_device(disk),
                                         .slice_bytes = SLICE_BYTES,
                                         .values = sim_values_open(disk),

@@ -43,5 +43,5 @@ void sim_values_collect(struct sim_disk *disk)
 
 bool sim_values_rot(struct sim_disk *disk)
 {
-    return disk->value_disk != NULL && random_below(&sim.random, 3) != 0 && value_disk_rot(disk->value_disk, 3) > 0;
+    return disk->value_disk != NULL && value_disk_rot(disk->value_disk, 1 + (uint32_t)random_below(&sim.random, 3)) > 0;
 }
