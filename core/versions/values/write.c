@@ -188,9 +188,11 @@ static bool is_unsynced(const struct value_lane *self, const struct value_part *
 static void complete(struct value_lane *self, struct value_queue *sets)
 {
     struct value_files *files = self->files;
+    struct value_queue unwanted = STAILQ_HEAD_INITIALIZER(unwanted);
     bool staged = false;
     pthread_mutex_lock(&files->mutex);
-    for (struct value_set *set = STAILQ_FIRST(sets); set != NULL; set = STAILQ_NEXT(set, in_lane)) {
+    for (struct value_set *set; (set = STAILQ_FIRST(sets)) != NULL;) {
+        STAILQ_REMOVE_HEAD(sets, in_lane);
         for (uint32_t i = 0; i < set->count; i++)
             if (self->failed && is_unsynced(self, &set->parts[i]))
                 value__unplace(files, &set->parts[i]);
@@ -198,15 +200,18 @@ static void complete(struct value_lane *self, struct value_queue *sets)
         atomic_store(&set->done, true);
         staged = staged || set->staged;
         files->pending -= is_queued(self);
+        if (set->refs > 1)
+            set->refs--;
+        else
+            STAILQ_INSERT_TAIL(&unwanted, set, in_lane);
     }
     files->dead_bytes += self->failed ? self->unsynced_bytes : 0;
-    if (is_queued(self) && files->done != NULL && !STAILQ_EMPTY(sets))
+    if (is_queued(self) && files->done != NULL)
         files->done(files->done_arg, staged);
     pthread_cond_broadcast(&files->progress);
     pthread_mutex_unlock(&files->mutex);
-    while (!STAILQ_EMPTY(sets)) {
-        struct value_set *set = STAILQ_FIRST(sets);
-        STAILQ_REMOVE_HEAD(sets, in_lane);
+    for (struct value_set *set; (set = STAILQ_FIRST(&unwanted)) != NULL;) {
+        STAILQ_REMOVE_HEAD(&unwanted, in_lane);
         value_set_release(set);
     }
 }
