@@ -314,11 +314,8 @@ enum sluice_status cold_by_time(const struct cold *self, uint32_t group, struct 
 /* The same where the time of version `above` is known, and is later than `time`: saves the search for the newest. */
 enum sluice_status cold_before(const struct cold *self, uint32_t group, struct slice key, uint64_t time, uint64_t above,
                                uint64_t above_time, bool with_value, struct version *out) SLUICE_MUST_CHECK;
-/* cold_retain.c. The lowest number that the rules keep, as far as the store can tell. */
-enum sluice_status cold__first_kept(const struct cold *self, uint32_t group, struct slice key,
-                                    const struct versions_retention *retention, uint64_t *first) SLUICE_MUST_CHECK;
-/* Where numbers have gaps, between what holds keep and the rest: the newest version with time <= `time`, from the
- * oldest one on. */
+/* cold_retain.c. Where numbers have gaps, between what holds keep and the rest: the newest version with time <= `time`,
+ * from the oldest one on. */
 enum sluice_status cold__aside_at(const struct cold *self, uint32_t group, struct slice key, uint64_t time,
                                   uint64_t below, uint64_t *number) SLUICE_MUST_CHECK;
 /* Versions of the span (inclusive numbers); false in *more when `visit` stopped it. */

@@ -27,6 +27,8 @@
 #define STORE_GATHER_BUSY_NS 64000000
 /* The longest that an entry waits in the window. */
 #define STORE_WINDOW_NS UINT64_C(1000000000)
+/* So many bytes usually hold an entry's first key, and an item's version and facts. */
+#define STORE_HEAD_BYTES 256u
 /* Versions or facts that are sorted at a time. */
 #define STORE_SORTED_MAX 32768u
 
@@ -43,6 +45,7 @@ struct store_group {
     uint64_t epoch;
     _Atomic uint64_t indexed;
     atomic_int sweep, floor_sweep; /* enum store_sweep */
+    _Atomic uint64_t sweep_at_ns;  /* no pass begins before */
     /* Under the store's mutex. */
     uint64_t flushing; /* the flush under way covers up to here */
     uint64_t durable;
@@ -53,6 +56,7 @@ struct store_group {
     uint64_t ingested;               /* of snapshots, up to here; 0: nothing since the last batch */
     uint64_t marked;                 /* the last revision of a snapshot that a mark was made for */
     struct store_item *first, *last; /* its entries in the window */
+    struct store_item *trailing;     /* the first of those that has no `ahead` */
     struct store_item *first_dedup, *last_dedup;
     uint64_t last_deduplicated;          /* the highest revision of those */
     uint64_t oldest_time;                /* of its versions in the window */
@@ -61,7 +65,8 @@ struct store_group {
     uint64_t compacted;                  /* below, no entry without versions is left */
     bool touched;
     struct store_group *next_touched;
-    struct hot_place swept; /* the next object that a scan visits */
+    struct hot_place swept;          /* the next object that a scan visits */
+    uint64_t swept_written, pass_ns; /* `written` after the last pass, and the processor time of this one */
     struct schedule schedule;
     uint64_t schedule_bytes; /* its part of the store's sum */
 };
@@ -110,7 +115,9 @@ enum item_type {
 struct store_item {
     enum item_type type;
     struct store_group *group;
-    struct store_item *next; /* of the group, in a batch */
+    struct store_item *next;        /* of the group, in a batch */
+    const void *ahead, *ahead_body; /* of a later one, for prefetching */
+    uint32_t body_size;
     bool *reached; /* ITEM_BARRIER, ITEM_ERASE, ITEM_FINISH, ITEM_REPAIR: set under the store's mutex when the index
                       thread has come here */
     struct entry entry;  /* one reference */
@@ -131,6 +138,16 @@ struct store_item {
     uint32_t facts_size;
     struct item_made made[]; /* then the facts: struct item_fact, name, value, each */
 };
+
+/* A window is larger than the processor's caches, and each walk over it would wait for memory at every item. */
+static inline struct store_item *store__next(const struct store_item *item, size_t body_bytes)
+{
+    for (size_t at = 0; item->ahead != NULL && at < sizeof(*item) + STORE_HEAD_BYTES; at += 64)
+        __builtin_prefetch((const char *)item->ahead + at);
+    for (size_t at = 0; item->ahead_body != NULL && at < body_bytes; at += 64)
+        __builtin_prefetch((const char *)item->ahead_body + at);
+    return item->next;
+}
 
 static inline struct slice store__made_key(const struct store_item *item, const struct item_made *made)
 {
@@ -254,7 +271,8 @@ struct store_version {
     uint64_t number, revision, time, object_time;
     uint32_t value_size;
     uint16_t flags;
-    bool packed, alone; /* in its page */
+    bool packed;
+    uint8_t row, rows; /* of its page */
 };
 struct store_drop {
     struct store *store;
@@ -262,7 +280,13 @@ struct store_drop {
     enum sluice_status status; /* not OK: no further version is dropped */
     uint64_t count, bytes;
     struct bytes entries;
-    struct page_trimmer trimmer;
+    /* The page that is losing versions. */
+    uint64_t first;
+    uint32_t rows, removed_count;
+    bool removed[PAGE_ROWS_MAX];
+    struct store_version run; /* the first removed version that is in the page's run */
+    struct hot_place key;
+    struct cursor cursor;
 };
 void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group);
 /* A key's versions must come together and in order. */

@@ -86,7 +86,7 @@ static void write_versions(struct store *self, uint32_t count)
 static void encode_versions(struct store *self, const struct store_group *group)
 {
     uint32_t count = 0;
-    for (struct store_item *item = group->first; item != NULL; item = item->next)
+    for (struct store_item *item = group->first; item != NULL; item = store__next(item, STORE_HEAD_BYTES))
         for (uint32_t i = 0; i < item->made_count; i++) {
             struct item_made *made = &item->made[i];
             if (made->stored)
@@ -124,7 +124,7 @@ static void write_facts(struct store *self, uint32_t group, uint32_t count)
 static void encode_facts(struct store *self, const struct store_group *group)
 {
     uint32_t count = 0;
-    for (const struct store_item *item = group->first; item != NULL; item = item->next) {
+    for (const struct store_item *item = group->first; item != NULL; item = store__next(item, 0)) {
         const uint8_t *at = (const uint8_t *)&item->made[item->made_count], *end = at + item->facts_size;
         while (at < end) {
             struct item_fact head;
@@ -145,7 +145,7 @@ static void encode_facts(struct store *self, const struct store_group *group)
 
 void store__group_encode(struct store *self, struct store_group *group)
 {
-    for (const struct store_item *item = group->first; item != NULL; item = item->next)
+    for (const struct store_item *item = group->first; item != NULL; item = store__next(item, 0))
         store__item_encode(self, item);
     blocks_encode(self, group);
     encode_versions(self, group);

@@ -15,36 +15,79 @@ struct dropped {
 
 void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group)
 {
-    memset(self, 0, offsetof(struct store_drop, trimmer));
+    memset(self, 0, offsetof(struct store_drop, cursor));
     self->store = store;
     self->group = group;
-    page_trimmer_init(&self->trimmer, store, group);
+    cursor_init(&self->cursor, &store->cold, group, store->cold.point);
+}
+
+static void delete_place(const struct store_drop *self, enum cold_clock_kind kind, const struct store_version *version)
+{
+    cold_key name;
+    const struct slice key = {self->key.key, self->key.size};
+    rocksdb_writebatch_delete(self->store->batch, (const char *)name,
+                              cold__clock_key(name, self->group, key, kind, version->object_time, version->number));
+}
+
+/* If the page cannot be read again, its versions stay, and so do their entries. */
+static void trim_page(struct store_drop *self, struct slice key)
+{
+    struct cursor *cursor = &self->cursor;
+    cursor_seek(cursor, key, self->first);
+    if (cursor_in(cursor, key) && cursor->page.first == self->first && cursor_row(cursor) != NULL) {
+        pages_trim(self->store, cursor, self->removed);
+        return;
+    }
+    const enum sluice_status status = cursor_status(cursor);
+    self->status = status != SLUICE_OK ? status : SLUICE_CORRUPT;
+    self->count -= self->removed_count;
+}
+
+static void end_page(struct store_drop *self)
+{
+    cold_key name;
+    const struct slice key = {self->key.key, self->key.size};
+    if (self->removed_count == 0)
+        return;
+    if (self->removed_count < self->rows) {
+        trim_page(self, key);
+    } else {
+        rocksdb_writebatch_delete(self->store->batch, (const char *)name,
+                                  cold__index_key(name, self->group, key, self->first));
+        if (self->run.number != 0)
+            delete_place(self, COLD_CLOCK_RUNS, &self->run);
+    }
+    memset(self->removed, 0, sizeof(self->removed));
+    self->run.number = self->removed_count = 0;
 }
 
 void store__drop_version(struct store_drop *self, struct slice key, const struct store_version *version)
 {
-    struct store *store = self->store;
     const struct dropped dropped = {version->revision, version->time, version->value_size};
-    const bool in_run = version->packed && page_in_run(version->flags);
     cold_key name;
+    if (version->number - version->row != self->first || key.size != self->key.size ||
+        memcmp(key.data, self->key.key, key.size) != 0) {
+        end_page(self);
+        self->first = version->number - version->row;
+        self->rows = version->rows;
+        self->key.size = key.size;
+        memcpy(self->key.key, key.data, key.size);
+    }
     if (self->status == SLUICE_OK)
-        self->status = bytes_reserve(&self->entries, sizeof(dropped));
-    if (self->status == SLUICE_OK && !version->alone)
-        self->status = page_trimmer_remove(&self->trimmer, key, version->number);
+        self->status = bytes_append(&self->entries, &dropped, sizeof(dropped));
     if (self->status != SLUICE_OK)
         return;
-    self->status = bytes_append(&self->entries, &dropped, sizeof(dropped));
-    size_t size = cold__index_key(name, self->group, key, version->number);
-    records_forget(store->cold.records, (struct slice){name, size});
-    if (version->alone)
-        rocksdb_writebatch_delete(store->batch, (const char *)name, size);
-    if (in_run ? version->alone : version_is_clocked(version->flags)) {
-        size = cold__clock_key(name, self->group, key, in_run ? COLD_CLOCK_RUNS : cold__clock_of(version->flags),
-                               version->object_time, version->number);
-        rocksdb_writebatch_delete(store->batch, (const char *)name, size);
-    }
+    ASSERT(!self->removed[version->row]);
+    self->removed[version->row] = true;
+    self->removed_count++;
     self->count++;
-    self->bytes += version->value_size + (version->alone ? RECORD_COST : PACKED_COST);
+    self->bytes += version->value_size + (version->rows == 1 ? RECORD_COST : PACKED_COST);
+    records_forget(self->store->cold.records,
+                   (struct slice){name, cold__index_key(name, self->group, key, version->number)});
+    if (version->packed && page_in_run(version->flags))
+        self->run = self->run.number == 0 ? *version : self->run;
+    else if (version_is_clocked(version->flags))
+        delete_place(self, cold__clock_of(version->flags), version);
 }
 
 /* The previous release needs the marks to search quickly. */
@@ -115,7 +158,8 @@ static int by_revision(const void *left, const void *right)
 void store__drop_end(struct store_drop *self, bool purge)
 {
     struct dropped *versions = (struct dropped *)(void *)self->entries.data;
-    page_trimmer_deinit(&self->trimmer);
+    end_page(self);
+    cursor_deinit(&self->cursor);
     if (self->count > 0)
         qsort(versions, self->count, sizeof(*versions), by_revision);
     for (size_t from = 0, to = 0; from < self->count; from = to) {

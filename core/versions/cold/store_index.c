@@ -147,6 +147,8 @@ static void control(struct store *self, struct store_item *item)
         store__run_repair(self, item);
     else if (item->type == ITEM_TIDY && !failed(self))
         tidy_all(self);
+    if (item->group != NULL) /* the caller wants the group brought up to date */
+        atomic_store(&item->group->sweep_at_ns, 0);
     if (item->type == ITEM_ERASE || item->type == ITEM_FINISH)
         store__forget_schedule(item->group);
     pthread_mutex_lock(&self->mutex);

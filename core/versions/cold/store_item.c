@@ -49,6 +49,7 @@ struct store_item *store__item_create(struct store_group *group, const struct en
         .group = group,
         .entry = *entry,
         .cost = size + (entry->body == NULL ? 0 : entry->body->size),
+        .body_size = entry->body == NULL ? 0 : entry->body->size,
         .versions = made_count,
         .made_count = made_count,
         .facts_size = (uint32_t)facts_size,
@@ -224,7 +225,7 @@ void store__item_encode(struct store *self, const struct store_item *item)
     /* A snapshot has gaps: there each first entry of a run is marked. */
     bool mark = item->type == ITEM_INGEST ? entry->index / COLD_MARK_EVERY != group->marked / COLD_MARK_EVERY
                                           : entry->index % COLD_MARK_EVERY == 0;
-    if (mark || (entry->body != NULL && entry->body->size >= COLD_MARK_BYTES && item->values == NULL)) {
+    if (mark || (item->body_size >= COLD_MARK_BYTES && item->values == NULL)) {
         size_t size = cold__mark_key(key, group->group, entry->time, entry->index);
         rocksdb_writebatch_put(self->batch, (const char *)key, size, "", 0);
         group->marked = entry->index;

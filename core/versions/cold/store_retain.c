@@ -3,7 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
+#include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/cold/store__.h"
@@ -11,15 +13,20 @@
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
 
-#define SWEEP_OBJECTS     1024u
-#define SWEEP_VERSIONS    4096u
-#define VISIT_STEPS       8u /* a visit with searches costs at least so many steps to the next record */
-#define SHORT_VERSIONS    8u /* a scan reads a history of up to this length without a search */
-#define SCHEDULE_SHARE    4u /* all schedules may take this part of the store's cache size */
-#define MARKS             8192u
-#define MARK_NUMBER_MIN   32u /* below, a key has too few deleted records to matter */
-#define MARK_USES         256u
-#define RECLAIM_BYTES_MIN (64u << 20) /* dropped: then the space is asked back */
+#define SWEEP_OBJECTS   1024u
+#define SWEEP_VERSIONS  4096u
+#define VISIT_STEPS     8u /* a visit with searches costs at least so many steps to the next record */
+#define SHORT_VERSIONS  8u /* a scan reads a history of up to this length without a search */
+#define SCHEDULE_SHARE  4u /* all schedules may take this part of the store's cache size */
+#define MARKS           8192u
+#define MARK_NUMBER_MIN 32u /* below, a key has too few deleted records to matter */
+#define MARK_USES       256u
+#define WALK_PAGES      16u /* from a key's oldest version on, before a cutoff is searched for */
+/* A visit costs about the same however many versions it drops, so under load the passes pause. */
+#define PAUSE_ENTRIES     256u           /* written since the last pass */
+#define PAUSE_FACTOR      512u           /* times the processor time of the pass */
+#define PAUSE_NS_MAX      (3 * NS_PER_S) /* less than blocks wait for their rewrite */
+#define RECLAIM_BYTES_MIN (64u << 20)    /* dropped: then the space is asked back */
 
 static enum sluice_status queue_sweep(struct store_group *group, const struct item_sweep *sweep, uint64_t upto,
                                       atomic_int *state)
@@ -46,6 +53,11 @@ enum sluice_status store__sweep(struct store_group *group, const struct versions
     *more = state == SWEEP_RUNS;
     if (state == SWEEP_RUNS || (state == SWEEP_DONE && !restart))
         return SLUICE_OK;
+    if (clock_monotonic_ns() < atomic_load(&group->sweep_at_ns) && !atomic_load(&group->store->space_wanted)) {
+        atomic_store(&group->sweep, SWEEP_MORE);
+        *more = true;
+        return SLUICE_OK;
+    }
     const struct item_sweep sweep = {.retention = *retention};
     enum sluice_status status = queue_sweep(group, &sweep, upto, &group->sweep);
     *more = status != SLUICE_MEMORY;
@@ -134,7 +146,8 @@ static void meet(struct sweep *self, struct slice key, struct store_version *out
                                   .value_size = row->record.value_size,
                                   .flags = row->record.flags,
                                   .packed = self->cursor.page.packed,
-                                  .alone = self->cursor.page.count == 1};
+                                  .row = (uint8_t)(self->cursor.number - self->cursor.page.first),
+                                  .rows = (uint8_t)self->cursor.page.count};
 }
 
 /* What a delta builds on stays with it, back to a whole value. 0: that can't be told. */
@@ -224,14 +237,15 @@ static void meet_oldest(struct sweep *self, struct slice key, struct sweep_mark 
 }
 
 /* From the oldest version on, which is last in the index. What comes after one says until when that was there. */
-static void sweep_object(struct sweep *self, struct slice key, struct schedule_visit *visit)
+static void sweep_object(struct sweep *self, struct slice key, uint64_t oldest, struct sweep_mark *mark,
+                         struct schedule_visit *visit)
 {
     struct store_version version, next;
     struct chain chain = {0};
     bool held_before = false;
     const uint64_t first = back_to_whole(self, key, visit->first);
-    struct sweep_mark *mark = first > MARK_NUMBER_MIN ? mark_of(self, key) : NULL;
-    for (meet_oldest(self, key, mark, &version); version.number != 0; version = next) {
+    cursor_seek(&self->cursor, key, oldest);
+    for (meet(self, key, &version); version.number != 0; version = next) {
         if (mark != NULL && !visit->held) {
             mark->number = version.number;
             mark->time = version.time;
@@ -279,6 +293,7 @@ struct history {
     struct store_version versions[SHORT_VERSIONS + 1];
     uint32_t count;
     bool whole;
+    struct store_version oldest; /* of a visit */
 };
 
 static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out)
@@ -311,18 +326,54 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     return SLUICE_NOT_FOUND;
 }
 
+/* The same for a visit. A cutoff usually lies shortly after the oldest version, or before it. */
+static enum sluice_status search_newest_at(void *arg, uint64_t time, struct retention__newest *out)
+{
+    const struct history *history = arg;
+    const struct store_version *newest = &history->versions[0];
+    struct sweep *self = history->sweep;
+    struct store_version met = history->oldest;
+    struct version found;
+    if (time >= newest->time || time < history->oldest.time)
+        return newest_at(arg, time, out);
+    cursor_seek(&self->cursor, history->key, met.number);
+    for (uint32_t pages = 0; pages < WALK_PAGES && met.number != 0 && self->cursor.valid;
+         pages += met.number == self->cursor.page.first) {
+        if (met.time > time)
+            return SLUICE_OK;
+        *out = (struct retention__newest){met.number, met.time, met.flags};
+        cursor_prev(&self->cursor);
+        meet(self, history->key, &met);
+    }
+    enum sluice_status status =
+        cold_before(&self->cold, self->group, history->key, time, newest->number, newest->time, false, &found);
+    if (status != SLUICE_OK)
+        return status;
+    *out = (struct retention__newest){found.version, found.time, found.flags};
+    version_release(&found);
+    return SLUICE_OK;
+}
+
 /* False: the piece is full, and the next one visits this key again. */
 static bool visit_key(struct sweep *self, struct schedule *schedule, struct slice key)
 {
     struct history history = {.sweep = self, .key = key, .count = 1};
-    struct schedule_visit visit = {0};
-    self->unsure = cold__first_kept(&self->cold, self->group, key, self->retention, &visit.first) != SLUICE_OK;
-    if (!self->unsure && visit.first > 1)
-        sweep_object(self, key, &visit);
-    if (self->drop.count >= SWEEP_VERSIONS)
-        return false;
+    struct schedule_visit visit = {.first = 1};
+    const struct store_version *newest = &history.versions[0];
+    self->unsure = false;
     cursor_seek(&self->cursor, key, UINT64_MAX);
     meet(self, key, &history.versions[0]);
+    struct sweep_mark *mark = newest->number > MARK_NUMBER_MIN ? mark_of(self, key) : NULL;
+    if (newest->number != 0)
+        meet_oldest(self, key, mark, &history.oldest);
+    if (history.oldest.number == 0)
+        self->unsure = cursor_status(&self->cursor) != SLUICE_OK || cursor_in(&self->cursor, key);
+    else if (retention__first_kept(self->retention, search_newest_at, &history, &visit.first) != SLUICE_OK)
+        self->unsure = true;
+    if (!self->unsure && visit.first > 1)
+        sweep_object(self, key, history.oldest.number, mark, &visit);
+    if (self->drop.count >= SWEEP_VERSIONS)
+        return false;
     struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
     if (self->unsure || has_failed(self))
         due = schedule_due_at(SCHEDULE_REVISION, 0);
@@ -400,14 +451,33 @@ void store__forget_schedule(struct store_group *group)
     (void)account_schedule(group);
 }
 
+static uint64_t thread_cpu_ns(void)
+{
+    struct timespec used;
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * NS_PER_S + (uint64_t)used.tv_nsec;
+}
+
+static void end_pass(struct store_group *group)
+{
+    if (group->written - group->swept_written >= PAUSE_ENTRIES)
+        atomic_store(&group->sweep_at_ns, clock_monotonic_ns() + MIN(group->pass_ns * PAUSE_FACTOR, PAUSE_NS_MAX));
+    group->swept_written = group->written;
+    group->pass_ns = 0;
+}
+
 /* True: there is more. A schedule may take half of the memory that the others leave. */
 static bool sweep_piece(struct sweep *self, struct store_group *group)
 {
     struct schedule *schedule = &group->schedule;
     const uint64_t total = self->cold.cache_bytes / SCHEDULE_SHARE, others = account_schedule(group);
+    const uint64_t began_ns = thread_cpu_ns();
     schedule_step(schedule, self->retention, self->upto, total > others ? (total - others) / 2 : 0);
     if (schedule->scanning ? sweep_all(self, schedule, &group->swept) : sweep_due(self, schedule))
         schedule_finish(schedule);
+    group->pass_ns += thread_cpu_ns() - began_ns;
+    if (!schedule->running)
+        end_pass(group);
     return schedule->running;
 }
 
@@ -436,12 +506,14 @@ void store__run_sweep(struct store *self, const struct store_item *item)
     sweep_begin(&sweep, self, group->group);
     sweep.upto = item->upto;
     sweep.retention = &asked.retention;
-    /* Before anything is missing it is said that something may be. */
-    store__progress_encode(self, group, 'R', MIN(item->upto, store__indexed(group)));
     const struct slice key = {asked.key.key, asked.key.size};
     bool more = asked.floor != 0 ? !sweep_floor(&sweep, key, asked.floor, SWEEP_VERSIONS) && !has_failed(&sweep)
                                  : sweep_piece(&sweep, group);
     sweep_end(&sweep, asked.floor != 0);
+    if (has_failed(&sweep))
+        schedule_rescan(&group->schedule);
+    if (sweep.drop.count > 0) /* the same batch says that something may be missing */
+        store__progress_encode(self, group, 'R', MIN(item->upto, store__indexed(group)));
     if (store__write_upkeep(self, "dropping history"))
         store__ask_space_back(self, sweep.drop.bytes);
     atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep, more ? SWEEP_MORE : SWEEP_DONE);
@@ -476,6 +548,7 @@ bool store__stale_encode(struct store *self, const struct store_item *item)
         at += sizeof(head) + head.key_size;
     }
     sweep_end(&sweep, true);
+    status = status != SLUICE_OK ? status : sweep.drop.status;
     self->dropped_bytes += sweep.drop.bytes;
     if (status != SLUICE_OK) {
         rocksdb_writebatch_clear(self->batch);

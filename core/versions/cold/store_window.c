@@ -10,6 +10,7 @@
 #define WINDOW_VERSIONS    32768u
 #define WINDOW_BYTES_MAX   (16u << 20)
 #define WINDOW_BYTES_MIN   (1u << 20)
+#define PREFETCH_REVISIONS 6u
 #define WINDOW_CACHE_SHARE 4u
 /* A packed entry and each of its versions count as so many bytes toward a flush, which bounds the time of a replay. */
 #define REPLAY_BYTES 160u
@@ -26,7 +27,7 @@ static uint64_t versions_of(const struct store_item *item)
 
 static uint64_t large_bytes_of(const struct store_item *item)
 {
-    return item->entry.body != NULL && item->entry.body->size > SPAN_BODY_BYTES_MAX ? item->cost : 0;
+    return item->body_size > SPAN_BODY_BYTES_MAX ? item->cost : 0;
 }
 
 /* Frees the items, and returns what they add to a replay. */
@@ -35,7 +36,7 @@ static uint64_t retire(struct store *self, struct store_item **list)
     uint64_t bytes = 0, replayed = 0;
     while (*list != NULL) {
         struct store_item *item = *list;
-        *list = item->next;
+        *list = store__next(item, STORE_HEAD_BYTES);
         if (!failed(self))
             store__records_written(self, item);
         self->window_versions -= versions_of(item);
@@ -55,7 +56,7 @@ static uint64_t write_records(struct store *self)
     size_t size = 0;
     self->packs = cold__packs(&self->cold);
     uint64_t value_bytes = self->packs ? blocks_prepare(self) : 0;
-    value_bytes += values_write_batch(self);
+    value_bytes += self->window_large_bytes > 0 ? values_write_batch(self) : 0;
     for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
         store__group_encode(self, group);
         if (group->written > 0)
@@ -133,6 +134,13 @@ static void add_entry(struct store_group *group, struct store_item *item)
 {
     *(group->first == NULL ? &group->first : &group->last->next) = item;
     group->last = item;
+    if (group->first == item)
+        group->trailing = item;
+    if (item->entry.index >= group->trailing->entry.index + PREFETCH_REVISIONS) {
+        group->trailing->ahead = item;
+        group->trailing->ahead_body = item->entry.body;
+        group->trailing = group->trailing->next;
+    }
     item->again = item->entry.index <= group->highest;
     group->highest = MAX(group->highest, item->entry.index);
     for (uint32_t i = 0; i < item->made_count; i++)

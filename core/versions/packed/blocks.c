@@ -14,7 +14,7 @@
 #define TABLE_BLOCK_BYTES  (32u << 10) /* of bodies */
 #define FILE_BLOCK_BYTES   (16u << 10) /* at least, since it takes whole disk blocks */
 #define COMPRESSION_LEVEL  (-1)
-#define COMPRESSION_PAUSE  31u /* entries after one that did not shrink */
+#define COMPRESSION_PAUSE  63u /* entries after one that did not shrink */
 
 void blocks_deinit(struct packer *self)
 {
@@ -52,9 +52,9 @@ static enum item_form form_of(const struct store_item *item)
 {
     const struct entry *entry = &item->entry;
     if (entry->lost || item->made_count == 0 || item->made_count > SPAN_VERSIONS_MAX ||
-        entry->body->size > SPAN_BODY_BYTES_MAX)
+        item->body_size > SPAN_BODY_BYTES_MAX)
         return FORM_RECORD;
-    if (sizeof(struct entry_header) + entry->body->size > COLD_TABLE_BYTES_MAX && !is_batch_of_small_values(item))
+    if (sizeof(struct entry_header) + item->body_size > COLD_TABLE_BYTES_MAX && !is_batch_of_small_values(item))
         return FORM_FILE;
     return is_intact(entry) ? FORM_TABLE : FORM_RECORD;
 }
@@ -96,7 +96,7 @@ static struct store_item *next_span(struct store_item *item)
 {
     const uint64_t span = item->entry.index / SPAN_SLOTS;
     while (item != NULL && item->entry.index / SPAN_SLOTS == span)
-        item = item->next;
+        item = store__next(item, 0);
     return item;
 }
 
@@ -135,8 +135,9 @@ static size_t write_file_block(struct store *store, struct store_item *first, co
     size_t bodies = 0, size = 0;
     uint32_t pause = 0;
     for (const struct store_item *item = first; item != end; item = item->next)
-        bodies += item->form == FORM_FILE ? item->entry.body->size : 0;
-    for (struct store_item *item = first; bodies >= FILE_BLOCK_BYTES && item != end; item = item->next)
+        bodies += item->form == FORM_FILE ? item->body_size : 0;
+    for (struct store_item *item = first; bodies >= FILE_BLOCK_BYTES && item != end;
+         item = store__next(item, MIN(item->body_size, SPAN_BODY_BYTES_MAX)))
         if (item->form == FORM_FILE) {
             head = head == NULL ? item : head;
             item->file_bytes = (uint32_t)lay_out(self, &item->entry, self->scratch + size, &pause);
@@ -152,7 +153,8 @@ uint64_t blocks_prepare(struct store *store)
 {
     uint64_t bytes = 0;
     for (struct store_group *group = store->touched; group != NULL; group = group->next_touched) {
-        for (struct store_item *item = group->first; item != NULL; item = item->next) {
+        for (struct store_item *item = group->first; item != NULL;
+             item = store__next(item, item->form == FORM_TABLE ? STORE_HEAD_BYTES : 0)) {
             item->form = form_of(item);
             const enum sluice_status status = item->again ? recognize(store, item) : SLUICE_OK;
             if (status != SLUICE_OK)

@@ -40,19 +40,8 @@ size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t
 /* Deletes the page that holds exactly these rows. */
 void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
                   size_t count);
-
-/* Removes versions from pages, each of which it rewrites once. */
-struct page_trimmer {
-    struct store *store;
-    struct cursor cursor; /* in the page that is being trimmed */
-    bool open;
-    bool removed[PAGE_ROWS_MAX];
-};
-void page_trimmer_init(struct page_trimmer *self, struct store *store, uint32_t group);
-/* A key's versions must come together and in order. */
-enum sluice_status page_trimmer_remove(struct page_trimmer *self, struct slice key, uint64_t number) SLUICE_MUST_CHECK;
-/* Rewrites the last page. */
-void page_trimmer_deinit(struct page_trimmer *self);
+/* Rewrites the cursor's page without these rows. */
+void pages_trim(struct store *store, const struct cursor *cursor, const bool removed[PAGE_ROWS_MAX]);
 
 /* ---- merge.c ---- */
 

@@ -1,6 +1,4 @@
 /* Writes, deletes and trims pages, together with the event-time records of their runs. */
-#include <string.h>
-
 #include "core/versions/cold/store__.h"
 
 /* The key of the run's record, and in `*reach` the distance to its last version. 0: the page has no run. */
@@ -47,49 +45,14 @@ void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_
         rocksdb_writebatch_delete(store->batch, (const char *)name, size);
 }
 
-void page_trimmer_init(struct page_trimmer *self, struct store *store, uint32_t group)
-{
-    self->store = store;
-    self->open = false;
-    cursor_init(&self->cursor, &store->cold, group, store->cold.point);
-}
-
 /* A page has no gaps, so what a hold keeps becomes a page of its own. */
-static void rewrite(struct page_trimmer *self)
+void pages_trim(struct store *store, const struct cursor *cursor, const bool removed[PAGE_ROWS_MAX])
 {
-    const struct cursor *cursor = &self->cursor;
     const struct page *page = &cursor->page;
-    pages_delete(self->store, cursor->group, cursor->key, page->first, page->rows, page->count);
+    pages_delete(store, cursor->group, cursor->key, page->first, page->rows, page->count);
     for (size_t from = 0, to = 0; from < page->count; from = ++to) {
-        while (to < page->count && !self->removed[to])
+        while (to < page->count && !removed[to])
             to++;
-        (void)pages_put(self->store, cursor->group, cursor->key, page->first + from, page->rows + from, to - from,
-                        false);
+        (void)pages_put(store, cursor->group, cursor->key, page->first + from, page->rows + from, to - from, false);
     }
-    self->open = false;
-}
-
-enum sluice_status page_trimmer_remove(struct page_trimmer *self, struct slice key, uint64_t number)
-{
-    struct cursor *cursor = &self->cursor;
-    if (self->open && (!cursor_in(cursor, key) || number - cursor->page.first >= cursor->page.count))
-        rewrite(self);
-    if (!self->open) {
-        cursor_seek(cursor, key, number);
-        if (!cursor_in(cursor, key) || cursor->number != number || cursor_row(cursor) == NULL) {
-            const enum sluice_status status = cursor_status(cursor);
-            return status != SLUICE_OK ? status : SLUICE_CORRUPT;
-        }
-        memset(self->removed, 0, sizeof(self->removed));
-        self->open = true;
-    }
-    self->removed[number - cursor->page.first] = true;
-    return SLUICE_OK;
-}
-
-void page_trimmer_deinit(struct page_trimmer *self)
-{
-    if (self->open)
-        rewrite(self);
-    cursor_deinit(&self->cursor);
 }

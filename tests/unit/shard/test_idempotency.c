@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/shard/machine/machine__.h"
 #include "core/versions/dedup.h"
+#include "protocol/release.h"
 #include "tests/unit/shard/small.h"
 
 struct request {
@@ -47,6 +48,7 @@ static struct store *open_store(const char *path)
     struct store *store = NULL;
     const struct store_options options = {.path = path, .memory = true};
     cr_assert_eq(store_open(&options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
+    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 

@@ -6,6 +6,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/machine/machine.h"
+#include "protocol/release.h"
 #include "tests/unit/shard/small.h"
 
 #define OLD UINT64_C(1000000000) /* long before the small cluster's clock */
@@ -156,6 +157,7 @@ static void start(void)
     small_open(1);
     if (stored) {
         cr_assert_eq(store_open(&options, &small.stores[1], error, sizeof(error)), SLUICE_OK, "%s", error);
+        cr_assert_eq(store_use_format(small.stores[1], release_formats_latest()->store), SLUICE_OK);
         small.options.cache_bytes = 1;
     }
     small_start(1);

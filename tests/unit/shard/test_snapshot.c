@@ -8,6 +8,7 @@
 
 #include "core/shard/machine/machine__.h"
 #include "core/shard/replication/replication__.h"
+#include "protocol/release.h"
 #include "tests/unit/shard/stalls.h"
 
 static uint64_t entries_seen, chunks_seen;
@@ -212,6 +213,7 @@ static struct store *open_store(uint16_t id)
     cr_assert_eq(system(command), 0);
     const struct store_options options = {.path = path};
     cr_assert_eq(store_open(&options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
+    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 
