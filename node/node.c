@@ -12,6 +12,7 @@
 
 #include "core/base/address.h"
 #include "core/base/memory/arena.h"
+#include "core/base/memory/prefault.h"
 #include "core/base/options/precheck.h"
 #include "node/check__.h"
 #include "node/node__.h"
@@ -695,7 +696,8 @@ static void *reactor(void *arg)
 {
     struct node *self = arg;
     pthread_setname_np(pthread_self(), "reactor");
-    (void)arena_attach(); /* a second node in this process uses malloc */
+    if (arena_attach()) /* a second node in this process uses malloc */
+        arena_look_ahead(prefault);
     while (!atomic_load(&self->stopping)) {
         if (log_enabled(LOG_LEVEL_DEBUG))
             measured_round(self);

@@ -7,6 +7,7 @@
 
 #include <stdatomic.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/panic.h"
@@ -25,11 +26,12 @@
 #define MEDIUM_BYTES_MIN (8u << 10)
 #define LARGE_BYTES_MIN  (256u << 10)
 
-#define SMALL_CHUNKS     2u /* a heap's first ones have small pages, so that a node with little data stays small */
-#define SPARE_CHUNKS_MAX 8u /* beyond these, a spare chunk is released for each new one */
-#define SWEEP_NS         NS_PER_S
-#define RELEASES_MAX     2u    /* chunks per arena_tend: 0.3 ms with small pages */
-#define COLLECTS_MAX     1024u /* blocks per call */
+#define SMALL_CHUNKS       2u /* a heap's first ones have small pages, so that a node with little data stays small */
+#define SPARE_CHUNKS_MAX   8u /* beyond these, a spare chunk is released for each new one */
+#define PREPARED_BYTES_MAX (8u << 20)
+#define SWEEP_NS           NS_PER_S
+#define RELEASES_MAX       2u    /* chunks per arena_tend: 0.3 ms with small pages */
+#define COLLECTS_MAX       1024u /* blocks per call */
 
 #define LINE_BYTES         64u
 #define PREFETCH_BYTES_MIN 512u
@@ -57,7 +59,7 @@ struct heap {
 struct region {
     struct region *next;
     struct heap *heap;
-    uint64_t padding;
+    uint64_t prepared; /* chunks that were announced, and not used since */
     uint64_t resident; /* chunks that may have pages */
     uint64_t spare;    /* resident, and wholly within the unused part of a free block */
     uint64_t stale;    /* spare since the last sweep */
@@ -72,6 +74,7 @@ static struct {
     struct region *releasing; /* the next that may have doomed chunks */
     uint64_t sweep_at_ns;
     struct block *collecting; /* taken from `returned`, and not yet freed */
+    void (*prepare)(void *start, size_t bytes);
 } arena;
 
 static _Atomic(struct block *) returned __attribute__((aligned(64))); /* by other threads */
@@ -169,6 +172,7 @@ static void unspare(struct region *region, uint64_t chunks)
     region->spare &= ~chunks;
     region->stale &= ~chunks;
     region->doomed &= ~chunks;
+    region->prepared &= ~chunks;
 }
 
 /* Releases the highest of `chunks`, since a free block is reused from its start. */
@@ -205,6 +209,23 @@ static __attribute__((noinline)) void vacate(struct block *block, uint32_t size)
         region->spare |= chunks;
         arena.spare_count += (size_t)__builtin_popcountll(chunks);
     }
+}
+
+/* Announces the chunks that another allocation of `size` would take from the rest of this free block. */
+static __attribute__((noinline)) void look_ahead(struct block *block, uint32_t size, uint32_t whole)
+{
+    struct region *region = region_of(block);
+    const size_t rest = offset_of(block) + size + sizeof(*block);
+    const size_t first = (rest + CHUNK_BYTES - 1) >> CHUNK_SHIFT, after = (offset_of(block) + whole) >> CHUNK_SHIFT;
+    const size_t last = first + ((MIN(size, PREPARED_BYTES_MAX) - 1) >> CHUNK_SHIFT);
+    const uint64_t chunks = chunk_bits(first, MIN(last, after - 1)), fresh = chunks & ~region->resident;
+    if (fresh == 0)
+        return;
+    region->resident |= fresh;
+    region->spare |= fresh;
+    region->prepared |= fresh;
+    arena.spare_count += (size_t)__builtin_popcountll(fresh);
+    arena.prepare((char *)region + first * CHUNK_BYTES, (size_t)__builtin_popcountll(chunks) * CHUNK_BYTES);
 }
 
 static bool grow(struct heap *heap)
@@ -298,8 +319,12 @@ void *arena_allocate(size_t bytes)
         struct region *region = region_of(block);
         size_t start = offset_of(block), end = start + size + (size < whole ? sizeof(*block) : 0);
         uint64_t chunks = chunk_bits(start >> CHUNK_SHIFT, (end - 1) >> CHUNK_SHIFT);
-        if (chunks & (region->spare | ~region->resident))
+        if (chunks & (region->spare | ~region->resident)) {
+            const bool grows = (chunks & (region->prepared | ~region->resident)) != 0;
             occupy(region, chunks);
+            if (grows && heap == &arena.large && arena.prepare != NULL && arena.spare_count <= SPARE_CHUNKS_MAX)
+                look_ahead(block, size, whole);
+        }
     }
     block->size = size;
     if (size < whole)
@@ -355,6 +380,11 @@ bool arena_attach(void)
     if (!is_owner)
         is_owner = !atomic_exchange(&owned, true);
     return is_owner;
+}
+
+void arena_look_ahead(void (*prepare)(void *start, size_t bytes))
+{
+    arena.prepare = prepare;
 }
 
 void arena_detach(void)

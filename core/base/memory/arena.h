@@ -15,6 +15,9 @@
 bool arena_attach(void);
 /* Ends the calling thread's ownership, if any. Allocations stay valid. */
 void arena_detach(void);
+/* For the owner. While large allocations take new memory, `prepare` is told which pages the next one will probably get.
+ * They count as spare memory. */
+void arena_look_ahead(void (*prepare)(void *start, size_t bytes));
 
 /* Aligned to 16, contents undefined. NULL: the caller is not the owner, the size exceeds ARENA_BYTES_MAX, or the kernel
  * has no memory. */

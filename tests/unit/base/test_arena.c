@@ -151,6 +151,25 @@ Test(arena, unused_memory_is_kept_for_a_second_and_then_returned)
     cr_assert_leq(resident_bytes(memory, 16 * MIB), 2 * MIB);
 }
 
+static char *announced;
+
+/* If the pages were in use, this would destroy an allocation or a header. */
+static void overwrite(void *start, size_t bytes)
+{
+    announced = memset(start, 0xff, bytes);
+}
+
+Test(arena, the_next_large_allocation_is_announced_and_its_pages_are_returned_if_it_never_comes)
+{
+    arena_look_ahead(overwrite);
+    const char *first = filled(8 * MIB), *expected = announced, *second = filled(8 * MIB);
+    cr_assert(expected >= second && expected < second + 2 * MIB && first[8 * MIB - 1] == 1);
+    cr_assert(announced >= second + 8 * MIB);
+    pass_seconds(4);
+    cr_assert_eq(resident_bytes(announced, 8 * MIB), 0);
+    cr_assert_eq(second[8 * MIB - 1], 1);
+}
+
 Test(arena, spare_memory_is_returned_when_an_allocation_needs_new_pages)
 {
     void *memory = filled(30 * MIB);
