@@ -75,11 +75,18 @@ static void set_timer(struct ask *self)
     timer__set(&self->client->timers, &self->timer, at);
 }
 
+static uint64_t bulk_bytes(const struct ask *self)
+{
+    return self->sent_bytes >= FABRIC_BULK_BYTES_MIN ? self->sent_bytes : 0;
+}
+
 /* Out of whatever list it is in. */
 static void detach(struct ask *self)
 {
-    if (self->state == ASK_IN_FLIGHT && self->peer != NULL)
+    if (self->state == ASK_IN_FLIGHT && self->peer != NULL) {
         self->peer->load_bytes -= self->sent_bytes;
+        self->peer->bulk_bytes -= bulk_bytes(self);
+    }
     list__remove(&self->link);
     slot_give(self);
     self->state = ASK_IDLE;
@@ -154,6 +161,9 @@ static uint32_t timeout_left_ms(const struct ask *self, uint64_t now)
 static bool has_room(struct peer *peer, uint64_t bytes, uint64_t now)
 {
     uint64_t load = peer->load_bytes + bytes;
+    /* Small writes pass large ones. */
+    if (bytes < FABRIC_BULK_BYTES_MIN && load - peer->bulk_bytes <= LINK_BYTES_MIN)
+        return true;
     return peer->load_bytes == 0 || (load <= LINK_BYTES_MAX && drain_allows(&peer->drain, now, load, LINK_BYTES_MIN));
 }
 
@@ -245,6 +255,7 @@ static void send(struct ask *self, struct peer *peer)
     if (peer->load_bytes == 0)
         drain_begin(&peer->drain, now);
     peer->load_bytes += self->sent_bytes;
+    peer->bulk_bytes += bulk_bytes(self);
     self->heard_ns = now;
     self->wake_ns = now + self->patience_ns;
     list__append(&peer->in_flight, &self->link);

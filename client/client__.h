@@ -124,6 +124,7 @@ struct peer {
     bool in_map;
     struct list in_flight; /* asks that wait for its answer */
     uint64_t load_bytes;   /* of those that write */
+    uint64_t bulk_bytes;   /* of that, in large writes */
     struct drain drain;
     uint64_t heard_ns; /* when it said anything last */
 };

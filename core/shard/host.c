@@ -52,6 +52,8 @@ bool host__load_room(const struct replica *self, uint64_t bytes)
 bool host__write_room(struct replica *self, uint64_t bytes)
 {
     uint64_t writes = self->load_bytes - self->read_bytes;
+    if (writes + bytes > LOAD_BYTES_MIN && self->bodies != NULL && bytes < self->host->options.large_bytes)
+        writes -= stage__bytes(self);
     return host__load_room(self, bytes) &&
            (writes == 0 || drain_allows(&self->drain, host__turn(self->host), writes + bytes, LOAD_BYTES_MIN));
 }

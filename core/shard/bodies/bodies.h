@@ -50,5 +50,7 @@ bool stage__begin(struct replica *self, void *link, const struct wire_header *he
 void stage__make_way(struct replica *self, const void *link, const struct wire_command *command);
 void stage__link_down(struct replica *self, const void *link);
 void stage__redirect_all(struct replica *self);
+/* The part of a leader's load that delays no small write: bodies that are or were staged. */
+uint64_t stage__bytes(const struct replica *self);
 
 #endif

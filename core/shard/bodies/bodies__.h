@@ -40,6 +40,8 @@ bool source__expected(const struct replica *self, const struct wire_reference *r
 /* The body that was queued last can go to `nodes` as this reference. Takes the ticket. */
 void refer__queued(struct replica *self, const struct wire_reference *reference, uint64_t nodes, void *ticket);
 void refer__missed(struct replica *self, uint16_t node, uint64_t index);
+/* Of the uncommitted entries whose bodies were sent ahead. */
+uint64_t refer__ahead_bytes(const struct replica *self);
 void refer__pump(struct replica *self);
 void refer__destroy(struct replica *self);
 

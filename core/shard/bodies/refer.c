@@ -17,6 +17,7 @@ struct refer__queued {
     struct refer__queued *prev, *next;
     const struct buf *body; /* replica.queued holds it */
     void *ticket;           /* kept until the entry has been handed to the WAL */
+    uint64_t index, ballot; /* of the entry, once it has left the queue */
     uint64_t nodes;
     struct wire_reference reference;
 };
@@ -52,8 +53,10 @@ void refer__proposing(struct replica *self, const struct entry *entry)
                                                             .time = entry->time,
                                                             .nodes = queued->nodes,
                                                             .reference = queued->reference};
+    queued->index = entry->index;
+    queued->ballot = entry->ballot;
     DL_DELETE(self->bodies->queued, queued);
-    LL_PREPEND(self->bodies->spent, queued);
+    DL_APPEND(self->bodies->spent, queued);
 }
 
 const struct wire_reference *refer__of(const struct replica *self, const struct entry *entry, uint64_t nodes)
@@ -78,24 +81,40 @@ void refer__missed(struct replica *self, uint16_t node, uint64_t index)
     paxos_resend(&self->paxos, node, index);
 }
 
-static void free_all(const struct replica *self, struct refer__queued **list)
+static bool awaits_commit(const struct replica *self, const struct refer__queued *spent)
 {
-    while (*list != NULL) {
-        struct refer__queued *first = *list;
-        *list = first->next;
-        bodies__release(self, first->ticket);
-        free(first);
-    }
+    const struct entry *entry = &self->log[spent->index & (self->host->options.window - 1)];
+    return self->paxos.role == PAXOS_LEADER && self->paxos.ballot == spent->ballot && entry->index == spent->index &&
+           entry->ballot == spent->ballot;
+}
+
+uint64_t refer__ahead_bytes(const struct replica *self)
+{
+    uint64_t bytes = 0;
+    for (const struct refer__queued *spent = self->bodies->spent; spent != NULL; spent = spent->next)
+        bytes += spent->reference.index == 0 && awaits_commit(self, spent) ? spent->reference.size : 0;
+    return bytes;
+}
+
+static void drop_first(const struct replica *self, struct refer__queued **list)
+{
+    struct refer__queued *first = *list;
+    DL_DELETE(*list, first);
+    bodies__release(self, first->ticket);
+    free(first);
 }
 
 void refer__pump(struct replica *self)
 {
-    free_all(self, &self->bodies->spent);
+    while (self->bodies->spent != NULL && !awaits_commit(self, self->bodies->spent))
+        drop_first(self, &self->bodies->spent);
 }
 
 void refer__destroy(struct replica *self)
 {
-    free_all(self, &self->bodies->spent);
-    free_all(self, &self->bodies->queued);
+    while (self->bodies->spent != NULL)
+        drop_first(self, &self->bodies->spent);
+    while (self->bodies->queued != NULL)
+        drop_first(self, &self->bodies->queued);
     free(self->bodies->slots);
 }

@@ -168,6 +168,14 @@ void stage__pump(struct replica *self)
         admit_first(self);
 }
 
+uint64_t stage__bytes(const struct replica *self)
+{
+    uint64_t bytes = refer__ahead_bytes(self);
+    for (const struct stage__write *write = self->bodies->staged; write != NULL; write = write->next)
+        bytes += write->body->size;
+    return bytes;
+}
+
 static bool share_a_key(const struct wire_command *a, const struct wire_command *b)
 {
     struct wire_operation_view one, other;

@@ -104,6 +104,20 @@ Test(bodies, small_writes_pass_a_large_one_that_then_crosses_each_link_once)
     end();
 }
 
+Test(bodies, a_staged_write_does_not_make_the_shard_too_busy_for_small_ones)
+{
+    static uint8_t huge[2 << 20];
+    struct small_link large = {0}, link = {0};
+    begin();
+    network.slow = paxos_mask(leader);
+    small_send_write(leader, &large, "large", huge, sizeof(huge), 0);
+    small_run(500 * SMALL_MS);
+    small_send_write(leader, &link, "small", "2", 1, 0);
+    small_run(SMALL_MS);
+    cr_assert(large.replies == 0 && link.replies == 1 && link.header.status == SLUICE_OK);
+    end();
+}
+
 Test(bodies, writes_of_one_client_to_one_key_keep_their_order)
 {
     struct small_link link = {0};
