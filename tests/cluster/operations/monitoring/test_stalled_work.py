@@ -47,9 +47,9 @@ def activities(site):
     return [each for node in site.status()["nodes"] for each in node.get("activities", [])]
 
 
-def reported(site, kind, words, stalled=True):
+def reported(site, kind, words, stalled=True, **fields):
     def find():
-        return next((each for each in activities(site) if (each["kind"], each["stalled"]) == (kind, stalled) and words in each["waits_for"]), None)
+        return next((each for each in activities(site) if each.items() >= {"kind": kind, "stalled": stalled, **fields}.items() and words in each["waits_for"]), None)
 
     return wait_for(find, 60, f"no {kind} waits for {words!r}", show=lambda: activities(site), interval=0.2)
 
@@ -72,7 +72,7 @@ def test_lambdas_backfills_timers_and_retention_report_what_they_wait_for():
         assert (stall["lambda"], stall["shard"]) == ("copy", shard) and stall["no_progress_ms"] >= 1000
         assert reported(site, "backfill", "quota")["lambda"] == "past"
         assert reported(site, "timers", "quota")["lambda"] == "tick"
-        assert reported(site, "retention", "a lambda", stalled=False)["shard"] == shard
+        reported(site, "retention", "a lambda", stalled=False, shard=shard)  # other pools can wait too
         wait_for(lambda: site.node_metrics(1)("sluiced_stalled_activities", kind="lambda") == 1)
         until(site, lambda report: report.says("progress", "warning", f"lambda copy in shard {shard} has made no progress"))
 
