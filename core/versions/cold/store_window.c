@@ -55,8 +55,8 @@ static uint64_t write_records(struct store *self)
     char *failure = NULL;
     size_t size = 0;
     self->packs = cold__packs(&self->cold);
-    uint64_t value_bytes = self->packs ? blocks_prepare(self) : 0;
-    value_bytes += self->window_large_bytes > 0 ? values_write_batch(self) : 0;
+    const uint64_t block_bytes = self->packs ? blocks_prepare(self) : 0;
+    const uint64_t value_bytes = self->window_large_bytes > 0 ? values_write_batch(self) : 0;
     for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
         store__group_encode(self, group);
         if (group->written > 0)
@@ -73,7 +73,7 @@ static uint64_t write_records(struct store *self)
         store__fail(self, cold__error(&self->cold, "writing", failure));
     rocksdb_writebatch_clear(self->batch);
     values_publish(self);
-    return size + value_bytes / STORE_VALUE_DISCOUNT;
+    return size + block_bytes + value_bytes / STORE_VALUE_DISCOUNT;
 }
 
 /* Writes the touched groups, and publishes what is readable now. */

@@ -149,6 +149,16 @@ static size_t write_file_block(struct store *store, struct store_item *first, co
     return 0;
 }
 
+/* A node with a corrupt index goes on applying entries until it can rebuild. */
+static void check_directory(const struct store *store, struct store_item *item, const struct store_item *end)
+{
+    struct span span;
+    if (span_read(&store->cold, item->group->group, item->entry.index, &span) == SLUICE_OK)
+        return;
+    for (; item != end; item = item->next)
+        item->form = item->form == FORM_STORED ? FORM_STORED : FORM_RECORD;
+}
+
 uint64_t blocks_prepare(struct store *store)
 {
     uint64_t bytes = 0;
@@ -162,6 +172,7 @@ uint64_t blocks_prepare(struct store *store)
         }
         for (struct store_item *item = group->first, *end = NULL; item != NULL; item = end) {
             end = next_span(item);
+            check_directory(store, item, end);
             bytes += write_file_block(store, item, end);
         }
     }
