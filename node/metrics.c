@@ -144,8 +144,6 @@ static void write_requests(struct prometheus *page, const struct host_figures *h
                       "Versions that were later than their pool's lateness allows, counted by the leader.");
     prometheus_single(page, "sluiced_staged_writes_total", host->staged,
                       "Large writes that were sent and synced ahead of their log entries.");
-    prometheus_single(page, "sluiced_references_sent_total", host->references_sent,
-                      "Entries sent to a follower without bytes that it should hold already.");
     prometheus_single(page, "sluiced_references_missed_total", host->references_missed,
                       "References to bytes that this node did not hold, and asked for.");
     prometheus_single(page, "sluiced_busy_total", host->refused_busy, "Requests refused because a queue was full.");
