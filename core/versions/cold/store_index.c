@@ -89,7 +89,9 @@ bool store__write_now(struct store *self, const char *what)
 {
     char *failure = NULL;
     pthread_mutex_lock(&self->rewrite_mutex);
+    span_cache_toggle(self->cold.blocks);
     rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
+    span_cache_toggle(self->cold.blocks);
     pthread_mutex_unlock(&self->rewrite_mutex);
     rocksdb_writebatch_clear(self->batch);
     if (failure != NULL)

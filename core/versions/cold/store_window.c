@@ -67,8 +67,10 @@ static uint64_t write_records(struct store *self)
         sched_yield(); /* whoever answers requests on this processor goes first */
     }
     (void)rocksdb_writebatch_data(self->batch, &size);
+    span_cache_toggle(self->cold.blocks);
     if (!failed(self))
         rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
+    span_cache_toggle(self->cold.blocks);
     if (failure != NULL)
         store__fail(self, cold__error(&self->cold, "writing", failure));
     rocksdb_writebatch_clear(self->batch);

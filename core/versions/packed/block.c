@@ -7,6 +7,7 @@
 #include "protocol/wire.h"
 
 #define OPERATION_WEIGHT 4u
+#define LIGHT_BYTES      64u /* a get takes such a value from its page */
 #define DIGEST_BYTES     (sizeof(struct wire_command) - offsetof(struct wire_command, idempotency))
 
 enum field {
@@ -80,7 +81,7 @@ size_t block_weight(const struct entry *entry)
     size_t weight = 0;
     for (size_t at = wire_operations_begin(command); at < command->size;) {
         const struct wire_operation *operation = wire_operation_at(command, at).operation;
-        weight += OPERATION_WEIGHT + operation->value_size;
+        weight += OPERATION_WEIGHT + (size_t)operation->value_size * (operation->value_size > LIGHT_BYTES ? 3 : 1);
         at += operation->size;
     }
     return weight;

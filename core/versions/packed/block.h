@@ -16,7 +16,8 @@ struct block {
     uint8_t bytes[];
 };
 
-/* About how many bytes of the entry's body do not repeat in similar entries. */
+/* About how many bytes of the entry's body do not repeat in similar entries. Values that gets read from blocks count
+ * three times, which keeps those blocks short. */
 size_t block_weight(const struct entry *entry);
 /* Each entry has a body that matches its checksum. */
 void block_encode(const struct entry *entries, size_t count, struct column_writer *writer);

@@ -14,14 +14,34 @@
 
 /* A thread takes what it uses out of the cache, so none waits for another. */
 struct span_cache {
+    _Atomic uint64_t toggles; /* odd during a write */
+    _Atomic(struct cached_span *) spans[CACHE_SLOTS];
     _Atomic(struct cached *) blocks[CACHE_SLOTS];
     _Atomic(ZSTD_DCtx *) decompressor;
 };
 
+struct cached_span {
+    uint64_t state;
+    struct span span;
+};
+
 struct cached {
+    uint64_t state;
     struct block *block;
     uint32_t crc; /* of the stored block, which a rewrite changes */
 };
+
+/* Names the state of RocksDB, and is taken before a read whose result is cached. 0: the cache cannot be used. */
+static uint64_t state_of(const struct cold *cold)
+{
+    const uint64_t toggles = atomic_load(&cold->blocks->toggles);
+    return cold->frozen || toggles % 2 != 0 ? 0 : toggles + 1;
+}
+
+void span_cache_toggle(struct span_cache *self)
+{
+    self->toggles++;
+}
 
 /* ---- Directories ---- */
 
@@ -87,7 +107,7 @@ static enum sluice_status check_directory(struct slice name, struct slice stored
     return SLUICE_CORRUPT;
 }
 
-enum sluice_status span_read(const struct cold *cold, uint32_t group, uint64_t revision, struct span *out)
+static enum sluice_status load_span(const struct cold *cold, uint32_t group, uint64_t revision, struct span *out)
 {
     cold_key key;
     uint8_t stored[COLD_TABLE_BYTES_MAX];
@@ -98,6 +118,24 @@ enum sluice_status span_read(const struct cold *cold, uint32_t group, uint64_t r
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     return check_directory(name, (struct slice){stored, size}, out);
+}
+
+enum sluice_status span_read(const struct cold *cold, uint32_t group, uint64_t revision, struct span *out)
+{
+    _Atomic(struct cached_span *) *place = &cold->blocks->spans[(revision / SPAN_SLOTS + group) % CACHE_SLOTS];
+    const uint64_t state = state_of(cold);
+    struct cached_span *cached = state == 0 ? NULL : atomic_exchange(place, NULL);
+    if (state != 0 && cached == NULL)
+        cached = calloc(1, sizeof(*cached));
+    if (cached == NULL)
+        return load_span(cold, group, revision, out);
+    enum sluice_status status = SLUICE_OK;
+    if (cached->state != state || cached->span.group != group || revision - cached->span.first >= SPAN_SLOTS)
+        status = load_span(cold, group, revision, &cached->span);
+    cached->state = status == SLUICE_OK ? state : 0;
+    *out = cached->span;
+    free(atomic_exchange(place, cached));
+    return status;
 }
 
 static enum sluice_status first_listed(const struct span *self, uint64_t revision, uint64_t last, uint64_t *next)
@@ -155,8 +193,10 @@ void span_cache_destroy(struct span_cache *self)
 {
     if (self == NULL)
         return;
-    for (size_t i = 0; i < CACHE_SLOTS; i++)
+    for (size_t i = 0; i < CACHE_SLOTS; i++) {
         cached_destroy(self->blocks[i]);
+        free(self->spans[i]);
+    }
     (void)ZSTD_freeDCtx(self->decompressor);
     free(self);
 }
@@ -175,11 +215,16 @@ static enum sluice_status load_block(const struct cold *cold, const struct span 
 {
     cold_key key;
     size_t size = 0, part_size = 0;
+    const uint64_t state = state_of(cold);
+    const bool same_place = out->block != NULL && out->block->entries[0].group == self->group &&
+                            out->block->entries[0].index == self->first + head;
+    if (same_place && state != 0 && state == out->state)
+        return SLUICE_OK;
+    out->state = state;
     uint8_t *stored = malloc(self->size[head] * COLD_TABLE_BYTES_MAX);
     enum sluice_status status = stored == NULL ? SLUICE_MEMORY : read_part(cold, self, head, 0, stored, &size);
-    if (status == SLUICE_OK && size > COLD_SEAL_BYTES && out->block != NULL &&
-        memcmp(stored, &out->crc, sizeof(out->crc)) == 0 && out->block->entries[0].group == self->group &&
-        out->block->entries[0].index == self->first + head) {
+    if (status == SLUICE_OK && size > COLD_SEAL_BYTES && same_place &&
+        memcmp(stored, &out->crc, sizeof(out->crc)) == 0) {
         free(stored);
         return SLUICE_OK;
     }
@@ -297,6 +342,7 @@ enum sluice_status span_entry(const struct cold *cold, uint32_t group, uint64_t 
     struct cold frozen = *cold;
     const rocksdb_snapshot_t *snapshot = rocksdb_create_snapshot(cold->db);
     frozen.fetches = NULL;
+    frozen.frozen = true;
     frozen.point = rocksdb_readoptions_create();
     rocksdb_readoptions_set_snapshot(frozen.point, snapshot);
     status = read_entry(&frozen, group, revision, out);

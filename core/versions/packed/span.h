@@ -81,8 +81,10 @@ enum sluice_status span_entry(const struct cold *cold, uint32_t group, uint64_t 
 enum sluice_status span_next(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t last,
                              uint64_t *next) SLUICE_MUST_CHECK;
 
-/* The table blocks that were decoded last, for readers that follow the log. NULL: no memory. */
+/* The directories and table blocks that were decoded last, for readers that follow the log. NULL: no memory. */
 struct span_cache *span_cache_create(void);
+/* The index thread calls it right before and right after each write to RocksDB. */
+void span_cache_toggle(struct span_cache *self);
 /* NULL is fine. */
 void span_cache_destroy(struct span_cache *self);
 
