@@ -136,7 +136,7 @@ static bool may_pace(struct value_lane *self, const struct value_set *set)
 }
 
 /* A sync of the WAL waits for all that the disk has been given. While the WAL is busy, a staged value therefore goes in
- * small pieces, and leaves the disk alone for half of the time. */
+ * small pieces, and leaves the disk alone for two thirds of the time. */
 static int write_part(struct value_lane *self, const struct value_set *set, const struct value_part *part)
 {
     const struct value_device *device = &self->files->options.device;
@@ -154,7 +154,7 @@ static int write_part(struct value_lane *self, const struct value_set *set, cons
         if (error == 0 && began_ns < busy_until_ns) {
             error = device->write_back(device->context, self->handle);
             const uint64_t took_ns = clock_monotonic_ns() - began_ns;
-            (void)nanosleep(&(struct timespec){.tv_nsec = (long)MIN(took_ns, PAUSE_NS_MAX)}, NULL);
+            (void)nanosleep(&(struct timespec){.tv_nsec = (long)MIN(2 * took_ns, PAUSE_NS_MAX)}, NULL);
         }
         if (error != 0)
             return error;
