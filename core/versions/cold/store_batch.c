@@ -19,7 +19,7 @@ static size_t chain_by_name(struct store *self, uint32_t count)
     const uint32_t slots = 2 * count;
     size_t names = 0;
     memset(self->name_table, 0, slots * sizeof(*self->name_table));
-    for (uint16_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct store_sorted *element = &self->sorted[i], *first = NULL;
         uint32_t slot = (uint32_t)hash_key(self->name_seed, (struct slice){element->name, element->name_size}) % slots;
         for (; self->name_table[slot] != 0; slot = slot + 1 == slots ? 0 : slot + 1) {
@@ -31,9 +31,9 @@ static size_t chain_by_name(struct store *self, uint32_t count)
             self->name_table[slot] = (uint16_t)(i + 1);
             self->names[names++] = first = element;
         } else {
-            self->sorted[first->last].next = i;
+            self->sorted[first->last].next = (uint16_t)i;
         }
-        first->last = i;
+        first->last = (uint16_t)i;
     }
     return names;
 }

@@ -500,6 +500,30 @@ Test(packed, removed_values_leave_their_pages_and_blocks)
     end();
 }
 
+static _Thread_local unsigned reads_that_waited;
+
+static int read_uncached(void *context, int handle, uint64_t offset, void *data, uint32_t size, bool waits)
+{
+    reads_that_waited += waits;
+    return waits ? value_disk_device(world.disk, 1u << 20).read(context, handle, offset, data, size, true) : EAGAIN;
+}
+
+Test(packed, another_thread_waits_for_the_disk)
+{
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(40, KIB);
+    world.device.read = read_uncached;
+    twin_settle(&world.stored);
+    versions_read_as(world.stored.versions, &versions_patient);
+    cr_assert_eq(read_entry(7), SLUICE_AGAIN);
+    struct versions_fetch *fetch = versions_awaited(world.stored.versions);
+    while (!versions_fetch_done(fetch))
+        twin_drain(&world.stored);
+    cr_assert(read_entry(7) == SLUICE_OK && reads_that_waited == 0);
+    versions_fetch_release(fetch);
+    end();
+}
+
 static void corrupt_in_file(uint64_t revision, uint32_t at)
 {
     struct span span;

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import random
 import signal
 import time
@@ -33,6 +34,9 @@ def history(cluster, key, clock="platform"):
 def restart(cluster, stop):
     """Empties the caches, so that reads go to the disk."""
     cluster.nodes[1].kill(stop)
+    for path in cluster.data(1).glob("store/*.values"):
+        with path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     cluster.nodes[1].command[0] = str(BUILD / "sluiced")
     cluster.nodes[1].start()
     cluster.wait_level(LEVEL)
