@@ -110,6 +110,8 @@ def run_sluice(name, work, size, count, folder, memory_every_s):
         for number, config in enumerate(stages(work)):
             run_cli("lambda", "put", file, "--name", f"stage{number}", "--isolation", isolation, "--config", json.dumps({"stage": config}), "--timeout", "60", url=f"http://127.0.0.1:{port}")
         Cluster.wait_for(lambda: all(each["state"] == "active" for each in client.call("GET", "/v1/lambdas").json["lambdas"]), 20, "no stages")
+        # A move of the leader restarts the last stage, which loses its samples.
+        Cluster.wait_for(lambda: all(each["leader"] == each["replicas"][0]["node"] for each in client.call("GET", "/v1/cluster").json["shards"]), 30, "leaders keep moving")
         if setup == "libsluice":
             return subprocess.run([BUILD / "tests/bench/frame_client", addresses, str(size), str(count)], stdout=subprocess.PIPE, check=True).stdout
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)

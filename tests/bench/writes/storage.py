@@ -52,7 +52,8 @@ def kept(options: Options) -> Iterator[Line]:
 def write_history(server: Sluice, count: int) -> tuple[int, int]:
     """Returns a span of time in which all 1,000 keys exist."""
     server.fill(bytes=KIB, count=1000)
-    began = time.time_ns()
+    listed = server.cluster.http().call("GET", f"/v1/objects?prefix={PREFIX}&limit=1000").json["objects"]
+    began = max(int(each["time_ns"]) for each in listed)  # after an election, timestamps can be ahead of the clock
     seconds = server.load(bytes=KIB, count=count)["seconds"]
     return began, began + int(seconds * 1e9)
 
