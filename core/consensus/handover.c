@@ -26,6 +26,11 @@ static void finish(struct step *step)
     struct paxos *self = step->self;
     uint16_t node = self->transfer_to;
     const struct paxos_follower *follower = &self->followers[node];
+    /* It was removed meanwhile. It would win, then drop its replica, and its heartbeats would keep its followers. */
+    if (!members__votes(self, node)) {
+        self->transfer_to = 0;
+        return;
+    }
     if (self->stable != self->last || follower->match != self->last)
         return;
     (void)paxos__send(step, node, PAXOS_TRANSFER, self->ballot);

@@ -261,6 +261,26 @@ Test(handover, the_leader_ceases_to_read_before_its_successor_may_stand)
     cr_assert_not(paxos_lease_valid(&self, now));
 }
 
+Test(handover, a_successor_that_is_removed_meanwhile_does_not_take_over)
+{
+    lead();
+    persist();
+    accepted(2, 1);
+    accepted(3, 1);
+    const struct paxos_proposal removal = {.time = paxos_time_floor(&self) + 1, .members = 0xa};
+    cr_assert_eq(step((struct paxos_event){.type = PAXOS_EVENT_PROPOSE, .proposals = &removal, .proposal_count = 1}),
+                 SLUICE_OK);
+    cr_assert_eq(step((struct paxos_event){.type = PAXOS_EVENT_TRANSFER, .node = 2}), SLUICE_OK);
+    for (int round = 0; round < 2; round++) {
+        persist();
+        accepted(3, self.last);
+        accepted(2, self.last);
+    }
+    cr_assert_eq(self.members.voters, 0xa);
+    cr_assert_eq(self.role, PAXOS_LEADER);
+    cr_assert_eq(self.transfer_to, 0);
+}
+
 Test(handover, only_the_ballot_that_was_given_up_gives_way_to_the_successor)
 {
     grant(3);
