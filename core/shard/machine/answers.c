@@ -246,7 +246,7 @@ void answers__keyed_outcome(const struct answer_fact *answer, const struct wire_
 bool answers__replay(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome)
 {
     uint64_t id[2] = {command->client, command->sequence};
-    const struct answer_fact *recorded = wire_run_of(command) == NULL ? NULL : ledger__find(&self->ledgers, command);
+    const struct answer_fact *recorded = ledger__find(&self->ledgers, command);
     if (recorded != NULL) {
         outcome_from_answer(recorded, outcome);
         return true;

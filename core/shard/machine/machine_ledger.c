@@ -97,13 +97,14 @@ static enum sluice_status drop_finished(struct machine *self, struct ledger *led
 /* A forced recovery can shorten the feed's log, so that new events get revisions below the watermark. */
 static bool recovered_since(const struct ledger *ledger, const struct wire_command *command)
 {
-    return run_stamp_recovery(wire_run_map_stamp(wire_run_of(command))) > run_stamp_recovery(ledger->fact.map_stamp);
+    const struct wire_run *run = wire_run_of(command);
+    return run != NULL && run_stamp_recovery(wire_run_map_stamp(run)) > run_stamp_recovery(ledger->fact.map_stamp);
 }
 
 /* An effect is never older than its origin, so this record is of a lost event that had the same revision. */
 static bool is_obsolete(const struct answer *record, const struct wire_run *run)
 {
-    return run_stamp_recovery(wire_run_map_stamp(run)) != 0 && record->fact.time < run->origin.time;
+    return run != NULL && run_stamp_recovery(wire_run_map_stamp(run)) != 0 && record->fact.time < run->origin.time;
 }
 
 static void record_remove(struct ledgers *self, struct answer *record)

@@ -21,7 +21,8 @@ struct ledgers {
     uint64_t opened; /* how often a ledger was opened; not replicated */
 };
 
-/* The first response to a command with a run header; NULL: it has not been applied. */
+/* The first response to an effect; NULL: it has not been applied. A node whose map is still below RUN_LEVEL repeats
+ * effects without a run header. */
 const struct answer_fact *ledger__find(const struct ledgers *self, const struct wire_command *command);
 /* Has a later generation of the feed written here? It may have passed this write's event, if retention dropped that. */
 bool ledger__superseded(const struct ledgers *self, const struct wire_command *command);

@@ -425,6 +425,21 @@ Test(runs, a_record_does_not_hide_the_event_that_gets_its_revision_after_a_force
     cr_assert_eq(machine_answer_bytes(machine), bytes);
 }
 
+Test(runs, a_ledger_recognizes_an_effect_that_comes_again_without_a_run_header)
+{
+    const struct asked asked = {.kind = WIRE_COMMAND_WRITE, .plain = true, .stamp = 5, .revision = 31};
+    cr_assert_not(repeats(asked));
+    struct buf *whole = command_of(asked);
+    const uint32_t head = wire_run_of((const void *)whole->data)->size;
+    struct buf *bare = buf_create(whole->size - head);
+    struct wire_command *command = memcpy(bare->data, whole->data, sizeof(*command));
+    memcpy(command + 1, whole->data + sizeof(*command) + head, bare->size - sizeof(*command));
+    command->version = 1;
+    command->size = bare->size;
+    buf_unref(whole);
+    cr_assert(apply_body(bare).replayed);
+}
+
 Test(runs, a_former_leaders_effect_cannot_follow_one_of_its_successor)
 {
     struct asked asked = {.kind = WIRE_COMMAND_WRITE, .plain = true, .stamp = 5, .generation = 6, .revision = 454};
