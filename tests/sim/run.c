@@ -354,9 +354,10 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
         if (!sim.nodes[id].up)
             sim_start(&sim.nodes[id]);
     /* Idempotency records and empty tables alone can fill the tiny volatile budgets. Lambdas could not finish then,
-     * and under a hold retention could not make room. */
-    for (uint32_t id = 1; (sim.lambdas || sim.hold_time != 0) && id <= sim.node_count; id++)
-        if (sim.nodes[id].up)
+     * and under a hold retention could not make room. Nor can it beside the default number of keys in the replicated
+     * state. */
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        if (sim.nodes[id].up && (sim.lambdas || sim.hold_time != 0 || seed % 4 == 0))
             sim.nodes[id].host->options.volatile_bytes_max += (UINT64_C(64) << 10) * sim.group_count;
     uint64_t before = sim.totals.acknowledged;
     /* Where each value is a large one and messages pass each other, a full window takes its time. */

@@ -191,8 +191,11 @@ enum sluice_status __wrap_versions_repair(struct versions *self, const struct en
     struct entry whole;
     if (status != SLUICE_OK || bad == NULL)
         return status;
-    if (__real_versions_entry(self, entry->index, &whole) != SLUICE_OK || whole.time != entry->time ||
-        whole.kind != entry->kind || whole.body_crc != entry->body_crc)
+    status = __real_versions_entry(self, entry->index, &whole);
+    if (status == SLUICE_GONE && sim.retains)
+        return SLUICE_OK; /* retention removed it while the copy was on its way */
+    if (status != SLUICE_OK || whole.time != entry->time || whole.kind != entry->kind ||
+        whole.body_crc != entry->body_crc)
         sim_fail("a peer gave another entry for revision %llu of group %u", (unsigned long long)entry->index,
                  entry->group);
     buf_unref(whole.body);
