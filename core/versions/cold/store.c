@@ -177,6 +177,7 @@ void store_close(struct store *self)
     pthread_mutex_destroy(&self->mutex);
     blocks_deinit(self->packer);
     merge_deinit(self->packer);
+    tidy_deinit(self->packer);
     free(self->packer);
     free(self->sweep_marks);
     free(self);

@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
@@ -115,9 +116,9 @@ bool store__write_upkeep(struct store *self, const char *what)
 
 static void tidy_all(struct store *self)
 {
-    self->packer->tidy_revision = self->packer->tidy_group = 0;
-    while (tidy_step(self, true))
-        continue;
+    for (int lap = 0; lap < 2; lap++) /* one may be under way */
+        while (tidy_step(self, true))
+            continue;
     while (merge_due_ns(self->packer) != UINT64_MAX)
         merge_step(self);
 }
@@ -188,11 +189,13 @@ static void close_group(struct store *self, struct store_group *group)
     free(group);
 }
 
-/* Retention does not need the window's versions while they are younger than all its cutoffs. */
+/* Retention does not need the window's versions while they are younger than all its cutoffs. But the entry that changed
+ * the rules must be stored before anything is dropped by them: a replay of earlier entries needs those versions. */
 static void sweep(struct store *self, const struct store_item *item)
 {
     const struct item_sweep *asked = (const struct item_sweep *)(const void *)item->made;
     if (asked->floor != 0 ||
+        memcmp(&asked->retention, &item->group->schedule.retention, sizeof(asked->retention)) != 0 ||
         item->group->oldest_time <= MAX(retention__time(&asked->retention), asked->retention.purged_time))
         store__window_write(self, item->group);
     if (!failed(self))

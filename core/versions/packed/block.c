@@ -238,7 +238,7 @@ static bool get_table(struct table *self, struct column_reader *reader)
     column_get_strings(reader, self->operation_count, self->keys);
     column_get_near(reader, self->times, self->operation_count, self->object_times);
     column_get_strings(reader, self->operation_count, self->values);
-    return column_done(reader);
+    return !reader->failed && is_zero(reader->at, reader->end);
 }
 
 static size_t operation_bytes(const struct table *self, size_t row)

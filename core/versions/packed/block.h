@@ -21,7 +21,7 @@ struct block {
 size_t block_weight(const struct entry *entry);
 /* Each entry has a body that matches its checksum. */
 void block_encode(const struct entry *entries, size_t count, struct column_writer *writer);
-/* Verifies the bodies against their original checksums. The caller frees the block. */
+/* Verifies the bodies against their original checksums. Zeros may follow the encoding. The caller frees the block. */
 enum sluice_status block_decode(struct slice encoded, uint32_t group, struct block **out) SLUICE_MUST_CHECK;
 /* With a copy of its body. CORRUPT: the block does not have it. */
 enum sluice_status block_entry(const struct block *self, uint64_t revision, struct entry *out) SLUICE_MUST_CHECK;

@@ -1,7 +1,7 @@
 /* Writes and deletes blocks and their directories.
  *
- * What RocksDB would keep in a table goes to a table block, and what it would keep in a blob file to a file block. A
- * corrupt byte therefore costs what it would cost without blocks. */
+ * What RocksDB would keep in a table goes to a table block, and what it would keep in a blob file to a file block or a
+ * blob. A corrupt byte therefore costs what it would cost without blocks. */
 #include <string.h>
 #include <sys/param.h>
 #include <zstd.h>
@@ -43,6 +43,9 @@ struct slice blocks_shrink(struct store *store, const struct store_item *item)
         return (struct slice){0};
     struct column_writer writer = {.data = store->packer->scratch, .capacity = PACKER_SCRATCH_BYTES};
     block_encode(entry, 1, &writer);
+    /* Zeros keep the record in a blob file, which compresses them. */
+    while (sizeof(struct entry_header) + writer.size <= COLD_TABLE_BYTES_MAX)
+        writer.data[writer.size++] = 0;
     return (struct slice){writer.data, writer.size < entry->body->size ? writer.size : 0};
 }
 
@@ -54,8 +57,8 @@ static enum item_form form_of(const struct store_item *item)
     if (entry->lost || item->made_count == 0 || item->made_count > SPAN_VERSIONS_MAX ||
         item->body_size > SPAN_BODY_BYTES_MAX)
         return FORM_RECORD;
-    if (sizeof(struct entry_header) + item->body_size > COLD_TABLE_BYTES_MAX && !is_batch_of_small_values(item))
-        return FORM_FILE;
+    if (sizeof(struct entry_header) + item->body_size > COLD_TABLE_BYTES_MAX)
+        return is_batch_of_small_values(item) ? FORM_RECORD : FORM_FILE;
     return is_intact(entry) ? FORM_TABLE : FORM_RECORD;
 }
 

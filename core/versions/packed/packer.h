@@ -16,10 +16,10 @@ struct store_item;
 struct packer {
     void *compressor;
     /* tidy.c */
-    uint64_t tidy_ns; /* of the next step; UINT64_MAX: no span is untidy */
-    uint64_t lap_ns;  /* of the next walk over the untidy spans, while one is under way */
-    uint32_t tidy_group;
-    uint64_t tidy_revision;
+    uint64_t tidy_ns;           /* of the next step; UINT64_MAX: no span is untidy */
+    uint64_t lap_ns;            /* of the next walk over the untidy spans, while one is under way */
+    struct bytes lap, next_lap; /* the ranges of marks that these walks have yet to read */
+    bool listed;                /* those cover all marks */
     /* merge.c */
     struct bytes due_keys;
     struct unmerged *unmerged;
@@ -62,7 +62,7 @@ void merge_deinit(struct packer *self);
 uint64_t blocks_prepare(struct store *store);
 /* The blocks and directories of the group's entries. */
 void blocks_encode(struct store *store, struct store_group *group);
-/* A large batch of small values, encoded by column for a record of its own. Empty: it is stored as it is. */
+/* A batch of small values, encoded by column for a record of its own. Empty: it is stored as it is. */
 struct slice blocks_shrink(struct store *store, const struct store_item *item);
 /* Adds table blocks of these entries, whose slots have no block. */
 void blocks_put_table(struct store *store, struct span *span, const struct entry *entries, size_t count);
@@ -80,5 +80,6 @@ void blocks_deinit(struct packer *self);
 void tidy_request(struct store *store, struct span *span);
 /* Rewrites some spans that are due, or with `all` some of all untidy ones. Writes the batch. True: there are more. */
 bool tidy_step(struct store *store, bool all);
+void tidy_deinit(struct packer *self);
 
 #endif

@@ -2,7 +2,10 @@
  *
  * Table blocks are packed anew. The entries that are left in a file block move to records of their own, so none is
  * copied twice. A span waits until it has not changed for a while, because retention usually goes on to remove all of
- * it. No removed entry stays for good: a later purge of its key could not find it. */
+ * it. No removed entry stays for good: a later purge of its key could not find it.
+ *
+ * RocksDB can keep deleted marks for months, and a walk over all marks steps over each of them. The marks are therefore
+ * also listed in memory. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -15,6 +18,20 @@
 #define RETRY_NS   (60 * NS_PER_S) /* after a read error */
 #define LAP_GAP_NS NS_PER_S        /* at least, between two walks over spans that are not due */
 #define STEP_NS    (2 * NS_PER_MS)
+#define LISTED_MAX 32768u
+
+/* The marks from this one on, or this one alone. */
+struct marks {
+    uint64_t revision;
+    uint32_t group;
+    bool onward;
+};
+
+void tidy_deinit(struct packer *self)
+{
+    bytes_free(&self->lap);
+    bytes_free(&self->next_lap);
+}
 
 static void wake_at(struct packer *self, uint64_t due_ns)
 {
@@ -22,12 +39,20 @@ static void wake_at(struct packer *self, uint64_t due_ns)
     self->lap_ns = MIN(self->lap_ns, due_ns);
 }
 
+static void list_mark(struct packer *self, uint32_t group, uint64_t revision, uint64_t due_ns)
+{
+    const struct marks mark = {.revision = revision, .group = group};
+    self->listed = self->listed && self->next_lap.size < LISTED_MAX * sizeof(mark) &&
+                   bytes_append(&self->next_lap, &mark, sizeof(mark)) == SLUICE_OK;
+    wake_at(self, due_ns);
+}
+
 static void put_mark(struct store *store, uint32_t group, uint64_t revision, uint64_t due_ns)
 {
     cold_key key;
     rocksdb_writebatch_put(store->batch, (const char *)key, span_key(key, 'H', group, revision), (const char *)&due_ns,
                            sizeof(due_ns));
-    wake_at(store->packer, due_ns);
+    list_mark(store->packer, group, revision, due_ns);
 }
 
 void tidy_request(struct store *store, struct span *span)
@@ -92,6 +117,18 @@ static enum sluice_status take_table_block(struct store *store, struct span *spa
     return status;
 }
 
+/* A rewrite adds to the tables until a compaction frees the old blocks, and the one after the sweep may be over. */
+static void count_garbage(struct store *store, const struct span *span)
+{
+    uint64_t parts = 0;
+    bool lost = false;
+    for (size_t slot = 0; slot < SPAN_SLOTS; slot++) {
+        lost = lost || (span->block[slot] != 0 && span->left[slot] == 0);
+        parts += span_is_head(span, slot) && !span_in_file(span, slot) ? span->size[slot] : 0;
+    }
+    store->dropped_bytes += lost ? parts * COLD_TABLE_BYTES_MAX : 0;
+}
+
 static enum sluice_status rewrite_blocks(struct store *store, struct span *span)
 {
     struct entry entries[SPAN_SLOTS] = {0}, taken[SPAN_SLOTS];
@@ -118,6 +155,7 @@ static void tidy_span(struct store *store, uint32_t group, uint64_t revision)
     struct span span;
     enum sluice_status status = span_read(&store->cold, group, revision, &span);
     if (status == SLUICE_OK) {
+        count_garbage(store, &span);
         status = rewrite_blocks(store, &span);
         span.flags = status == SLUICE_OK ? 0 : span.flags;
         blocks_put_span(store, &span, false);
@@ -131,39 +169,96 @@ static void tidy_span(struct store *store, uint32_t group, uint64_t revision)
     put_mark(store, group, revision, clock_monotonic_ns() + RETRY_NS);
 }
 
+static int last_first(const void *left, const void *right)
+{
+    const struct marks *a = left, *b = right;
+    if (a->group != b->group)
+        return a->group < b->group ? 1 : -1;
+    return (a->revision < b->revision) - (a->revision > b->revision);
+}
+
+/* A lap meets no span twice, because the batch cannot be read back. False: no memory. */
+static bool begin_lap(struct packer *self)
+{
+    const struct marks all = {.onward = true};
+    struct marks *marks = (struct marks *)(void *)self->next_lap.data;
+    const size_t count = self->listed ? self->next_lap.size / sizeof(*marks) : 0;
+    bool begun = self->listed || bytes_append(&self->lap, &all, sizeof(all)) == SLUICE_OK;
+    if (count > 0)
+        qsort(marks, count, sizeof(*marks), last_first);
+    for (size_t i = 0; begun && i < count; i++)
+        if (i == 0 || last_first(&marks[i - 1], &marks[i]) != 0)
+            begun = bytes_append(&self->lap, &marks[i], sizeof(*marks)) == SLUICE_OK;
+    self->lap.size = begun ? self->lap.size : 0;
+    self->next_lap.size = 0;
+    self->listed = begun;
+    self->lap_ns = UINT64_MAX;
+    return begun;
+}
+
+static void visit(struct store *store, const struct marks *mark, struct slice stored, bool all, uint64_t now)
+{
+    uint64_t due_ns = 0;
+    memcpy(&due_ns, stored.data, MIN(stored.size, sizeof(due_ns)));
+    /* A time far ahead is from before a reboot. */
+    if (all || due_ns <= now || due_ns > now + RETRY_NS)
+        tidy_span(store, mark->group, mark->revision);
+    else
+        list_mark(store->packer, mark->group, mark->revision, MAX(due_ns, now + LAP_GAP_NS));
+}
+
+static enum sluice_status visit_one(struct store *store, const struct marks *mark, bool all, uint64_t now)
+{
+    cold_key key;
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    size_t size = span_key(key, 'H', mark->group, mark->revision);
+    const enum sluice_status status = cold__get_short(&store->cold, (struct slice){key, size}, stored, &size);
+    if (status == SLUICE_OK)
+        visit(store, mark, (struct slice){stored, size}, all, now);
+    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
+/* AGAIN: the step is over, and `marks` has the rest. */
+static enum sluice_status visit_onward(struct store *store, struct marks *marks, bool all, uint64_t now)
+{
+    struct cold_range range = {.end = "I", .end_size = 1};
+    struct slice name, stored;
+    bool more = false;
+    range.from_size = span_key(range.from, 'H', marks->group, marks->revision);
+    cold__range_open(&range, &store->cold, false);
+    for (rocksdb_iter_seek_to_first(range.iterator); !more && cold__range_at(&range, &name, &stored);
+         rocksdb_iter_next(range.iterator)) {
+        (void)cold__group_at(range.iterator, 'H', &marks->group);
+        marks->revision = cold__key_revision(name);
+        visit(store, marks, stored, all, now);
+        marks->revision += SPAN_SLOTS;
+        more = clock_monotonic_ns() >= now + STEP_NS;
+    }
+    const enum sluice_status status = cold__range_close(&range, &store->cold);
+    return status == SLUICE_OK && more ? SLUICE_AGAIN : status;
+}
+
 bool tidy_step(struct store *store, bool all)
 {
     struct packer *self = store->packer;
-    struct cold_range range = {.end = "I", .end_size = 1};
-    struct slice name, stored;
-    const uint64_t now = clock_monotonic_ns();
-    if (!store__has_upkeep_room(store)) {
-        self->tidy_ns = now + LAP_GAP_NS;
+    if (!store__has_upkeep_room(store) || (self->lap.size == 0 && !begin_lap(self))) {
+        self->tidy_ns = clock_monotonic_ns() + LAP_GAP_NS;
         return false;
     }
-    if (self->tidy_group == 0 && self->tidy_revision == 0)
-        self->lap_ns = UINT64_MAX;
-    range.from_size = span_key(range.from, 'H', self->tidy_group, self->tidy_revision);
-    cold__range_open(&range, &store->cold, false);
-    bool more = false;
-    for (rocksdb_iter_seek_to_first(range.iterator); !more && cold__range_at(&range, &name, &stored);
-         rocksdb_iter_next(range.iterator)) {
-        uint64_t due_ns = 0;
-        memcpy(&due_ns, stored.data, MIN(stored.size, sizeof(due_ns)));
-        (void)cold__group_at(range.iterator, 'H', &self->tidy_group);
-        self->tidy_revision = cold__key_revision(name) + SPAN_SLOTS;
-        /* A time far ahead is from before a reboot. */
-        if (all || due_ns <= now || due_ns > now + RETRY_NS)
-            tidy_span(store, self->tidy_group, cold__key_revision(name));
-        else
-            wake_at(self, MAX(due_ns, now + LAP_GAP_NS));
-        more = clock_monotonic_ns() >= now + STEP_NS;
+    for (const uint64_t now = clock_monotonic_ns(); self->lap.size > 0 && clock_monotonic_ns() < now + STEP_NS;) {
+        struct marks *marks = (struct marks *)(void *)(self->lap.data + self->lap.size) - 1;
+        const enum sluice_status status =
+            marks->onward ? visit_onward(store, marks, all, now) : visit_one(store, marks, all, now);
+        if (status == SLUICE_AGAIN)
+            break;
+        self->lap.size -= sizeof(*marks);
+        if (status != SLUICE_OK) {
+            self->listed = false;
+            wake_at(self, now + RETRY_NS);
+        }
     }
-    if (cold__range_close(&range, &store->cold) != SLUICE_OK)
-        wake_at(self, now + RETRY_NS);
+    const bool more = self->lap.size > 0;
     self->tidy_ns = more ? 0 : self->lap_ns;
-    if (!more)
-        self->tidy_revision = self->tidy_group = 0;
     if (!store__write_upkeep(store, "rewriting blocks"))
         return false;
     store__ask_space_back(store, 0);

@@ -1,9 +1,11 @@
 /* Pages and blocks: a store gets the same log of real commands as a shard in memory, and must give the same answers. */
 #include <errno.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "core/base/crc.h"
 #include "core/base/random.h"
@@ -500,6 +502,55 @@ Test(packed, removed_values_leave_their_pages_and_blocks)
     end();
 }
 
+Test(packed, a_crash_leaves_no_sweep_without_the_entry_that_allowed_it)
+{
+    struct cold_state state;
+    begin(COLD_FORMAT_PACKED, 0);
+    struct versions *versions = world.stored.versions;
+    put_row(1, 16);
+    put_row(1, 16);
+    cr_assert_eq(versions_compact(versions, 2), SLUICE_OK);
+    versions_retention_rule(&world.retention, world.time, 1);
+    put(0, 0, 0); /* stands for the entry with that rule */
+    catch_up();
+    versions_retain(versions, &world.retention);
+    for (bool more = true; more; usleep(1000)) /* a drain would end the window */
+        cr_assert_eq(versions_sweep(versions, &more), SLUICE_OK);
+    /* A flush can make this state durable at any time. */
+    cr_assert_eq(cold_state(versions->cold, versions->group, &state), SLUICE_OK);
+    cr_assert(read_entry(1) == SLUICE_GONE && state.applied == 3);
+    end();
+}
+
+Test(packed, rewritten_table_blocks_count_toward_the_next_compaction)
+{
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(KEYS, 40);
+    purge(0);
+    tidy();
+    cr_assert_geq(atomic_load(&world.stored.store->dropped_bytes), (uint64_t)KEYS * 40);
+    end();
+}
+
+/* Such a search would also step over all deleted marks. */
+Test(packed, only_a_start_searches_for_untidy_spans)
+{
+    cold_key key;
+    char *failure = NULL;
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(10, 16);
+    rocksdb_put(world.stored.store->cold.db, world.stored.store->write_options, (const char *)key,
+                span_key(key, 'H', world.stored.versions->group, ENTRIES_MAX), "", 1, &failure);
+    cr_assert_null(failure);
+    purge(2);
+    tidy();
+    cr_assert(copies_of(3) == 0 && take_census((struct slice){0}).records['H'] == 1);
+    twin_settle(&world.stored);
+    tidy();
+    cr_assert_eq(take_census((struct slice){0}).records['H'], 0);
+    end();
+}
+
 static _Thread_local unsigned reads_that_waited;
 
 static int read_uncached(void *context, int handle, uint64_t offset, void *data, uint32_t size, bool waits)
@@ -569,6 +620,30 @@ Test(packed, a_flipped_bit_in_a_file_block_costs_one_entry)
 Test(packed, the_same_with_compressed_entries)
 {
     corrupt_and_repair(KIB + 1);
+}
+
+Test(packed, a_flipped_bit_in_a_batch_of_readings_costs_one_entry)
+{
+    char pattern[96];
+    glob_t blobs;
+    begin(COLD_FORMAT_PACKED, 0);
+    for (uint32_t i = 0; i < 40; i++)
+        put(0, i == 0 ? 10 : 1, 5);
+    tidy();
+    expect_corrupt(0);
+    twin_settle(&world.stored);
+    (void)snprintf(pattern, sizeof(pattern), "%s/*.blob", world.stored.path);
+    cr_assert_eq(glob(pattern, 0, NULL, &blobs), 0);
+    FILE *file = fopen(blobs.gl_pathv[0], "r+be");
+    cr_assert(file != NULL && fseek(file, 150, SEEK_SET) == 0);
+    const int byte = fgetc(file);
+    cr_assert(fseek(file, 150, SEEK_SET) == 0 && fputc(byte ^ 1, file) != EOF && fclose(file) == 0);
+    globfree(&blobs);
+    expect_corrupt(1u << 1);
+    cr_assert(!store_damaged(world.stored.store));
+    cr_assert_eq(versions_repair(world.stored.versions, &world.log[1].entry), SLUICE_OK);
+    compare_entries();
+    end();
 }
 
 Test(packed, idempotency_records_are_found_in_both_formats_and_after_a_second_delivery)
