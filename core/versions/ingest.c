@@ -108,6 +108,28 @@ void versions__ingest_drop(struct versions *self)
     versions__see(self);
 }
 
+/* After a forced recovery, the log can give a snapshot's revisions to other entries. Their times show that. */
+enum sluice_status versions__ingest_check(struct versions *self, const struct entry *entry)
+{
+    struct cold all = self->view;
+    struct entry brought;
+    uint64_t next = 0;
+    uint32_t size = 0;
+    all.gaps = UINT64_MAX;
+    if (cold_next(&all, self->group, entry->index, self->held, &next) != SLUICE_OK ||
+        cold_entry_header(&all, self->group, next, &brought, &size) != SLUICE_OK ||
+        (next == entry->index ? brought.time == entry->time : brought.time >= entry->time))
+        return SLUICE_OK;
+    LOG_WARN("versions", "group=%u discarding an unfinished snapshot: the log differs from it at revision %llu",
+             self->group, (unsigned long long)entry->index);
+    const enum sluice_status status = store__discard(self->stored);
+    if (status == SLUICE_OK) {
+        self->held = 0;
+        versions__ingest_drop(self);
+    }
+    return status;
+}
+
 void versions__ingest_passed(struct versions *self)
 {
     if (self->next != NULL && self->next->last < self->applied)

@@ -149,6 +149,8 @@ enum sluice_status versions_apply(struct versions *self, const struct entry *ent
     struct store_item *item = NULL;
     struct fact *prepared = NULL;
     enum sluice_status status = check_apply(self, entry, made, made_count, facts, fact_count);
+    if (status == SLUICE_OK && self->held != 0)
+        status = versions__ingest_check(self, entry);
     if (status != SLUICE_OK)
         return status;
     /* All that can fail comes first. */

@@ -99,6 +99,8 @@ enum sluice_status dedup__ingest_finish(struct versions *self) SLUICE_MUST_CHECK
 void versions__see(struct versions *self);
 /* Forgets about a snapshot; what the store has of it stays hidden only as long as `held` says so. */
 void versions__ingest_drop(struct versions *self);
+/* Before the entry is applied: discards an unfinished snapshot of another history. */
+enum sluice_status versions__ingest_check(struct versions *self, const struct entry *entry) SLUICE_MUST_CHECK;
 /* The log went on while a snapshot was being taken in. */
 void versions__ingest_passed(struct versions *self);
 

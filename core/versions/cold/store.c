@@ -346,6 +346,11 @@ enum sluice_status store__tidy(struct store_group *group)
     return reach(group->store, group, ITEM_TIDY);
 }
 
+enum sluice_status store__discard(struct store_group *group)
+{
+    return reach(group->store, group, ITEM_DISCARD);
+}
+
 enum sluice_status store__erase(struct store_group *group)
 {
     return reach(group->store, group, ITEM_ERASE);

@@ -56,6 +56,8 @@ enum sluice_status store__sweep(struct store_group *group, const struct versions
  * floor, and true until all have gone. */
 enum sluice_status store__sweep_floor(struct store_group *group, struct slice key, uint64_t floor, uint64_t upto,
                                       bool *begun) SLUICE_MUST_CHECK;
+/* Removes, in one atomic step, all that snapshots have brought beyond the applied entries. */
+enum sluice_status store__discard(struct store_group *group) SLUICE_MUST_CHECK;
 /* Writes an entry anew. Durable on return. */
 enum sluice_status store__repair(struct store_group *group, const struct entry *entry) SLUICE_MUST_CHECK;
 /* The highest revision of the group that can be read from the store. */

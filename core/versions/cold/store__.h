@@ -103,6 +103,7 @@ enum item_type {
     ITEM_COMPACT,
     ITEM_SWEEP,
     ITEM_FINISH,
+    ITEM_DISCARD,
     ITEM_REPAIR,
     ITEM_ERASE,
     ITEM_CLOSE,
@@ -249,8 +250,11 @@ void store__window_write(struct store *self, struct store_group *group);
 void store__group_encode(struct store *self, struct store_group *group);
 /* store_dedup.c */
 void store__dedup_encode(struct store *self, const struct store_group *group);
+/* Adds the removal of the records beyond group->written to the batch. */
+enum sluice_status store__dedup_discard(struct store *self, const struct store_group *group) SLUICE_MUST_CHECK;
 /* store_ingest.c, for the index thread: what these items ask for. */
 void store__run_finish(struct store *self, const struct store_item *item);
+void store__run_discard(struct store *self, struct store_group *group);
 /* Unless it has to wait for the window. */
 void store__run_compact(struct store *self, struct store_group *group);
 void store__run_repair(struct store *self, const struct store_item *item);
@@ -262,6 +266,8 @@ void store__forget_sweep_marks(struct store *self);
 void store__forget_schedule(struct store_group *group);
 /* Adds the removal of item->stale to the batch, and writes nothing. False: the store has failed. */
 bool store__stale_encode(struct store *self, const struct store_item *item);
+/* Adds the removal of the versions beyond group->written to the batch. */
+enum sluice_status store__versions_discard(struct store *self, const struct store_group *group) SLUICE_MUST_CHECK;
 /* How many versions an entry made, where that is more than one. */
 void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
 /* So many more bytes are dead: requests a compaction if that is worth it now. */

@@ -185,6 +185,41 @@ void store__dedup_encode(struct store *self, const struct store_group *group)
     rocksdb_writebatch_delete_range(self->batch, (const char *)name, size, (const char *)end, size);
 }
 
+static enum sluice_status discard_beyond(struct store *self, struct slice name, struct slice sealed, uint64_t revision)
+{
+    struct pack pack = {.count = 1};
+    enum sluice_status status = SLUICE_OK;
+    if (((const char *)name.data)[COLD_HEAD_BYTES + sizeof(uint32_t)] == BY_KEY) {
+        status = unseal(name, sealed, &pack.records[0].revision, sizeof(revision), &pack.count);
+    } else {
+        pack.count = PACK_RECORDS;
+        status = unseal(name, sealed, pack.records, sizeof(*pack.records), &pack.count);
+    }
+    size_t kept = 0;
+    while (kept < pack.count && pack.records[kept].revision <= revision)
+        kept++;
+    if (status == SLUICE_OK && kept == 0)
+        rocksdb_writebatch_delete(self->batch, name.data, name.size);
+    else if (status == SLUICE_OK && kept < pack.count)
+        put(self, name, pack.records, kept * sizeof(*pack.records));
+    return status;
+}
+
+enum sluice_status store__dedup_discard(struct store *self, const struct store_group *group)
+{
+    struct cold_range range;
+    struct slice name, sealed;
+    enum sluice_status status = SLUICE_OK;
+    range.from_size = generation_name(range.from, group->group, 0);
+    range.end_size = generation_name(range.end, group->group, UINT32_MAX);
+    cold__range_open(&range, &self->cold, false);
+    for (rocksdb_iter_seek_to_first(range.iterator); status == SLUICE_OK && cold__range_at(&range, &name, &sealed);
+         rocksdb_iter_next(range.iterator))
+        status = discard_beyond(self, name, sealed, group->written);
+    const enum sluice_status closed = cold__range_close(&range, &self->cold);
+    return status != SLUICE_OK ? status : closed;
+}
+
 /* ---- Reading ---- */
 
 static enum sluice_status get_record(const struct store_group *group, uint32_t generation, uint64_t revision,

@@ -146,6 +146,8 @@ static void control(struct store *self, struct store_item *item)
         erase_group(self, item->group->group);
     else if (item->type == ITEM_FINISH && !failed(self))
         store__run_finish(self, item);
+    else if (item->type == ITEM_DISCARD && !failed(self))
+        store__run_discard(self, item->group);
     else if (item->type == ITEM_REPAIR && !failed(self))
         store__run_repair(self, item);
     else if (item->type == ITEM_TIDY && !failed(self))

@@ -30,6 +30,29 @@ void store__run_finish(struct store *self, const struct store_item *item)
     values_indexed(group, item->upto);
 }
 
+void store__run_discard(struct store *self, struct store_group *group)
+{
+    cold_key from, end;
+    enum sluice_status status = store__versions_discard(self, group);
+    if (status == SLUICE_OK)
+        status = store__dedup_discard(self, group);
+    if (status != SLUICE_OK) {
+        rocksdb_writebatch_clear(self->batch);
+        store__fail(self, status);
+        return;
+    }
+    for (const char *kind = "DET"; *kind != '\0'; kind++) /* of entries that had no version */
+        rocksdb_writebatch_delete_range(self->batch, (const char *)from,
+                                        cold__revision_key(from, *kind, group->group, group->written + 1),
+                                        (const char *)end, cold__revision_key(end, *kind, group->group, UINT64_MAX));
+    rocksdb_writebatch_delete_range(self->batch, (const char *)from,
+                                    cold__mark_key(from, group->group, group->written_time, group->written + 1),
+                                    (const char *)end, cold__mark_key(end, group->group, UINT64_MAX, UINT64_MAX));
+    store__delete_kind(self, 'P', group->group);
+    store__forget_sweep_marks(self);
+    (void)store__write_upkeep(self, "discarding a snapshot");
+}
+
 /* Was the entry written in pieces? Where that can't be told any more, reads take it whole as well. */
 static bool had_pieces(struct store *self, const struct store_item *item)
 {

@@ -556,3 +556,39 @@ bool store__stale_encode(struct store *self, const struct store_item *item)
     }
     return status == SLUICE_OK;
 }
+
+/* ---- What an abandoned snapshot has brought ---- */
+
+/* The cursor stands at the key's newest version. */
+static void discard_beyond(struct sweep *self, struct slice key, uint64_t revision)
+{
+    struct store_version version;
+    uint64_t oldest = 0;
+    for (meet(self, key, &version); version.revision > revision; meet(self, key, &version)) {
+        oldest = version.number;
+        cursor_next(&self->cursor);
+    }
+    if (oldest == 0)
+        return;
+    cursor_seek(&self->cursor, key, oldest);
+    for (meet(self, key, &version); version.number != 0; meet(self, key, &version)) {
+        store__drop_version(&self->drop, key, &version);
+        cursor_prev(&self->cursor);
+    }
+}
+
+enum sluice_status store__versions_discard(struct store *self, const struct store_group *group)
+{
+    struct sweep sweep;
+    char name[KEY_BYTES_MAX];
+    struct slice key = {"", 0};
+    sweep_begin(&sweep, self, group->group);
+    for (cursor_seek_past(&sweep.cursor, key); sweep.cursor.valid; cursor_seek_past(&sweep.cursor, key)) {
+        key = (struct slice){memcpy(name, sweep.cursor.key.data, sweep.cursor.key.size), sweep.cursor.key.size};
+        discard_beyond(&sweep, key, group->written);
+    }
+    const enum sluice_status status = sweep.unsure ? SLUICE_IO : cursor_status(&sweep.cursor);
+    sweep_end(&sweep, true);
+    self->dropped_bytes += sweep.drop.bytes;
+    return status != SLUICE_OK ? status : sweep.drop.status;
+}

@@ -152,14 +152,17 @@ static size_t write_file_block(struct store *store, struct store_item *first, co
     return 0;
 }
 
-/* A node with a corrupt index goes on applying entries until it can rebuild. */
+/* A node with a corrupt index goes on applying entries until it can rebuild. An entry of a discarded snapshot keeps its
+ * slot until the block is rewritten. */
 static void check_directory(const struct store *store, struct store_item *item, const struct store_item *end)
 {
     struct span span;
-    if (span_read(&store->cold, item->group->group, item->entry.index, &span) == SLUICE_OK)
+    const bool readable = span_read(&store->cold, item->group->group, item->entry.index, &span) == SLUICE_OK;
+    if (readable && (span.flags & SPAN_URGENT) == 0)
         return;
     for (; item != end; item = item->next)
-        item->form = item->form == FORM_STORED ? FORM_STORED : FORM_RECORD;
+        if (item->form != FORM_STORED && (!readable || span.block[item->entry.index % SPAN_SLOTS] != 0))
+            item->form = FORM_RECORD;
 }
 
 uint64_t blocks_prepare(struct store *store)

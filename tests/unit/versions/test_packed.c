@@ -522,6 +522,43 @@ Test(packed, a_crash_leaves_no_sweep_without_the_entry_that_allowed_it)
     end();
 }
 
+/* Forgets the log beyond this revision, as a forced recovery can. */
+static void lose_log(uint64_t kept)
+{
+    for (; world.last > kept; world.last--) {
+        buf_unref(world.log[world.last].entry.body);
+        free(world.log[world.last].made);
+    }
+    cr_assert_eq(versions_erase(world.memory.versions), SLUICE_OK);
+    for (const struct logged *logged = &world.log[1]; logged <= &world.log[kept]; logged++)
+        CHECK(versions_apply(world.memory.versions, &logged->entry, logged->made, logged->count, NULL, 0) == SLUICE_OK);
+}
+
+Test(packed, an_unfinished_snapshot_of_a_lost_history_replaces_no_later_write)
+{
+    struct dedup_record records[] = {{.key = {1}, .revision = 10, .second = 1},
+                                     {.key = {2}, .revision = 12, .second = 1}};
+    struct dedup_record got;
+    begin(COLD_FORMAT_PACKED, 0);
+    put(0, KEYS, 5);
+    while (world.last < 300)
+        write_burst();
+    deliver_in_part();
+    cr_assert_eq(dedup_ingest(world.stored.versions, records, 2), SLUICE_OK);
+    twin_settle(&world.stored);
+    lose_log(10);
+    while (world.last < 300)
+        write_burst();
+    catch_up();
+    twin_settle(&world.stored);
+    compare_reads(200);
+    compare_entries();
+    cr_assert_eq(dedup_advance(world.stored.versions, 1), SLUICE_OK);
+    cr_assert_eq(dedup_find(world.stored.versions, records[0].key, &got), SLUICE_OK);
+    cr_assert_eq(dedup_find(world.stored.versions, records[1].key, &got), SLUICE_NOT_FOUND);
+    end();
+}
+
 Test(packed, rewritten_table_blocks_count_toward_the_next_compaction)
 {
     begin(COLD_FORMAT_PACKED, 0);
