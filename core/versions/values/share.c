@@ -30,11 +30,13 @@ static bool looks_equal(const uint8_t *a, const uint8_t *b, uint32_t size)
 static const struct value_part *find_in_memory(struct value_set *set, const struct value_part *part,
                                                struct value_set **source)
 {
+    /* A repair must compare with the disk, where the other set's blocks may be the corrupt ones. */
+    const bool may_repair = set->lane == &set->files->lanes[VALUE_LANE_CALLER];
     uint32_t seen = 0;
     for (struct value_set *other = set; other != NULL && seen < LOOK_BACK_PARTS;
          other = TAILQ_PREV(other, value_sets, by_age)) {
         seen += other->count;
-        if (other->lost || (!atomic_load(&other->done) && other->lane != set->lane))
+        if (other->lost || (atomic_load(&other->done) ? may_repair : other->lane != set->lane))
             continue;
         for (const struct value_part *each = other->parts; each < other->parts + other->count; each++)
             if (each->span.place.file != 0 && each->span.size == part->span.size &&

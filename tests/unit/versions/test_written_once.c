@@ -149,6 +149,18 @@ Test(written_once, the_repairs_of_a_shared_value_share_again)
     stack_verify(&stack);
 }
 
+Test(written_once, a_repair_does_not_return_to_corrupt_blocks_that_a_logged_entry_shares)
+{
+    append(0, frame(0), true);
+    commit();
+    append(1, frame(0), true);
+    cr_assert(stack_persist(&stack));
+    cr_assert(value_disk_flip(stack.value_disk, (struct value_place){1, 5}));
+    const struct entry entry = stack_entry(&stack, 0, 1);
+    cr_assert_eq(versions_repair(stack.groups[0].versions, &entry), SLUICE_OK);
+    cr_assert_eq(stack_read(&stack, 0, 1), SLUICE_OK);
+}
+
 Test(written_once, a_staged_value_is_not_written_again_and_an_abandoned_one_is_freed)
 {
     for (size_t i = 0; i < 2; i++) {
