@@ -6,10 +6,11 @@
 #include "core/shard/bodies/bodies__.h"
 
 #define SOURCE_BYTE_NS 10U /* how long a follower waits for each byte of another shard's entry */
+#define LANE_SHARE     5U  /* it waits for the direct path for this share of host_options.resend_ns */
 
 struct defer__message {
     struct defer__message *prev, *next;
-    struct wire_reference awaited; /* all zero until the message is the first one */
+    struct wire_reference awaited; /* all zero until the message has been tried */
     uint64_t ballot;
     uint64_t arrived_ns;
     uint64_t asked_ns; /* whether the awaited body is still on its way */
@@ -23,9 +24,24 @@ static uint64_t weight(size_t size, const struct buf *payload)
     return size + (payload == NULL ? 0 : payload->size);
 }
 
+/* Has a reference overtaken entries on the direct path? If consensus refused it for the gap, the leader would still
+ * wait as long as the entry's bytes could take, and send nothing meanwhile. */
+static bool is_early(const struct replica *self, const uint8_t *data, size_t size)
+{
+    struct peer_paxos head;
+    struct wire_reference reference;
+    if (self->paxos.granted == 0 || size < sizeof(head) ||
+        peer_reference_read(data + sizeof(head), size - sizeof(head), &reference) != SLUICE_OK)
+        return false;
+    memcpy(&head, data, sizeof(head));
+    return head.first > self->paxos.match + 1;
+}
+
 static uint64_t due_ns(const struct replica *self, const struct defer__message *message)
 {
     const uint64_t patience_ns = self->host->options.resend_ns;
+    if (message->awaited.magic == 0)
+        return message->arrived_ns + patience_ns / LANE_SHARE;
     if (message->awaited.index == 0)
         return message->asked_ns + patience_ns;
     return message->arrived_ns + patience_ns + (uint64_t)message->awaited.size * SOURCE_BYTE_NS;
@@ -34,8 +50,10 @@ static uint64_t due_ns(const struct replica *self, const struct defer__message *
 static bool waits(const struct replica *self, const struct defer__message *message)
 {
     const uint64_t now = host__turn(self->host);
-    if (message->awaited.magic == 0 || message->ballot != self->paxos.promised || !replica__follows(self, now))
+    if (message->ballot != self->paxos.promised || !replica__follows(self, now))
         return false;
+    if (message->awaited.magic == 0)
+        return now < due_ns(self, message) && is_early(self, message->data, message->size);
     if (message->awaited.index == 0)
         return ahead__expected(self, &message->awaited);
     return now < due_ns(self, message) && source__expected(self, &message->awaited);
@@ -67,6 +85,7 @@ static struct defer__message *append(struct replica *self, const uint8_t *data, 
     memcpy(message->data, data, size);
     DL_APPEND(bodies->deferred, message);
     bodies->deferred_count++;
+    host__busy(self);
     host__load_add(self, weight(size, payload));
     return message;
 }
@@ -89,7 +108,8 @@ static bool deliver(struct replica *self, const struct defer__message *message, 
 
 void defer__receive(struct replica *self, uint16_t from, const uint8_t *data, size_t size, struct buf *payload)
 {
-    const bool behind = self->bodies != NULL && self->bodies->deferred != NULL && from_leader(self, from, data, size);
+    const bool behind = self->bodies != NULL && (self->bodies->deferred != NULL || is_early(self, data, size)) &&
+                        from_leader(self, from, data, size);
     if (!behind && peers__take_paxos(self, from, data, size, payload, PEERS__WHOLE))
         return;
     if (self->bodies != NULL && from_leader(self, from, data, size)) {

@@ -102,14 +102,24 @@ static struct buf *rebuild(struct host *host, const struct wire_reference *refer
     return body;
 }
 
+/* An ACCEPT can repeat an entry whose source has gone meanwhile. Consensus skips that entry. */
+static struct buf *accepted_body(struct replica *self, const struct paxos_message *message, uint64_t index)
+{
+    struct entry entry;
+    const bool accepted =
+        message->epoch == self->epoch && message->ballot == self->paxos.ballot && index <= self->paxos.match;
+    return accepted && entry_in_memory(self, index, &entry) ? entry.body : NULL;
+}
+
 struct buf *source__resolve(void *arg, const struct wire_reference *reference, struct slice head, uint32_t crc,
                             uint32_t earlier)
 {
     struct replica *self = arg;
     struct host *host = self->host;
     const uint64_t first = host->message.first;
-    if (bodies__of(self) == NULL)
-        return NULL;
+    struct buf *accepted = accepted_body(self, &host->message, first + earlier);
+    if (accepted != NULL || bodies__of(self) == NULL)
+        return accepted;
     self->bodies->lacking = *reference;
     if (reference->index == 0)
         return head.size == 0 ? ahead__take(self, reference, crc, first + earlier) : NULL;

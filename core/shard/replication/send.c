@@ -103,7 +103,7 @@ static const struct wire_reference *reference_for(const struct replica *self, co
 static void send_one(struct replica *self, const struct paxos_effect *effect, const struct paxos_message *message)
 {
     uint16_t node = effect->node;
-    bool direct = effect->direct;
+    struct paxos_effect indirect;
     struct slice parts[3 + 3 * PAXOS_MESSAGE_ENTRIES_MAX];
     struct entry_header headers[PAXOS_MESSAGE_ENTRIES_MAX];
     struct entry entries[PAXOS_MESSAGE_ENTRIES_MAX];
@@ -146,6 +146,14 @@ static void send_one(struct replica *self, const struct paxos_effect *effect, co
         }
         entry->ballot = message->entries[gathered].ballot;
         entry_header_write(entry, &headers[gathered]);
+        /* The direct path would carry a large value that the follower holds already. */
+        if (effect->direct && size >= self->host->options.large_bytes && self->bodies != NULL &&
+            refer__of(self, entry, paxos_mask(node)) != NULL) {
+            indirect = *effect;
+            indirect.direct = false;
+            effect = &indirect;
+            paxos_fed(&self->paxos, node, message->first, 0, 0); /* nothing of this message is placed */
+        }
         const struct wire_reference *reference = reference_for(self, effect, message, entry);
         if (reference != NULL)
             parts[count++] = (struct slice){reference, sizeof(*reference)};
@@ -153,7 +161,7 @@ static void send_one(struct replica *self, const struct paxos_effect *effect, co
         if (reference != NULL && entry->body != NULL) {
             parts[count++] = (struct slice){entry->body->data, size - wire_pad(reference->size)};
             self->host->figures.references_sent++;
-        } else if (!direct && apart(self, size, gathered, message, chosen)) {
+        } else if (!effect->direct && apart(self, size, gathered, message, chosen)) {
             payload = entry->body; /* the last of its page, then; the padding behind it means nothing */
         } else if (entry->body != NULL) {
             count = add_body(parts, count, entry->body);

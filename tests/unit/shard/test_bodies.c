@@ -16,6 +16,8 @@ static struct {
     struct small_frame *held[256];
     uint32_t held_count;
     uint16_t loses;     /* bodies for this node are lost */
+    uint16_t misses;    /* so are its consensus messages */
+    uint16_t repeats;   /* it gets those again at the release */
     uint32_t copies[4]; /* of a value, by receiver */
 } network;
 
@@ -23,11 +25,14 @@ static bool watch(struct small_frame *frame)
 {
     struct peer_header header;
     memcpy(&header, frame->data, sizeof(header));
-    if (header.kind == PEER_BODY && (network.slow & paxos_mask(frame->to)) != 0) {
+    const bool repeated = header.kind == PEER_PAXOS && frame->to == network.repeats;
+    if (header.kind == PEER_PAXOS && frame->to == network.misses)
+        return false;
+    if (repeated || (header.kind == PEER_BODY && (network.slow & paxos_mask(frame->to)) != 0)) {
         struct small_frame *copy = malloc(sizeof(*frame) + frame->size);
         ASSERT(copy != NULL && network.held_count < 256);
         network.held[network.held_count++] = memcpy(copy, frame, sizeof(*frame) + frame->size);
-        return false;
+        return repeated;
     }
     network.copies[frame->to] += (uint32_t)(frame->size / LARGE);
     return header.kind != PEER_BODY || frame->size < LARGE || frame->to != network.loses;
@@ -35,7 +40,7 @@ static bool watch(struct small_frame *frame)
 
 static void release(void)
 {
-    network.slow = 0;
+    network.slow = network.repeats = 0;
     for (uint32_t i = 0; i < network.held_count; i++) {
         small_inject(network.held[i]->from, network.held[i]->to, network.held[i]->data, network.held[i]->size);
         free(network.held[i]);
@@ -44,12 +49,13 @@ static void release(void)
     small_run(20 * SMALL_MS);
 }
 
-static void begin(void)
+static void begin_with(bool memory_only)
 {
     memset(&network, 0, sizeof(network));
     memset(value, 'v', sizeof(value));
     small_open(3);
     small.options.large_bytes = LARGE / 2;
+    small.memory_only = memory_only;
     small.filter = watch;
     for (uint16_t id = 1; id <= 3; id++) {
         small_start(id);
@@ -59,6 +65,11 @@ static void begin(void)
     leader = small_leader();
     follower = (uint16_t)(leader % 3 + 1);
     other = (uint16_t)(follower % 3 + 1);
+}
+
+static void begin(void)
+{
+    begin_with(false);
 }
 
 /* All replicas have applied the same log, and hold nothing beside it. */
@@ -140,6 +151,54 @@ Test(bodies, a_slow_follower_delays_no_commit_and_gets_no_second_copy)
     release();
     cr_assert(holds(follower, "large", value, LARGE));
     cr_assert_eq(network.copies[follower], 1);
+    end();
+}
+
+Test(bodies, a_follower_that_lags_gets_no_second_copy_by_the_direct_path)
+{
+    struct small_link link = {0};
+    begin_with(true);
+    small_lane_open(leader, follower);
+    small_put("small", "2", 1);
+    small_run(20 * SMALL_MS);
+    network.misses = follower;
+    stage(&link, 0);
+    cr_assert(link.replies == 1 && !holds(follower, "large", value, LARGE));
+    network.misses = 0;
+    const uint64_t placed = small.lanes[leader][follower].sent;
+    small_run(500 * SMALL_MS);
+    cr_assert(holds(follower, "large", value, LARGE) && network.copies[follower] == 1);
+    cr_assert_eq(small.lanes[leader][follower].sent, placed);
+    small_put("small", "3", 1);
+    cr_assert_gt(small.lanes[leader][follower].sent, placed);
+    end();
+}
+
+Test(bodies, a_reference_that_overtakes_the_direct_path_does_not_stall_the_shard)
+{
+    struct small_link link = {0};
+    begin_with(true);
+    small_lane_open(leader, follower);
+    small_put("small", "2", 1);
+    small_stop(other);
+    small_run(20 * SMALL_MS);
+    small.blind[follower] = true;
+    small_put("small", "3", 1);
+    stage(&link, 0);
+    small.blind[follower] = false;
+    small_run(2 * SMALL_MS);
+    cr_assert(link.replies == 1 && link.header.status == SLUICE_OK);
+    end();
+}
+
+Test(bodies, a_repeated_accept_asks_for_no_bytes)
+{
+    struct small_link link = {0};
+    begin();
+    network.repeats = follower;
+    stage(&link, 0);
+    release();
+    cr_assert_eq(small.nodes[follower].host->figures.references_missed, 0);
     end();
 }
 
