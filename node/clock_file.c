@@ -2,12 +2,16 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "core/base/crc.h"
+#include "core/base/files.h"
 #include "core/base/log/log.h"
 
 #define SAVE_EVERY_NS (60 * NS_PER_S)
@@ -61,21 +65,55 @@ enum sluice_status clock_file_open(struct clock_file *self, const char *data_pat
     return SLUICE_OK;
 }
 
-static void save(struct clock_file *self, const struct timeline *timeline)
+struct clock_file_write {
+    pthread_t thread;
+    struct clock_file *file;
+    struct slot slot;
+};
+
+static bool write_slot(const char *path, const struct slot *slot)
+{
+    const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
+    const off_t offset = (off_t)((slot->sequence - 1) % 2) * SLOT_BYTES;
+    const bool written =
+        fd >= 0 && pwrite(fd, slot, sizeof(*slot), offset) == (ssize_t)sizeof(*slot) && fdatasync(fd) == 0;
+    if (fd >= 0)
+        close(fd);
+    return written;
+}
+
+/* The file gets its name only once it has a durable slot. */
+static bool create(const char *path, const struct slot *slot)
+{
+    char fresh[PATH_MAX + sizeof(".new")];
+    (void)snprintf(fresh, sizeof(fresh), "%s.new", path);
+    return write_slot(fresh, slot) && rename(fresh, path) == 0 && files_sync_directory(dirname(fresh));
+}
+
+static struct slot next_slot(const struct clock_file *self, const struct timeline *timeline)
 {
     struct slot slot = {.magic = SLOT_MAGIC, .sequence = self->sequence + 1, .count = timeline->count};
     memcpy(slot.spans, timeline->spans, timeline->count * sizeof(slot.spans[0]));
     slot.crc = slot_crc(&slot);
-    int fd = open(self->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
-    bool written =
-        fd >= 0 && pwrite(fd, &slot, sizeof(slot), (off_t)(self->sequence % 2) * SLOT_BYTES) == (ssize_t)sizeof(slot);
+    return slot;
+}
+
+static void save(const struct clock_file_write *job)
+{
+    struct clock_file *self = job->file;
+    const bool written = self->sequence == 0 ? create(self->path, &job->slot) : write_slot(self->path, &job->slot);
     if (!written && !self->failing)
         LOG_WARN("clock", "cannot write %s: %s; after a restart, history may be kept longer than its age limit",
                  self->path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
     self->failing = !written;
     self->sequence += written;
+}
+
+static void *save_run(void *arg)
+{
+    pthread_setname_np(pthread_self(), "timeline");
+    save(arg);
+    return NULL;
 }
 
 void clock_file_tick(struct clock_file *self, const struct host *host, uint64_t now_ns)
@@ -84,16 +122,28 @@ void clock_file_tick(struct clock_file *self, const struct host *host, uint64_t 
     if (timeline->count == 0 || (timeline->count == self->count && timeline_gap_end(timeline) == self->gap_end &&
                                  now_ns - self->saved_ns < SAVE_EVERY_NS))
         return;
+    if (self->writing != NULL && pthread_tryjoin_np(self->writing->thread, NULL) != 0)
+        return;
     self->count = timeline->count;
     self->gap_end = timeline_gap_end(timeline);
     self->saved_ns = now_ns;
-    save(self, timeline);
+    if (self->writing == NULL && (self->writing = malloc(sizeof(*self->writing))) == NULL)
+        return;
+    *self->writing = (struct clock_file_write){.file = self, .slot = next_slot(self, timeline)};
+    if (pthread_create(&self->writing->thread, NULL, save_run, self->writing) != 0) {
+        save(self->writing);
+        free(self->writing);
+        self->writing = NULL;
+    }
 }
 
 void clock_file_close(struct clock_file *self, const struct host *host)
 {
+    if (self->writing != NULL)
+        pthread_join(self->writing->thread, NULL);
     if (self->path != NULL && self->count > 0)
-        save(self, &host_steady(host)->timeline);
+        save(&(struct clock_file_write){.file = self, .slot = next_slot(self, &host_steady(host)->timeline)});
+    free(self->writing);
     free(self->path);
-    self->path = NULL;
+    *self = (struct clock_file){0};
 }

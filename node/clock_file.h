@@ -1,7 +1,7 @@
 /* The file `timeline` in the data directory: the host's timeline (core/clock/timeline.h), kept across restarts.
  *
- * Writes need not be durable. The next process treats everything after the stored timeline as a gap, so a lost write
- * only delays retention. Earlier releases ignore the file. */
+ * A thread syncs each write, and nothing waits for it. The next process treats everything after the stored timeline as
+ * a gap, so a lost write only delays retention. Earlier releases ignore the file. */
 #ifndef NODE_CLOCK_FILE_H
 #define NODE_CLOCK_FILE_H
 
@@ -14,6 +14,7 @@ struct clock_file {
     uint64_t gap_end;  /* of the timeline as it was saved */
     uint32_t count;    /* likewise */
     bool failing;
+    struct clock_file_write *writing; /* NULL, or a thread that owns `sequence` and `failing` until it is joined */
 };
 
 /* Before host_start: gives the stored timeline to the host. MEMORY. */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/address.h"
+#include "core/base/files.h"
 #include "core/base/memory/arena.h"
 #include "core/base/memory/prefault.h"
 #include "core/base/options/precheck.h"
@@ -443,7 +444,13 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     status = wal_device_open_directory(log_path, self->options.segment_bytes, &log.device, error, error_size);
     if (status != SLUICE_OK)
         goto out;
-    status = open_host(self);
+    /* Either directory may be new, or a rebuild may have replaced the store's. */
+    if (files_sync_directory(self->options.data_path)) {
+        status = open_host(self);
+    } else {
+        snprintf(error, error_size, "cannot sync the directory %s: %s", self->options.data_path, strerror(errno));
+        status = SLUICE_IO;
+    }
     if (status != SLUICE_OK) {
         log.device.close(log.device.context);
         goto out;

@@ -104,8 +104,7 @@ class Powered(Cluster):
                 log.seek(self.log_offsets[node])
                 lines, self.log_offsets[node] = log.readlines(), log.tell()
             for line in lines:
-                # Nodes do not sync the timeline, because its loss only makes them keep history longer.
-                assert b"/timeline " in line or not re.search(b"[Cc]orrupt|damage|quarantin", line), f"node {node} reports a loss: {line}"
+                assert not re.search(b"[Cc]orrupt|damage|quarantin", line), f"node {node} reports a loss: {line}"
             assert process.running(), f"node {node} has exited by itself"
 
     def recovered(self):
