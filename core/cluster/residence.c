@@ -72,6 +72,9 @@ static enum sluice_status add_group(struct participant *self, struct host_group 
         status = self->env.versions(self->env.arg, group, &group->versions);
     bool lost = self->env.lost(self->env.arg, group->group);
     group->lost = lost && !is_young(self, group->group);
+    const struct map *map = participant_map(self);
+    group->predates_recovery = map != NULL && (map->recovery.generation < generation_of(self->options.incarnation) ||
+                                               group->group < map->recovery.shard);
     if (status == SLUICE_OK)
         status = host_group_add(self->host, group);
     tell_lost(self, participant_map(self), group->group);

@@ -403,6 +403,18 @@ static uint64_t last_lost(const struct replica *self, const struct host__recover
     return last;
 }
 
+/* The only survivor of a forced recovery does not count the voters that were given up. */
+static bool votes_alone(const struct replica *self, const struct host_group *group)
+{
+    const struct host_options *options = &self->host->options;
+    const uint64_t own = paxos_mask(options->pairs.node);
+    const uint64_t given_up_below = group->predates_recovery ? options->forgiven_below << PAXOS_INSTANCE_BITS : 0;
+    for (uint64_t rest = self->members.voters & ~own; rest != 0; rest &= rest - 1)
+        if (paxos_members_instance(&self->members, (uint16_t)__builtin_ctzll(rest)) >= given_up_below)
+            return false;
+    return (self->members.voters & own) != 0;
+}
+
 /* A replica that has lost an accepted value must not vote. A sole voter has nobody to get it from, but all that it has
  * accepted is chosen. It applies such an entry, whose versions then read as lost like any corrupt ones. */
 static enum sluice_status settle_lost_values(struct replica *self, struct host_group *group,
@@ -419,8 +431,8 @@ static enum sluice_status settle_lost_values(struct replica *self, struct host_g
         const struct entry *entry = logged_at(recovered, applied + 1);
         struct machine_outcome outcome;
         char *reply = NULL;
-        if (self->members.voters != paxos_mask(host->options.pairs.node) || without_vote(self, group, lost) ||
-            group->versions != NULL || (entry->lost && entry->body == NULL)) {
+        if (!votes_alone(self, group) || without_vote(self, group, lost) || group->versions != NULL ||
+            (entry->lost && entry->body == NULL)) {
             group->lost = true;
             break;
         }

@@ -172,6 +172,7 @@ struct host_group {
     uint64_t since;
     bool lost;                 /* the disk may have lost something. A persistent group begins as an amnesiac; of a
                                   volatile one only promises were there, and host_group_admit makes that good */
+    bool predates_recovery;    /* it existed before the latest forced recovery */
     struct versions *versions; /* given: used and destroyed by the host (the simulator keeps one across a crash); NULL:
                                   the host creates it */
 };

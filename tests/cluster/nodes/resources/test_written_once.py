@@ -121,3 +121,22 @@ def test_a_replica_whose_wal_has_lost_a_frame_does_not_vote_until_it_has_it_agai
         wait_for(lambda: cluster.leader_of("camera/raw") == leader, 60, "it does not lead again")
         assert copies(cluster, leader, 3)
         await_frames(cluster, "camera/raw")
+
+
+@pytest.mark.deep
+def test_a_forced_recovery_revives_a_shard_whose_survivor_has_lost_a_frame():
+    with Cluster() as cluster:
+        prepare(cluster)
+        cluster.wait_for_preferred_leaders()
+        put_frames(cluster)
+        survivor = cluster.leader_of("camera/raw")
+        for node in cluster.nodes.values():
+            node.kill()
+        flip(*copies(cluster, survivor, 3)[0])
+        cluster.nodes[survivor].start()
+        wait_for(lambda: cluster.cli("cluster", "recover", "--keep", survivor, "--yes", status=None).returncode == 0, 60, "the recovery fails")
+        for _ in range(2):
+            await_frames(cluster, "camera/raw", set(range(1, COUNT + 1)) - {3})
+            wait_for(lambda: cluster.http().put("camera/other", b"x").status < 300, 30, "the shard takes no writes")
+            cluster.nodes[survivor].kill()
+            cluster.nodes[survivor].start()
