@@ -244,6 +244,8 @@ void store__entry_encode(struct store *self, uint32_t group, const struct entry 
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
 /* store_window.c. Takes the item. True: the window is full. */
 bool store__window_add(struct store *self, struct store_item *item);
+/* Makes room in a window that this group's item has filled. */
+void store__window_relieve(struct store *self, struct store_group *group);
 /* Writes the group's part of the window, or (NULL) all of it. */
 void store__window_write(struct store *self, struct store_group *group);
 /* store_batch.c. Adds the group's part of the window to the batch. */

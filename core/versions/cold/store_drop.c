@@ -155,9 +155,21 @@ static int by_revision(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
+/* Value files are collected by themselves, so what they lose is no reason to rewrite the tables. */
+static void deduct_extents(struct store_drop *self, size_t from)
+{
+    const struct bytes *dropped = &self->store->values.dropped;
+    const uint64_t least = (uint64_t)self->count * RECORD_COST;
+    for (; from < dropped->size && self->bytes > least; from += sizeof(struct value_span)) {
+        const struct value_span *span = (const void *)(dropped->data + from);
+        self->bytes -= MIN(span->size, self->bytes - least);
+    }
+}
+
 void store__drop_end(struct store_drop *self, bool purge)
 {
     struct dropped *versions = (struct dropped *)(void *)self->entries.data;
+    const size_t extents_from = self->store->values.dropped.size;
     end_page(self);
     cursor_deinit(&self->cursor);
     if (self->count > 0)
@@ -167,5 +179,6 @@ void store__drop_end(struct store_drop *self, bool purge)
             to++;
         drop_in_span(self, versions + from, to - from, purge);
     }
+    deduct_extents(self, extents_from);
     bytes_free(&self->entries);
 }

@@ -272,15 +272,19 @@ static bool drain(struct store *self)
     for (;;) {
         uint64_t entries = 0, bytes = 0;
         bool full = false;
+        struct store_group *last = NULL;
         struct store_item *item = NULL;
         while (!full && entries < STORE_BATCH_ENTRIES && (item = queue_pop(self->queue)) != NULL &&
                (item->type == ITEM_ENTRY || item->type == ITEM_INGEST || item->type == ITEM_DEDUP)) {
             entries++;
             bytes += item->cost;
+            last = item->group;
             full = store__window_add(self, item);
             item = NULL;
         }
-        if (full || self->window_ends_ns == 0)
+        if (full)
+            store__window_relieve(self, last);
+        if (self->window_ends_ns == 0)
             store__window_write(self, NULL);
         make_room(self, entries, bytes);
         if (item != NULL)

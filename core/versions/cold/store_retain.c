@@ -487,11 +487,9 @@ void store__ask_space_back(struct store *self, uint64_t bytes)
     self->dropped_bytes += bytes;
     if (self->dropped_bytes < RECLAIM_BYTES_MIN)
         return;
-    /* Value files are cheap to free, so on a filling disk they wait for less. */
-    const uint64_t values = self->cold.values == NULL ? 0 : value_files_figures(self->cold.values).allocated_bytes;
     const uint64_t room = store__room(self, &total);
     const uint64_t tables = store__property(self, "rocksdb.live-sst-files-size");
-    if (self->dropped_bytes < (store__property(self, "rocksdb.live-blob-file-size") + MIN(values + tables, room)) / 4)
+    if (self->dropped_bytes < (store__property(self, "rocksdb.live-blob-file-size") + MIN(tables, room)) / 4)
         return;
     self->dropped_bytes = 0;
     store__reclaim(self);

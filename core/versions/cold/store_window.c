@@ -166,6 +166,15 @@ static bool is_full(const struct store *self)
            self->window_large_bytes >= STORE_BATCH_BYTES_MAX;
 }
 
+/* Frames fill the window many times a second, which must not cut the pages and blocks of other shards short. */
+void store__window_relieve(struct store *self, struct store_group *group)
+{
+    if (cold__packs(&self->cold) && self->window_large_bytes >= STORE_BATCH_BYTES_MAX)
+        store__window_write(self, group);
+    if (is_full(self))
+        store__window_write(self, NULL);
+}
+
 bool store__window_add(struct store *self, struct store_item *item)
 {
     struct store_group *group = item->group;

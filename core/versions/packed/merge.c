@@ -14,7 +14,7 @@
 #define SHORT_ROWS        16u
 #define STEPS_PER_PAGE    2u
 #define STEP_NS           (2 * NS_PER_MS)
-#define BUSY_VERSIONS     256u /* in a window */
+#define BUSY_VERSIONS     256u /* in the time of a window */
 #define CALM_AFTER_NS     (STORE_WINDOW_NS / 2 * 3)
 #define DELETED_STEPS_MAX 4096u /* in a row; more of them end a key's history as far as a merge is concerned */
 #define GARBAGE_BYTES_MIN (256u << 10)
@@ -159,8 +159,14 @@ void merge_after_window(struct store *store, uint64_t versions)
     struct packer *self = store->packer;
     if (self->due_keys.size > 0)
         merge_due(store);
-    if (versions >= BUSY_VERSIONS) {
-        self->calm_ns = clock_monotonic_ns() + CALM_AFTER_NS;
+    const uint64_t now = clock_monotonic_ns();
+    if (now - self->recent_since_ns >= STORE_WINDOW_NS) {
+        self->recent_since_ns = now;
+        self->recent_versions = 0;
+    }
+    self->recent_versions += versions;
+    if (self->recent_versions >= BUSY_VERSIONS) {
+        self->calm_ns = now + CALM_AFTER_NS;
         self->was_busy = true;
     }
 }

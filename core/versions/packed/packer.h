@@ -26,6 +26,7 @@ struct packer {
     uint64_t calm_ns;       /* from then on, unless another busy window comes first */
     uint64_t garbage_bytes; /* that merges have left in the tables */
     bool was_busy;
+    uint64_t recent_versions, recent_since_ns;
 
     struct page_row rows[PACKER_ROWS];
     uint8_t scratch[PACKER_SCRATCH_BYTES];

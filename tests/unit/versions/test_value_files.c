@@ -11,10 +11,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/values/files__.h"
+#include "core/versions/versions__.h"
 #include "tests/sim/value_disk.h"
 #include "twin.h"
 
@@ -235,6 +237,41 @@ Test(value_files, retention_frees_blocks_between_live_values_and_a_crash_brings_
     }
     store_close(after);
     twin_remove(crashed);
+    twin_close(&twin);
+}
+
+Test(value_files, dropped_frames_bring_no_compaction_of_the_tables_closer)
+{
+    static const uint8_t text[FRAME];
+    struct twin twin;
+    twin_open(&twin, TWIN_REOPENED);
+    for (uint64_t number = 1; number <= 10; number++)
+        put_noise(&twin, "camera", number, FRAME);
+    put_bytes(&twin, "text", 1, text, FRAME);
+    put_bytes(&twin, "text", 2, text, FRAME);
+    twin_drain(&twin);
+    twin_keep_newest(&twin, 1);
+    cr_assert_eq(read_noise(twin.store, "camera", 9, FRAME), SLUICE_NOT_FOUND);
+    cr_assert_eq(atomic_load(&twin.store->dropped_bytes) / FRAME, 1, "only the text was in RocksDB");
+    twin_close(&twin);
+}
+
+Test(value_files, frames_do_not_end_the_window_of_another_shard)
+{
+    struct twin twin;
+    struct versions *sensors;
+    twin_open(&twin, TWIN_STORED);
+    const struct versions_options options = {
+        .group = GROUP + 1, .epoch = 3, .store = twin.store, .hot_bytes_max = 1u << 30};
+    const struct entry entry = {.group = GROUP + 1, .epoch = 3, .index = 1, .time = 1, .kind = ENTRY_NOOP};
+    cr_assert_eq(versions_create(&options, &sensors), SLUICE_OK);
+    const uint64_t began_ns = clock_monotonic_ns();
+    cr_assert_eq(versions_apply(sensors, &entry, NULL, 0, NULL, 0), SLUICE_OK);
+    for (uint64_t number = 1; number <= STORE_BATCH_BYTES_MAX / FRAME + 2; number++)
+        put_noise(&twin, "camera", number, FRAME);
+    cr_assert_eq(store__drain(twin.versions->stored), SLUICE_OK);
+    cr_assert(store__indexed(sensors->stored) == 0 || clock_monotonic_ns() - began_ns >= STORE_WINDOW_NS);
+    versions_destroy(sensors);
     twin_close(&twin);
 }
 
