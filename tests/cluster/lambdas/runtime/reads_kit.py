@@ -52,7 +52,7 @@ def result(cluster, name, key):
 
 
 @contextlib.contextmanager
-def kills(cluster, pause_s=0.3):
+def kills(cluster, pause_s=0.3, growth=1):
     """Kills the nodes with SIGKILL and restarts them, one at a time, until the block ends. Yields the list of kills."""
     done, killed = threading.Event(), []
 
@@ -63,7 +63,7 @@ def kills(cluster, pause_s=0.3):
             time.sleep(0.2)
             node.start()
             cluster.wait_for(lambda: whole(cluster), PATIENCE_S, "the cluster does not recover")
-            if done.wait(pause_s):
+            if done.wait(pause_s * growth ** (len(killed) - 1)):
                 return
 
     thread = threading.Thread(target=run)

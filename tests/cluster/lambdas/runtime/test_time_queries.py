@@ -208,7 +208,8 @@ def test_history_has_all_30_frames_while_nodes_are_killed(cluster, isolation):
     name, client = probe(cluster, isolation=isolation), cluster.http()
     for frame in range(30):
         put(client, f"{name}/frame", bytes([frame]) * 10**6)
-    with kills(cluster) as killed:
+    # On a slow host, a fixed pause would kill each node again before it has loaded its lambdas.
+    with kills(cluster, growth=1.5) as killed:
         while len(killed) < 2:
             answers = ask(cluster, name, f"len(c.history('{name}/frame', 30))", f"[o.value[-1] for o in c.history('{name}/frame', 30, values=True)]")
             assert answers == [30, list(range(29, -1, -1))]
