@@ -105,7 +105,7 @@ def tail(options: Options) -> Iterator[Line]:
     def median(name: str, what: str) -> float:
         return statistics.median(turn[what] for turn in turns[name])
 
-    puts = Line("p99 of 1 KiB persistent puts beside 8 MiB puts in the same shard, against alone", p99["beside"], p99["alone"], " µs", at_most=5,
+    puts = Line("p99 of 1 KiB persistent puts beside 8 MiB puts in one shard, against alone", p99["beside"], p99["alone"], " µs", at_most=5,
                 note=f"{median('beside', 'rate'):,.0f} small puts/s ({median('alone', 'rate'):,.0f} alone), the slowest of a turn {median('beside', 'max_us') / 1000:,.0f} ms; "
                      f"{median('beside', 'large_rate'):.1f} large puts/s; the nodes wrote {median('beside', 'disk_rate') / MIB:,.0f} MiB/s")
     writes = Line("The same for raw synced 4 KiB writes", p99["raw beside"], p99["raw alone"], " µs", note=f"The large writes reached {median('raw beside', 'disk_rate') / MIB:,.0f} MiB/s")
