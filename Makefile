@@ -357,7 +357,7 @@ $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remo
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
 $(out)/fuzz_options: $(out)/node/options.c.o
-$(out)/fuzz_peer: $(out)/core/shard/replication/peer.c.o
+$(out)/fuzz_peer $(out)/fuzz_reference: $(out)/core/shard/replication/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.
 unfuzzed := $(foreach d,node core/cluster core/shard core/consensus,$(call library,$(d)))
 $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries))

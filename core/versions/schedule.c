@@ -124,7 +124,7 @@ static void drop(struct schedule *self, struct schedule_bucket *bucket, uint32_t
 /* Without memory, the table stays as it is. */
 static void add_bucket(struct schedule *self)
 {
-    if (self->bucket_count == self->bucket_capacity) {
+    if (self->buckets == NULL || self->bucket_count == self->bucket_capacity) {
         const uint32_t capacity = 2 * self->bucket_capacity + 1;
         struct schedule_bucket *grown = reallocarray(self->buckets, capacity, sizeof(*grown));
         if (grown == NULL)

@@ -305,9 +305,9 @@ void value_disk_cut_power(struct value_disk *self)
         struct file *file = &self->files[number];
         if (file->removed && random_below(&self->random, 4) != 0)
             erase_file(file);
-        file->removed = false;
-        if (file->exists)
+        else if (file->exists)
             tear(self, file);
+        file->removed = false;
     }
     (void)unlock(self, 0);
 }

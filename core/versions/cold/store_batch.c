@@ -20,7 +20,7 @@ static size_t chain_by_name(struct store *self, uint32_t count)
     size_t names = 0;
     memset(self->name_table, 0, slots * sizeof(*self->name_table));
     for (uint32_t i = 0; i < count; i++) {
-        struct store_sorted *element = &self->sorted[i], *first = NULL;
+        struct store_sorted *element = &self->sorted[i], *first = element;
         uint32_t slot = (uint32_t)hash_key(self->name_seed, (struct slice){element->name, element->name_size}) % slots;
         for (; self->name_table[slot] != 0; slot = slot + 1 == slots ? 0 : slot + 1) {
             first = &self->sorted[self->name_table[slot] - 1];

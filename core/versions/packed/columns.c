@@ -128,7 +128,7 @@ static inline struct frame frame_of(const uint64_t *values, size_t count, bool d
     struct frame frame = {.base = (uint64_t)low, .scale = MAX(range, 1), .deltas = deltas};
     for (size_t i = deltas; i < count && frame.scale > 1; i++)
         frame.scale = common_divisor(term(values, i, deltas) - frame.base, frame.scale);
-    frame.width = width_of(frame.scale == 1 ? range : range / frame.scale);
+    frame.width = width_of(frame.scale <= 1 ? range : range / frame.scale);
     frame.width = frame.width > WIDTH_MAX ? 64 : frame.width;
     frame.bits = choose_narrow(&frame, values, count);
     frame.bits += width_of(low < 0 ? -frame.base : frame.base) + width_of(frame.scale) +
