@@ -51,6 +51,19 @@ static uint64_t written(void)
     return value_disk_figures(stack.value_disk).written_bytes;
 }
 
+Test(written_once, a_batch_is_readable_however_much_of_it_is_outside_the_value_files)
+{
+    struct slice values[STACK_KEYS] = {frame(0)};
+    for (size_t i = 1; i < STACK_KEYS; i++)
+        values[i] = (struct slice){noise + i, VALUE_PIECE_BYTES};
+    append(0, frame(0), false);
+    commit();
+    value_disk_fail(stack.value_disk, 0, UINT64_MAX, ENOSPC);
+    stack_append(&stack, 1, stack_command(values, STACK_KEYS, true));
+    commit();
+    cr_assert_eq(stack_read(&stack, 1, 1), SLUICE_OK);
+}
+
 Test(written_once, a_frame_that_lambdas_hand_on_is_written_once_and_stays_until_its_last_user_goes)
 {
     append(0, frame(0), false);
