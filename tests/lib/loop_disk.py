@@ -1,6 +1,7 @@
 """An ext4 file system on a loop device, which can lose power. The image of the folder DISK is DISK.ext4."""
 
 import contextlib
+import errno
 import fcntl
 import os
 import struct
@@ -39,6 +40,17 @@ def cut_power(disk):
     os.close(folder)
 
 
-def restore_power(disk, options="loop"):
+def remounted(disk, options):
+    """A sandbox that is starting anywhere on the host holds a copy of the mount. Until it lets go, a new mount gets the
+    file system that was shut down."""
     wait_for(lambda: subprocess.run(["umount", disk], capture_output=True, check=False).returncode == 0, 60, f"{disk} stays busy")
     mount(disk, options)
+    try:
+        os.close(os.open(f"{disk}/probe", os.O_CREAT | os.O_WRONLY))
+    except OSError as error:
+        return error.errno == errno.ENOSPC
+    return True
+
+
+def restore_power(disk, options="loop"):
+    wait_for(lambda: remounted(disk, options), 60, f"{disk} stays shut down")
