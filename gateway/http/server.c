@@ -358,7 +358,8 @@ static bool take_body(struct request *request, const char *data, size_t size)
     uint64_t limit =
         request->endpoint->body == BODY_VALUE ? request->call.service->options->value_bytes_max : request->body_limit;
     /* No retry could make room for it. */
-    if (request->body_bytes > request->call.service->options->memory_max) {
+    const bool sized = request->body.value != NULL && request->headers.transfer_encoding == NULL;
+    if ((sized ? request->body.capacity : request->body_bytes) > request->call.service->options->memory_max) {
         request->body_limit = request->call.service->options->memory_max;
         refuse_body(request, SLUICE_TOO_LARGE, NULL);
         return true;

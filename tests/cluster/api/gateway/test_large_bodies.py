@@ -68,7 +68,8 @@ def test_many_bodies_arrive_in_pieces_and_some_break_off(cluster):
 
 
 def test_a_body_that_is_refused_midway_leaves_the_connection_usable(cluster):
-    with connect(cluster) as connection:
+    with connect(cluster) as other, connect(cluster) as connection:
+        other.sendall(put("unfinished", VALUE)[:-1])  # its memory must not turn the 413 into a 429
         connection.sendall(put("refused", VALUE * 17) + put("next", VALUE))
         assert statuses(connection, 2) == [413, 201]
     assert cluster.http().get("refused").status == 404
