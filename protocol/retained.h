@@ -13,10 +13,15 @@
  * up to the time `offset`. */
 #define WIRE_QUERY_UNORDERED 32768U
 
+/* A listing whose `object_version` is not 0 takes it as a later time. It has only the versions that were written from
+ * `time_from` on and replaced by that time. A backup's range with such a value also has what only holds keep. */
+
 /* The first record of a range's page, or the only one of a watch's event. It has no key. Versions up to its `time` may
  * be missing, and `operation` has the WIRE_GAP flags. */
 #define WIRE_RECORD_GAP       1024U
 #define WIRE_RECORD_UNORDERED 2048U /* restored from a cut, and therefore not in the order of time */
+#define WIRE_RECORD_HELD      4096U /* in a range: only a hold keeps it */
+#define WIRE_RECORD_DELAYED   8192U /* in a range: late only because its pipeline lagged */
 
 #define WIRE_GAP_KEYS   1U /* a key may have vanished together with its delete */
 #define WIRE_GAP_PURGED 2U /* a purge has removed versions */
@@ -31,10 +36,20 @@
 #define WIRE_PIN_HISTORY 2U /* retention also waits with the earlier versions, and keeps all tombstones */
 #define WIRE_PIN_RENEW   4U /* GONE if the pin has expired */
 #define PIN_RENEW_MS     2000U
+/* A flag of WIRE_RETAIN_HOLD: a running restore will bring every object of that time. */
+#define WIRE_HOLD_RESTORED 8U
 
 /* A flag of wire_restored: the version comes in the order of time, and versions up to `cut` may be missing. One that
  * skips numbers of its key must be alone in its command, which is UNPROCESSABLE otherwise. */
 #define WIRE_RESTORED_ORDERED 4U
+#define WIRE_RESTORED_FOLLOWS 8U  /* a version of a cut may follow the held versions of its key */
+#define WIRE_RESTORED_DELAYED 16U /* see WIRE_RECORD_DELAYED */
+#define WIRE_RESTORED_FLAGS   31U
+
+/* Retention keeps a held version together with its successor, which a backup may lack. The shard then refuses the key's
+ * next version with RANGE, until it has a stand-in for the successor: a tombstone of this content type, directly after
+ * the hold. The next version makes the stand-in unreadable. */
+#define RESTORED_STAND_IN_TYPE "application/vnd.sluice.stand-in"
 
 static inline bool wire_restored_in_order(const struct wire_restored *head)
 {

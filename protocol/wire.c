@@ -213,8 +213,7 @@ enum sluice_status wire_restore_read(const struct wire_command *command, const c
         if (operation->kind != WIRE_PUT || operation->value_size < sizeof(*head) || operation->if_version == 0)
             return refuse(SLUICE_INVALID, "a restored version has a number, and a value that begins with its times",
                           why);
-        if ((head->flags & ~(WIRE_RESTORED_TOMBSTONE | WIRE_RESTORED_LATE | WIRE_RESTORED_ORDERED)) != 0 ||
-            head->reserved != 0)
+        if ((head->flags & ~WIRE_RESTORED_FLAGS) != 0 || head->reserved != 0)
             return refuse(SLUICE_INVALID, "a restored version has an unknown flag", why);
         if ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 && operation->value_size != sizeof(*head))
             return refuse(SLUICE_INVALID, "a tombstone carries no value", why);

@@ -126,6 +126,8 @@ enum sluice_status floors__sweep(struct versions *self, bool *more)
 {
     struct versions__floors *floors = &self->floors;
     const struct floor *floor = floors->unswept;
+    while (floor != NULL && floor->mark.spares_held != 0)
+        floor = floors->unswept = floor->newer;
     /* Followers may still be fed from the entries beyond the gaps. */
     if (floor == NULL || floor->mark.revision > self->gaps)
         return SLUICE_OK;

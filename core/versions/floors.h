@@ -11,9 +11,12 @@
 
 /* Stored in a fact, followed by the key. */
 struct floor_mark {
-    uint64_t number, revision, time; /* of the tombstone that the purge wrote, which is the first version kept */
-    uint64_t from_time;              /* the key had no version before this time; 0: not known */
-    uint64_t last_revision, last_time, last_operation; /* of the newest version that was removed */
+    uint64_t number, revision, time;   /* of the tombstone that the purge wrote, which is the first version kept */
+    uint64_t from_time;                /* the key had no version before this time; 0: not known */
+    uint64_t last_revision, last_time; /* of the newest version that was removed */
+    uint32_t last_operation;
+    /* Not 0: a restore made it, and held versions below it stay readable. Only retention then deletes any. */
+    uint32_t spares_held;
 };
 _Static_assert(sizeof(struct floor_mark) == 56, "frozen layout");
 

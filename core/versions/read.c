@@ -358,18 +358,17 @@ enum sluice_status versions_list(struct versions *self, const struct versions_ra
         bool owned = true, visited = false;
         const struct slice key = in_hot ? object_key(merge.hot) : merge.cold_key;
         const struct floor *floor = range->by_object_time ? NULL : versions__floor_after(self, key, range->at);
-        if ((range->except.size > 0 && has_prefix(key, range->except)) || (floor != NULL && range->skip_purged))
+        if ((range->except.size > 0 && has_prefix(key, range->except)) ||
+            (floor != NULL && floor->mark.spares_held == 0 && range->skip_purged))
             status = SLUICE_NOT_FOUND;
-        else if (floor != NULL)
-            status = versions__below_floor(self, floor, range->at);
-        else if (old) /* whole already */
+        else if (old || floor != NULL) /* whole already */
             status = versions_by_time(self, key, range->at, range->values, &version);
         else
             status = list_pick(&merge, range, in_hot, in_cold, &version, &owned);
         if (status == SLUICE_OK) {
             visited = !(version.flags & VERSION_TOMBSTONE) || (range->tombstones && !versions__purged(self, &version));
             if (visited)
-                more = old || range->by_object_time ? visit(arg, &version) : see(&seer, &version);
+                more = old || floor != NULL || range->by_object_time ? visit(arg, &version) : see(&seer, &version);
             if (owned)
                 version_release(&version);
         } else if (status != SLUICE_NOT_FOUND) {

@@ -260,13 +260,32 @@ static enum sluice_status missing_number(struct versions *self, struct slice key
     return status;
 }
 
+/* Takes the result of a lookup below a floor that spares held versions. NOT_FOUND: no hold keeps it. */
+static enum sluice_status give_held(struct versions *self, struct slice key, enum sluice_status status, bool with_value,
+                                    struct version *version)
+{
+    bool held = false;
+    if (status != SLUICE_OK)
+        return status;
+    status = check_held(self, key, version, &held);
+    if (status == SLUICE_OK && held)
+        return give_kept(self, key, with_value, version);
+    version_release(version);
+    return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
+}
+
 enum sluice_status versions_by_version(struct versions *self, struct slice key, uint64_t version, bool with_value,
                                        struct version *out)
 {
     bool kept = false, rules = self->retention.rule_count > 0;
     const struct floor *floor = floors_find(self, key);
-    if (floor != NULL && version > 0 && version < floor->mark.number)
-        return SLUICE_GONE;
+    if (floor != NULL && version > 0 && version < floor->mark.number) {
+        if (floor->mark.spares_held == 0)
+            return SLUICE_GONE;
+        enum sluice_status found =
+            give_held(self, key, versions__by_version(self, key, version, false, out), with_value, out);
+        return found == SLUICE_NOT_FOUND ? SLUICE_GONE : found;
+    }
     enum sluice_status status = versions__by_version(self, key, version, with_value && !rules, out);
     if (status == SLUICE_NOT_FOUND)
         return missing_number(self, key, version);
@@ -321,6 +340,8 @@ enum sluice_status versions_by_time(struct versions *self, struct slice key, uin
 {
     bool kept = false;
     const struct floor *floor = versions__floor_after(self, key, time);
+    if (floor != NULL && floor->mark.spares_held != 0 && is_hold(&self->retention, time))
+        return give_held(self, key, versions__by_time(self, key, time, false, out), with_value, out);
     if (floor != NULL)
         return versions__below_floor(self, floor, time);
     if (!versions__old(self, time)) {

@@ -86,6 +86,8 @@ const struct machine_restored *machine_restored(const struct machine *self);
 /* May a restore still bring versions of this platform time or earlier? So it is with the times before the shard began,
  * or took the latest part of a restore, that no backup has covered yet; until the shard's users write to it. */
 bool machine_restorable(const struct machine *self, uint64_t time);
+/* Has a restore placed a hold from `from` on and before `until`? */
+bool machine_restored_hold(const struct machine *self, uint64_t from, uint64_t until);
 /* Is all that the command (RESTORE, checked) would bring there already? Then it need not enter the log again. */
 enum sluice_status machine_restored_all(struct machine *self, const struct wire_command *command,
                                         bool *out) SLUICE_MUST_CHECK;

@@ -61,7 +61,8 @@ _Static_assert(sizeof(struct versions_retention) == 8 * 16 + 8 + 64 * 8 + 24 &&
                "frozen layout");
 #define SINCE_PIN         (UINT64_C(1) << 63)
 #define SINCE_PIN_HISTORY (UINT64_C(1) << 62)
-#define SINCE_MAP         (SINCE_PIN_HISTORY - 1)
+#define SINCE_RESTORED    (UINT64_C(1) << 61) /* see WIRE_HOLD_RESTORED */
+#define SINCE_MAP         (SINCE_RESTORED - 1)
 
 /* The frozen value of the fact that keeps how many bytes were superseded by when. */
 struct samples_fact {
@@ -191,6 +192,8 @@ void machine__grown(struct machine *self, uint64_t time, struct facts *facts);
 void machine__note_made(struct machine *self, const struct version *made, uint32_t count, struct facts *facts);
 /* Whatever was deleted by that time has gone, as where a backup comes from. Holds may keep it. */
 void machine__purge(struct machine *self, uint64_t time, struct facts *facts);
+/* Drops the history before that time, except what holds keep, and lets version numbers skip. Deleted keys stay. */
+void machine__drop_history(struct machine *self, uint64_t time, struct facts *facts);
 /* Is it one of retention's facts? */
 bool machine__load_retention(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 
@@ -204,8 +207,9 @@ void machine__live_add(struct machine *self, int64_t change);
 enum sluice_status machine__purge_key(struct machine *self, const struct version *latest,
                                       const struct version *tombstone, struct facts *facts,
                                       struct machine_outcome *outcome);
-/* May a purge have removed a version that was its key's latest at that time? */
-bool machine__purged_at(const struct machine *self, uint64_t time);
+/* May a purge have removed a version that was its key's latest at that time? For a pin, only the floors
+ * that spare held versions count. */
+bool machine__purged_at(const struct machine *self, uint64_t time, bool pin);
 /* False: the fact is another one. */
 bool machine__purge_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 

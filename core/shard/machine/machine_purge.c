@@ -32,11 +32,11 @@ bool machine__purge_load(struct machine *self, struct slice name, struct slice v
     return true;
 }
 
-bool machine__purged_at(const struct machine *self, uint64_t time)
+bool machine__purged_at(const struct machine *self, uint64_t time, bool pin)
 {
     for (const struct floor *floor = floors_newest(self->versions); floor != NULL && floor->mark.time > time;
          floor = floor->older)
-        if (floor_covers(floor, time, time))
+        if (floor_covers(floor, time, time) && (!pin || floor->mark.spares_held != 0))
             return true;
     return false;
 }
@@ -112,7 +112,9 @@ enum sluice_status machine__purge_key(struct machine *self, const struct version
                               .last_revision = latest->revision,
                               .last_time = latest->time,
                               .last_operation = latest->operation};
-    enum sluice_status status = admit(self, key, outcome);
+    if ((tombstone->flags & VERSION_RESTORED) != 0 && machine_restored_hold(self, 0, tombstone->time))
+        mark.spares_held = 1;
+    enum sluice_status status = mark.spares_held != 0 ? SLUICE_OK : admit(self, key, outcome);
     if (status != SLUICE_OK || outcome->status != SLUICE_OK)
         return status;
     status = first_time(self, key, &mark.from_time);

@@ -9,6 +9,9 @@
 #include "core/versions/floors.h"
 #include "protocol/retained.h"
 
+/* Restored holds leave room for purges. */
+#define HELD_FLOORS_MAX (FLOORS_MAX / 4 * 3)
+
 struct version machine_version_restored(const struct wire_operation_view *view, const struct entry *entry,
                                         uint32_t operation)
 {
@@ -23,6 +26,7 @@ struct version machine_version_restored(const struct wire_operation_view *view, 
         .value_size = asked->value_size - (uint32_t)sizeof(*head),
         .flags = VERSION_RESTORED | ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 ? VERSION_TOMBSTONE : 0) |
                  ((head->flags & WIRE_RESTORED_LATE) != 0 ? VERSION_LATE : 0) |
+                 ((head->flags & WIRE_RESTORED_DELAYED) != 0 ? VERSION_DELAYED : 0) |
                  (asked->object_time != head->time ? VERSION_OBJECT_TIME : 0),
         .version = asked->if_version,
         .revision = entry->index,
@@ -137,11 +141,24 @@ enum sluice_status machine_restored_all(struct machine *self, const struct wire_
     return SLUICE_OK;
 }
 
-/* Did retention remove the versions between these two while the backup was made? */
+static bool is_stand_in(const struct version *version)
+{
+    return (version->flags & VERSION_TOMBSTONE) != 0 &&
+           version->content_type_size == sizeof(RESTORED_STAND_IN_TYPE) - 1 &&
+           memcmp(version->content_type, RESTORED_STAND_IN_TYPE, version->content_type_size) == 0;
+}
+
+/* A cut has several versions of a key if holds keep them. */
+static bool follows_held(const struct machine *self, const struct version *version, const struct wire_restored *head)
+{
+    return (head->flags & WIRE_RESTORED_FOLLOWS) != 0 && (version->time <= self->restored.cut || is_stand_in(version));
+}
+
+/* Did retention remove the versions between these two, or does a cut leave them out? */
 static bool follows_gap(const struct version *latest, const struct version *version, const struct wire_restored *head)
 {
-    return wire_restored_in_order(head) && version->time <= head->cut && latest->version != 0 &&
-           version->version > latest->version + 1;
+    return version->time <= head->cut && latest->version != 0 &&
+           (version->version > latest->version + 1 || is_stand_in(latest));
 }
 
 /* NULL, or why the version can't follow the key's latest one (number 0: there is none). */
@@ -157,7 +174,8 @@ static const char *refusal(const struct machine *self, const struct entry *entry
         return "the key holds another version of that number; restore into an empty cluster";
     if (latest->version != 0 && (latest->flags & VERSION_RESTORED) == 0)
         return "the key was written since it was restored; restore into an empty cluster";
-    if (latest->version != 0 && (!ordered || !follows || latest->time >= version->time))
+    if (latest->version != 0 &&
+        (!(ordered || follows_held(self, version, head)) || !follows || latest->time >= version->time))
         return "versions between the store's latest and the backup are missing; restore the backups of a chain in "
                "their order";
     if (ordered && (version->time < self->restored.time || (head->cut == 0 && version->time <= self->restored.cut)))
@@ -180,15 +198,27 @@ struct taking {
     bool there;      /* already */
     bool after_gap;  /* the version before it is missing */
     bool crowded;    /* it must come again in a command of its own */
+    bool held;       /* it must wait for a stand-in, or for the removal of a hold */
     const char *why; /* not NULL: it is refused */
 };
 
 /* A key's history has no gaps, so its earlier versions go, as they did where the backup was made. If the shard has no
- * room for another floor, a rule takes its place. */
+ * room for another floor, a rule takes its place. So it does in a cut, which has no history to lose. */
 static enum sluice_status drop_earlier(struct machine *self, const struct version *latest,
-                                       const struct version *version, struct facts *facts)
+                                       const struct version *version, struct taking *taking, struct facts *facts)
 {
     struct machine_outcome outcome = {.status = SLUICE_OK};
+    taking->held = !is_stand_in(latest) && machine_restored_hold(self, latest->time, version->time);
+    if (taking->held)
+        return SLUICE_OK;
+    if (!wire_restored_in_order(taking->head) ||
+        (machine_restored_hold(self, 0, version->time) && floors_count(self->versions) >= HELD_FLOORS_MAX)) {
+        machine__drop_history(self, version->time, facts);
+        return SLUICE_OK;
+    }
+    taking->crowded = !taking->alone;
+    if (taking->crowded)
+        return SLUICE_OK;
     enum sluice_status status = machine__purge_key(self, latest, version, facts, &outcome);
     if (status == SLUICE_OK && outcome.status != SLUICE_OK)
         machine__purge(self, version->time, facts);
@@ -208,6 +238,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
         machine__purge(self, latest.time, facts);
         version_release(&latest);
         status = versions_latest(self->versions, key, false, &latest);
+        taking->held = status == SLUICE_OK && machine_restored_hold(self, 0, latest.time);
     }
     if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
         return status;
@@ -218,14 +249,13 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     /* A history that begins with a delete is that of a purged key. */
     taking->after_gap =
         skips || (latest.version == 0 && version->version > 1 && (version->flags & VERSION_TOMBSTONE) == 0);
-    taking->crowded = skips && !taking->alone;
-    status = skips && taking->alone ? drop_earlier(self, &latest, version, facts) : SLUICE_OK;
+    status = skips ? drop_earlier(self, &latest, version, taking, facts) : SLUICE_OK;
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);
-    if (taking->why == NULL && !taking->crowded)
+    if (taking->why == NULL && !taking->crowded && !taking->held)
         machine__superseded(self, &latest);
     *live_change += machine__live_change(self, &latest, version);
-    if (status == SLUICE_OK)
+    if (status == SLUICE_OK && !skips) /* the missing versions may have had any event time */
         status = machine__mark_order(self, NULL, &latest, version);
     version_release(&latest);
     return status;
@@ -262,6 +292,11 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         enum sluice_status status = take(self, entry, &version, &taking, facts, &live_change);
         if (status != SLUICE_OK)
             return status;
+        if (taking.held) {
+            outcome->status = SLUICE_RANGE;
+            outcome->detail = "a hold keeps the key's previous version; run the restore again";
+            return SLUICE_OK;
+        }
         if (taking.crowded) {
             outcome->status = SLUICE_UNPROCESSABLE;
             outcome->detail = "a version that follows a gap needs a command of its own";

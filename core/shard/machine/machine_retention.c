@@ -148,13 +148,15 @@ static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t
     uint32_t at = 0;
     while (at < state->hold_count && state->holds[at] < time)
         at++;
+    if ((since & SINCE_RESTORED) != 0 && time < self->restored.cut && !machine_restored_hold(self, time, time + 1))
+        return SLUICE_GONE;
     if (at < state->hold_count && state->holds[at] == time) {
         fact->since[at] =
             MAX(since & SINCE_MAP, fact->since[at] & SINCE_MAP) | ((since | fact->since[at]) & ~SINCE_MAP);
         return SLUICE_OK;
     }
     if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time) ||
-        ((since & SINCE_PIN) == 0 && machine__purged_at(self, time)))
+        machine__purged_at(self, time, (since & SINCE_PIN) != 0))
         return SLUICE_GONE;
     if (state->hold_count == VERSIONS_HOLDS_MAX)
         return SLUICE_CONFLICT;
@@ -172,6 +174,15 @@ static void hold_release(struct retention_fact *fact, uint32_t at, uint64_t part
     fact->since[at] &= ~part;
     if (fact->since[at] == 0)
         hold_remove(fact, at);
+}
+
+bool machine_restored_hold(const struct machine *self, uint64_t from, uint64_t until)
+{
+    const struct retention_fact *fact = &self->retention;
+    for (uint32_t i = 0; i < fact->state.hold_count; i++)
+        if ((fact->since[i] & SINCE_RESTORED) != 0 && fact->state.holds[i] >= from && fact->state.holds[i] < until)
+            return true;
+    return false;
 }
 
 uint32_t machine_pins(const struct machine *self, struct machine_pin out[VERSIONS_HOLDS_MAX])
@@ -199,7 +210,7 @@ static enum sluice_status apply_pin(struct machine *self, const struct wire_reta
         return SLUICE_GONE;
     if (retain->kind == WIRE_RETAIN_UNPIN) {
         keep_decision(self, facts);
-        hold_release(fact, at, ~SINCE_MAP);
+        hold_release(fact, at, SINCE_PIN | SINCE_PIN_HISTORY);
     }
     return SLUICE_OK;
 }
@@ -222,7 +233,7 @@ static void take_holds(struct machine *self, const struct wire_retain *retain, c
     for (uint32_t i = fact->state.hold_count; i-- > 0;)
         if (!names(holds, retain->hold_count, fact->state.holds[i]) &&
             (fact->since[i] & SINCE_MAP) <= retain->map_epoch)
-            hold_release(fact, i, SINCE_MAP);
+            hold_release(fact, i, SINCE_MAP | SINCE_RESTORED);
     for (uint32_t i = 0; i < retain->hold_count; i++)
         if (hold_add(self, holds[i], retain->map_epoch) != SLUICE_OK)
             continue; /* whoever made it was told so */
@@ -271,7 +282,8 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
         return SLUICE_OK;
     }
     if (retain.kind == WIRE_RETAIN_HOLD) {
-        outcome->status = hold_add(self, holds[0], retain.map_epoch);
+        outcome->status = hold_add(self, holds[0],
+                                   retain.map_epoch | ((retain.flags & WIRE_HOLD_RESTORED) != 0 ? SINCE_RESTORED : 0));
         if (outcome->status != SLUICE_OK) {
             outcome->detail = outcome->status == SLUICE_GONE
                                   ? "retention or a purge has already removed versions of that time"
@@ -295,6 +307,18 @@ void machine__purge(struct machine *self, uint64_t time, struct facts *facts)
     versions_retention_rule(state, time, 1);
     state->purged_time = time > state->purged_time ? time : state->purged_time;
     state->purged_version = self->tombstone > state->purged_version ? self->tombstone : state->purged_version;
+    keep_decision(self, facts);
+    versions_retain(self->versions, state);
+}
+
+void machine__drop_history(struct machine *self, uint64_t time, struct facts *facts)
+{
+    struct versions_retention *state = &self->retention.state;
+    if (state->purged_time != 0 && state->rules[0].keep == 1 && state->rules[0].time >= time)
+        return;
+    versions_retention_rule(state, time, 1);
+    if (state->purged_time == 0)
+        state->purged_time = 1;
     keep_decision(self, facts);
     versions_retain(self->versions, state);
 }

@@ -63,8 +63,9 @@ static const struct wire_command *command_of(const struct range *self, const str
     return self->restored && wire_restore_read(command, &why) != SLUICE_OK ? NULL : command;
 }
 
-/* Is the version outside its key's history, and not the key's state at the end of the range? */
-static bool is_stray(const struct range *self, const struct version *version)
+/* Is the version outside its key's history, and not the key's state at the end of the range? `*replaced` is set if the
+ * range has a later state of the key. */
+static bool is_stray(const struct range *self, const struct version *version, bool *replaced)
 {
     struct versions *versions = self->replica->versions;
     struct version last;
@@ -75,13 +76,15 @@ static bool is_stray(const struct range *self, const struct version *version)
         return true;
     const bool stray = last.version != version->version;
     version_release(&last);
+    *replaced = stray;
     return stray;
 }
 
 static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)
 {
     const size_t at = self->body.size;
-    if (is_stray(self, version))
+    bool held = false;
+    if (is_stray(self, version, &held) && (!held || self->query->object_version == 0))
         return SLUICE_OK;
     size_t size =
         wire_record_bytes(version->key_size, version->content_type_size, self->values ? version->value_size : 0);
@@ -96,9 +99,16 @@ static enum sluice_status take_version(struct range *self, const struct version 
     }
     self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
     enum sluice_status status = serve__append(&self->body, self->replica, version, self->flags, self->values);
-    if (status == SLUICE_OK && !ordered)
-        ((struct wire_record *)(void *)(self->body.data + at))->flags |= WIRE_RECORD_UNORDERED;
-    return status;
+    if (status != SLUICE_OK)
+        return status;
+    struct wire_record *record = (struct wire_record *)(void *)(self->body.data + at);
+    if (!ordered)
+        record->flags |= WIRE_RECORD_UNORDERED;
+    if (held)
+        record->flags |= WIRE_RECORD_HELD;
+    if (self->query->object_version != 0 && (version->flags & VERSION_DELAYED) == VERSION_DELAYED)
+        record->flags |= WIRE_RECORD_DELAYED;
+    return SLUICE_OK;
 }
 
 static enum sluice_status take_entry(struct range *self, const struct entry *entry)

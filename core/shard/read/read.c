@@ -200,7 +200,10 @@ static void wait_for_value(struct replica *self, void *link, const struct wire_h
 /* What came back from a backup is all that there is from that one's time on; before, there may have been more. */
 static bool before_restored(const struct replica *self, const struct wire_query *query)
 {
-    return (query->flags & WIRE_QUERY_AT) && self->machine != NULL && query->at < machine_restored(self->machine)->cut;
+    return (query->flags & WIRE_QUERY_AT) && self->machine != NULL &&
+           query->at < machine_restored(self->machine)->cut &&
+           ((query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ||
+            !machine_restored_hold(self->machine, query->at, query->at + 1));
 }
 
 static enum sluice_status find_version(struct replica *self, const struct wire_query *query, bool with_value,
@@ -301,6 +304,7 @@ struct page {
     uint64_t until_ns; /* monotonic */
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
+    bool replaced_only; /* see protocol/retained.h */
     enum sluice_status status;
     uint64_t damaged;        /* looking for the entry that can't be read: its revision */
     uint32_t skipped;        /* keys */
@@ -380,6 +384,22 @@ static bool corrupt_visit(struct page *page, const struct version *version)
     return false;
 }
 
+static enum sluice_status was_replaced(const struct page *page, const struct version *version, bool *out)
+{
+    struct version later;
+    *out = false;
+    if (version->time < page->query->time_from)
+        return SLUICE_OK;
+    enum sluice_status status =
+        versions_by_time(page->replica->versions, (struct slice){version->key, version->key_size},
+                         page->query->object_version, false, &later);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
+    *out = later.version != version->version;
+    version_release(&later);
+    return SLUICE_OK;
+}
+
 /* For a query with a cut or a label filter, whose walk has no values: only those of visible versions are read. */
 static bool sparse_visit(void *arg, const struct version *version)
 {
@@ -395,6 +415,8 @@ static bool sparse_visit(void *arg, const struct version *version)
     }
     if (seen && (page->query->flags & WIRE_QUERY_CUT) != 0)
         page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
+    else if (seen && page->replaced_only)
+        page->status = was_replaced(page, version, &seen);
     if (page->status != SLUICE_OK)
         return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
     if (!seen) {
@@ -504,14 +526,16 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
                         .flags = header->flags,
                         .waited = tries > 0,
+                        .replaced_only = query->object_version != 0,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
+    const bool sparse = query->filter_size > 0 || page.replaced_only;
     struct versions_range range = {
         .prefix = {wire_query_key(query), query->key_size},
         .except = {WIRE_INTERNAL_PREFIX, page.internal ? 0 : sizeof(WIRE_INTERNAL_PREFIX) - 1},
         .after = {wire_query_after(query), query->after_size},
         .at = (query->flags & WIRE_QUERY_AT) ? query->at : UINT64_MAX,
         .tombstones = (query->flags & WIRE_QUERY_TOMBSTONES) != 0,
-        .values = page.with_values && query->filter_size == 0,
+        .values = page.with_values && !sparse,
         .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
         .known = query->to,
         .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
@@ -519,10 +543,9 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
         .provisional = object_time__reply_flags(self, header, query) == 0,
     };
     versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status =
-        before_restored(self, query)
-            ? SLUICE_GONE
-            : versions_list(self->versions, &range, query->filter_size > 0 ? sparse_visit : page_visit, &page);
+    enum sluice_status status = before_restored(self, query)
+                                    ? SLUICE_GONE
+                                    : versions_list(self->versions, &range, sparse ? sparse_visit : page_visit, &page);
     if (status == SLUICE_CORRUPT && range.values) {
         page_restart(&page);
         range.values = false;
