@@ -66,11 +66,13 @@ struct node_options {
     const char *lambda_scratch_path;
     const char *python_environments;
     uint64_t wheel_keep_ms;
-    bool compute;              /* it joins as a node that holds no replica */
-    char labels[LABELS_BYTES]; /* as labels_add makes them */
-    uint64_t stall_ms;         /* without progress, until background work counts as stalled; 0: 30 s */
-    uint64_t upload_keep_ms;   /* until chunks that no version has are collected; 0: one hour */
-    uint32_t root_shards;      /* of a cluster that this node founds; 0: 8 */
+    bool compute;               /* it joins as a node that holds no replica */
+    char labels[LABELS_BYTES];  /* as labels_add makes them */
+    uint64_t stall_ms;          /* without progress, until background work counts as stalled; 0: 30 s */
+    uint64_t upload_keep_ms;    /* until chunks that no version has are collected; 0: one hour */
+    uint32_t root_shards;       /* of a cluster that this node founds; 0: 8 */
+    uint64_t scrub_interval_ms; /* 0: only on request */
+    uint64_t scrub_rate;        /* bytes per second; 0: no limit */
 };
 
 /* A program that holds a node calls this before anything else in main: a node starts its own program once more to try

@@ -61,6 +61,7 @@ enum wire_type {
     WIRE_PINS = 18,       /* body: none. Reply: the times that are pinned in the shard, each a u64; see retained.h */
     WIRE_RECOVER = 24,    /* body: JSON {"keep": [nodes], "generation"}; to one of those nodes, which starts a forced
                              recovery. Reply: JSON {"generation"} */
+    WIRE_SCRUB = 25,      /* body: u64, not 0 to start a pass. Reply: JSON, this node's report */
     /* node → client */
     WIRE_REPLY = 64,
     WIRE_EVENT = 65, /* of a watch: wire_records; none: progress, header.time is the shard's closed time */

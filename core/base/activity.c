@@ -27,8 +27,8 @@ struct activity_entry {
 
 const char *activity_kind_name(enum activity_kind kind)
 {
-    static const char *const names[ACTIVITY_KINDS] = {"lambda", "backfill",   "timers",   "retention",
-                                                      "expiry", "collection", "catch_up", "repair"};
+    static const char *const names[ACTIVITY_KINDS] = {"lambda",     "backfill", "timers", "retention", "expiry",
+                                                      "collection", "catch_up", "repair", "scrub"};
     return names[kind];
 }
 

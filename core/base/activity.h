@@ -24,6 +24,7 @@ enum activity_kind {
     ACTIVITY_COLLECTION,
     ACTIVITY_CATCH_UP,
     ACTIVITY_REPAIR,
+    ACTIVITY_SCRUB,
     ACTIVITY_KINDS
 };
 const char *activity_kind_name(enum activity_kind kind);

@@ -31,6 +31,8 @@
 #define PEER_MADE_LOST    256u /* no stored version has this flag */
 /* From this version on there is PEER_BODY, and the entries of an ACCEPT may have references. */
 #define PEER_VERSION_BODIES 5
+/* From this version on there is PEER_SCRUB. */
+#define PEER_VERSION_SCRUB 5
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {
@@ -47,6 +49,7 @@ enum peer_kind {
     PEER_DISK = 30,        /* an enum disk_pressure in 8 bytes */
     PEER_BACKLOG = 20,     /* one or more struct backlog; from cluster level 5 */
     PEER_BODY = 40,        /* struct peer_body */
+    PEER_SCRUB = 50,       /* see scrub/message.h */
     PEER_KIND_NODE = 64,
     PEER_KIND_REACH = 96, /* node/ready.c; the kinds below it are core/cluster's */
 };
