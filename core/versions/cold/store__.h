@@ -16,8 +16,6 @@
 
 #define STORE_BATCH_BYTES_MAX (4u << 20)
 #define STORE_BATCH_ENTRIES   2048u
-/* Bytes in value files count so much less toward a flush: they take no memory, but hold back the WAL. */
-#define STORE_VALUE_DISCOUNT 4u
 /* Written to RocksDB's memory since the last flush: then it is flushed, so that at most twice this waits in memory. */
 #define STORE_FLUSH_BYTES (8u << 20)
 /* Nothing waits for the index, so after waking the thread lets a batch gather. */
@@ -60,6 +58,7 @@ struct store_group {
     struct store_item *first_dedup, *last_dedup;
     uint64_t last_deduplicated;          /* the highest revision of those */
     uint64_t oldest_time;                /* of its versions in the window */
+    uint64_t large_bytes;                /* its part of window_large_bytes */
     uint64_t highest;                    /* the store and the window have no later revision */
     uint64_t compact_upto, compact_gaps; /* a compaction that waits for the window; 0: none */
     uint64_t compacted;                  /* below, no entry without versions is left */

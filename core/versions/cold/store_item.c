@@ -169,14 +169,14 @@ void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, 
     rocksdb_writebatch_delete_range(self->batch, (const char *)from, size, (const char *)to, size);
 }
 
-void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
-                         struct value_set *values)
+static void encode_entry(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
+                         struct value_set *values, bool again)
 {
     cold_key key;
     struct entry_header header;
     entry_header_write(entry, &header);
     size_t size = cold__entry_key(key, group, entry->index);
-    if (values_entry_put(self, group, entry, values)) {
+    if (values_entry_put(self, group, entry, values, again)) {
         rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
         return;
     }
@@ -193,6 +193,12 @@ void store__entry_encode(struct store *self, uint32_t group, const struct entry 
               header.body_size);
 }
 
+void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
+                         struct value_set *values)
+{
+    encode_entry(self, group, entry, pieces, values, true);
+}
+
 static void encode_record(struct store *self, const struct store_item *item)
 {
     const struct entry *entry = &item->entry;
@@ -205,7 +211,7 @@ static void encode_record(struct store *self, const struct store_item *item)
         put_parts(self, key, cold__entry_key(key, group, entry->index), &header, sizeof(header), block.data,
                   block.size);
     } else {
-        store__entry_encode(self, group, entry, in_pieces(self, item), item->values);
+        encode_entry(self, group, entry, in_pieces(self, item), item->values, item->again);
     }
     if (item->versions > 1)
         store__count_encode(self, group, entry->index, item->versions);

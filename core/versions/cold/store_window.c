@@ -12,6 +12,8 @@
 #define WINDOW_BYTES_MIN   (1u << 20)
 #define PREFETCH_REVISIONS 6u
 #define WINDOW_CACHE_SHARE 4u
+#define DISCOUNT_MIN       4u
+#define DISCOUNT_MAX       16u
 /* A packed entry and each of its versions count as so many bytes toward a flush, which bounds the time of a replay. */
 #define REPLAY_BYTES 160u
 
@@ -25,9 +27,27 @@ static uint64_t versions_of(const struct store_item *item)
     return MAX(item->made_count, 1);
 }
 
-static uint64_t large_bytes_of(const struct store_item *item)
+static uint64_t bytes_max(const struct store *self)
 {
-    return item->body_size > SPAN_BODY_BYTES_MAX ? item->cost : 0;
+    return MIN(MAX(self->cold.cache_bytes / WINDOW_CACHE_SHARE, WINDOW_BYTES_MIN), WINDOW_BYTES_MAX);
+}
+
+/* What the item counts toward STORE_BATCH_BYTES_MAX. Frames that stay in their files count less, and may fill three
+ * quarters of the window. */
+static uint64_t large_bytes_of(struct store *self, const struct store_item *item)
+{
+    if (item->body_size <= SPAN_BODY_BYTES_MAX)
+        return 0;
+    if (!values_are_final(self, item->entry.body))
+        return item->cost;
+    return item->cost * STORE_BATCH_BYTES_MAX / MAX(bytes_max(self) / 4 * 3, STORE_BATCH_BYTES_MAX);
+}
+
+/* Bytes in value files count so much less toward a flush. A replay reads them, into no more memory than the cache. */
+static uint64_t value_discount(const struct store *self)
+{
+    return self->packs ? MIN(MAX(self->cold.cache_bytes / STORE_FLUSH_BYTES, DISCOUNT_MIN), DISCOUNT_MAX)
+                       : DISCOUNT_MIN;
 }
 
 /* Frees the items, and returns what they add to a replay. */
@@ -40,7 +60,6 @@ static uint64_t retire(struct store *self, struct store_item **list)
         if (!failed(self))
             store__records_written(self, item);
         self->window_versions -= versions_of(item);
-        self->window_large_bytes -= large_bytes_of(item);
         bytes += item->cost;
         replayed += self->packs && item->type == ITEM_ENTRY ? REPLAY_BYTES * (1 + (uint64_t)item->made_count) : 0;
         store__item_destroy(item);
@@ -75,7 +94,7 @@ static uint64_t write_records(struct store *self)
         store__fail(self, cold__error(&self->cold, "writing", failure));
     rocksdb_writebatch_clear(self->batch);
     values_publish(self);
-    return size + block_bytes + value_bytes / STORE_VALUE_DISCOUNT;
+    return size + block_bytes + value_bytes / value_discount(self);
 }
 
 /* Writes the touched groups, and publishes what is readable now. */
@@ -86,6 +105,8 @@ static void write_touched(struct store *self)
     for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
         replayed += retire(self, &group->first);
         (void)retire(self, &group->first_dedup);
+        self->window_large_bytes -= group->large_bytes;
+        group->large_bytes = 0;
         values_indexed(group, group->written);
     }
     key_filter_maintain(self->cold.filter, &self->cold);
@@ -160,15 +181,15 @@ static bool is_full(const struct store *self)
 {
     if (!cold__packs(&self->cold))
         return self->window_versions >= STORE_BATCH_ENTRIES || self->window_bytes >= STORE_BATCH_BYTES_MAX;
-    const uint64_t bytes_max =
-        MIN(MAX(self->cold.cache_bytes / WINDOW_CACHE_SHARE, WINDOW_BYTES_MIN), WINDOW_BYTES_MAX);
-    return self->window_versions >= WINDOW_VERSIONS || self->window_bytes >= bytes_max ||
+    return self->window_versions >= WINDOW_VERSIONS || self->window_bytes >= bytes_max(self) ||
            self->window_large_bytes >= STORE_BATCH_BYTES_MAX;
 }
 
 /* Frames fill the window many times a second, which must not cut the pages and blocks of other shards short. */
 void store__window_relieve(struct store *self, struct store_group *group)
 {
+    for (struct store_group *other = self->touched; other != NULL; other = other->next_touched)
+        group = other->large_bytes > group->large_bytes ? other : group;
     if (cold__packs(&self->cold) && self->window_large_bytes >= STORE_BATCH_BYTES_MAX)
         store__window_write(self, group);
     if (is_full(self))
@@ -197,7 +218,9 @@ bool store__window_add(struct store *self, struct store_item *item)
         add_entry(group, item);
     }
     self->window_versions += versions_of(item);
-    self->window_large_bytes += large_bytes_of(item);
+    const uint64_t large_bytes = large_bytes_of(self, item);
+    group->large_bytes += large_bytes;
+    self->window_large_bytes += large_bytes;
     self->window_bytes += item->cost;
     return is_full(self);
 }

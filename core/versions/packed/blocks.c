@@ -13,6 +13,7 @@
 #define TABLE_BLOCK_WEIGHT 1800u
 #define TABLE_BLOCK_BYTES  (32u << 10) /* of bodies */
 #define FILE_BLOCK_BYTES   (16u << 10) /* at least, since it takes whole disk blocks */
+#define LONG_BLOCK_PARTS   3u
 #define COMPRESSION_LEVEL  (-1)
 #define COMPRESSION_PAUSE  63u /* entries after one that did not shrink */
 
@@ -269,6 +270,18 @@ void blocks_put_span(struct store *store, struct span *span, bool untidy)
         rocksdb_writebatch_delete(store->batch, name.data, name.size);
 }
 
+/* Merging saves a fixed amount for each block, which does not pay for rewriting long ones. */
+static bool has_short_blocks(const struct span *span)
+{
+    uint64_t blocks = 0, parts = 0;
+    for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
+        if (span_is_head(span, slot) && !span_in_file(span, slot)) {
+            blocks++;
+            parts += span->size[slot];
+        }
+    return parts < blocks * LONG_BLOCK_PARTS;
+}
+
 static void encode_span(struct store *store, struct span *span, const struct store_item *item,
                         const struct store_item *end)
 {
@@ -296,7 +309,7 @@ static void encode_span(struct store *store, struct span *span, const struct sto
                          (struct value_span){file->block_place,
                                              span_file_offset(span, file->entry.index - span->first, SPAN_SLOTS)});
     blocks_put_table(store, span, entries, count);
-    blocks_put_span(store, span, had_table && count > 0); /* short blocks are merged */
+    blocks_put_span(store, span, had_table && count > 0 && has_short_blocks(span));
 }
 
 void blocks_encode(struct store *store, struct store_group *group)

@@ -115,6 +115,18 @@ static struct value_set *values_of(struct store *store, const struct store_item 
     return item->entry.lost ? NULL : write_body(store, item->entry.body, item->made_count == 1);
 }
 
+bool values_are_final(struct store *store, const struct buf *body)
+{
+    if (body->size < VALUE_BYTES_MIN || !usable(store))
+        return false;
+    struct value_set *set = value_set_find(store->cold.values, body);
+    bool stays = set != NULL && atomic_load(&set->done) && body->size - value_set_bytes(set) <= SPAN_BODY_BYTES_MAX;
+    for (uint32_t i = 0; stays && i < set->count; i++)
+        stays = (uint64_t)set->parts[i].packed_size * 8 > (uint64_t)set->parts[i].span.size * EIGHTHS;
+    value_set_release(set);
+    return stays;
+}
+
 uint64_t values_write_batch(struct store *store)
 {
     uint64_t bytes = 0;

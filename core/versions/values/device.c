@@ -1,4 +1,4 @@
-/* Value files in a directory. They go through the page cache, which serves the readers that follow the writer. */
+/* Value files in a directory. */
 #include "core/versions/values/device.h"
 
 #include <dirent.h>
@@ -130,7 +130,7 @@ static int write_padded(int fd, uint64_t offset, const uint8_t *data, size_t siz
     for (size_t done = 0; done < padded;) {
         const size_t taken = MIN(done, size);
         const struct iovec parts[] = {{(void *)(data + taken), size - taken}, {zeros, padded - MAX(done, size)}};
-        const ssize_t written = pwritev(fd, parts, 2, (off_t)(offset + done));
+        const ssize_t written = pwritev(fd, parts, padded > size ? 2 : 1, (off_t)(offset + done));
         if (written == 0 || (written < 0 && errno != EINTR))
             return written == 0 ? EIO : errno;
         done += written > 0 ? (size_t)written : 0;
@@ -160,6 +160,25 @@ static int device_write_back(void *context, int handle)
     (void)context;
     const unsigned flags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     return sync_file_range(handle, 0, 0, flags) == 0 || errno == ENOSYS ? 0 : errno;
+}
+
+/* Readers use the page cache. With larger pages or blocks, they could cache a part that has yet to be written. */
+static int device_open_direct(void *context, uint32_t file, int *handle)
+{
+    char path[PATH_MAX];
+    struct stat info;
+    values_path(path, context, file);
+    if (sysconf(_SC_PAGESIZE) != VALUE_BLOCK_BYTES || stat(path, &info) != 0 ||
+        info.st_blksize > (blksize_t)VALUE_BLOCK_BYTES)
+        return EOPNOTSUPP;
+    *handle = open(path, O_WRONLY | O_DIRECT | O_CLOEXEC);
+    return *handle < 0 ? errno : 0;
+}
+
+static int device_write_direct(void *context, int handle, uint64_t offset, const void *data, uint32_t size)
+{
+    (void)context;
+    return write_padded(handle, offset, data, size);
 }
 
 static int device_sync(void *context, int handle)
@@ -205,6 +224,8 @@ struct value_device value_device_directory(char *directory)
                                  .read = device_read,
                                  .write = device_write,
                                  .write_back = device_write_back,
+                                 .open_direct = device_open_direct,
+                                 .write_direct = device_write_direct,
                                  .sync = device_sync,
                                  .punch = device_punch,
                                  .remove = device_remove};

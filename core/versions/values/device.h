@@ -30,6 +30,9 @@ struct value_device {
     int (*write)(void *context, int handle, uint64_t offset, const void *data, uint32_t size);
     /* Waits until the disk has taken what was written, which does not make it durable. May be NULL. */
     int (*write_back)(void *context, int handle);
+    /* Writing past the page cache, in whole blocks from aligned memory. It needs `sync` too. Both may be NULL. */
+    int (*open_direct)(void *context, uint32_t file, int *handle);
+    int (*write_direct)(void *context, int handle, uint64_t offset, const void *data, uint32_t size);
     int (*sync)(void *context, int handle);
     /* A crash can undo these two. */
     int (*punch)(void *context, int handle, uint64_t offset, uint64_t size);

@@ -237,12 +237,13 @@ void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
 }
 
 /* A repair or an interrupted snapshot may have written the entry before, even in this batch. */
-bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set)
+bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set, bool again)
 {
     const uint32_t format = atomic_load(&store->format);
     if (entry->body == NULL || entry->body->size < VALUE_BYTES_MIN || format < COLD_FORMAT_VALUES)
         return false;
-    values_entry_drop(store, group, entry->index);
+    if (again)
+        values_entry_drop(store, group, entry->index);
     if (set != NULL && format < VALUE_FORMAT_LAYOUTS) {
         put_whole(store, group, entry->index, &set->parts[0]);
     } else if (set == NULL || !put_layout(store, group, entry->index, set)) {

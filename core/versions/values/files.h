@@ -62,7 +62,8 @@ struct value_figures value_files_figures(struct value_files *self);
 struct value_part {
     uint32_t at; /* in the body */
     struct value_span span;
-    uint32_t *crcs; /* CRC32C of each piece */
+    uint32_t *crcs;       /* CRC32C of each piece */
+    uint32_t packed_size; /* as the writer estimated it; 0: it has not */
 };
 
 /* The large values of one body. It pins their blocks for as long as it lives. */

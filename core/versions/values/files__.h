@@ -24,6 +24,12 @@ struct value_file {
 
 STAILQ_HEAD(value_queue, value_set);
 
+/* What a lane has gathered for its next direct write. */
+struct value_direct {
+    uint8_t *mapping; /* NULL: the file goes through the page cache */
+    uint32_t offset, size;
+};
+
 /* A writer with a file of its own, so that its syncs wait for no other writer's bytes. */
 struct value_lane {
     struct value_files *files;
@@ -36,6 +42,7 @@ struct value_lane {
     struct value_queue unsynced;
     struct value_place next; /* file 0: none is open */
     int handle;
+    struct value_direct direct;
     uint32_t unsynced_bytes;
     bool failed;
     bool backlog; /* it has taken further sets from its queue */
@@ -107,6 +114,13 @@ void value__pins_free(struct value_pin *pins);
 /* write.c */
 bool value__lanes_start(struct value_files *self);
 void value__lanes_stop(struct value_files *self);
+
+/* direct.c. Results are 0 or an errno value. */
+/* Switches the lane's new file to direct writes, if the device has them. */
+void value__direct_begin(struct value_lane *lane);
+void value__direct_end(struct value_lane *lane);
+int value__direct_append(struct value_lane *lane, uint32_t offset, const uint8_t *data, uint32_t size);
+int value__direct_flush(struct value_lane *lane);
 
 /* share.c */
 /* Fills in the part's checksums, and gives it the place of an equal value if there is one. That value is durable, or

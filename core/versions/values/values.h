@@ -38,8 +38,9 @@ enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, ui
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
 /* These add to the index thread's batch. */
 /* Replaces the entry's records. False: it is in no value file, as when `set` is NULL, and RocksDB must take its body.
- */
-bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set);
+ * `again`: the store may have the entry already. */
+bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set,
+                      bool again);
 /* The record for bytes from values_append. */
 void values_block_put(struct store *store, uint32_t group, uint64_t revision, struct value_span span);
 /* Deletes either kind, if RocksDB has it. */
@@ -58,6 +59,8 @@ enum sluice_status values_open(struct store *store, const struct store_options *
 void values_close(struct store *store);
 /* Gives the batch's items their `values`: those that the WAL has written, or else new ones. Returns their bytes. */
 uint64_t values_write_batch(struct store *store);
+/* Whether the entry's values are in files already and stay there, so that it adds little to a batch. */
+bool values_are_final(struct store *store, const struct buf *body);
 /* Writes one body anew. NULL: RocksDB must take it. */
 struct value_set *values_write_one(struct store *store, struct buf *body);
 /* Writes bytes that have checksums of their own. False: RocksDB must take them. */

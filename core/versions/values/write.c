@@ -29,6 +29,8 @@ static uint64_t packed_bytes(struct value_lane *self, const struct value_set *se
     const size_t size = part->span.size, samples = MIN(1 + (size - 1) / VALUE_PIECE_BYTES, SAMPLES_MAX);
     const size_t stride = size / samples;
     size_t total = 0;
+    if (part->packed_size != 0)
+        return part->packed_size;
     if (size < SAMPLE_BYTES)
         return size;
     if (self->compressor == NULL)
@@ -69,6 +71,7 @@ static void end_file(struct value_lane *self)
         file->dirty = true;
     }
     pthread_mutex_unlock(&files->mutex);
+    value__direct_end(self);
     self->handle = -1;
     self->next = (struct value_place){0};
 }
@@ -101,21 +104,27 @@ static bool begin_file(struct value_lane *self)
         self->next.file = file->number;
     }
     pthread_mutex_unlock(&files->mutex);
-    return self->next.file != 0 &&
-           succeeded(self, "creating", device->create(device->context, self->next.file, &self->handle));
+    if (self->next.file == 0 ||
+        !succeeded(self, "creating", device->create(device->context, self->next.file, &self->handle)))
+        return false;
+    if (self == &files->lanes[VALUE_LANE_SHORT])
+        value__direct_begin(self);
+    return true;
 }
 
 /* A value that compresses will move on to RocksDB. Until then the WAL holds a short one more cheaply, and takes no
  * further space for it. */
-static bool belongs(struct value_lane *self, const struct value_set *set, const struct value_part *part)
+static bool belongs(struct value_lane *self, const struct value_set *set, struct value_part *part)
 {
     const struct value_files_options *options = &self->files->options;
     const uint64_t size = part->span.size;
     const enum value_space space = options->space == NULL ? VALUE_SPACE_AMPLE : options->space(options->arg, size);
     if (space == VALUE_SPACE_NONE)
         return false;
-    return !is_queued(self) || (space == VALUE_SPACE_AMPLE && size >= VALUE_PIECE_BYTES) ||
-           packed_bytes(self, set, part) * 8 > size * 7;
+    if (!is_queued(self) || (space == VALUE_SPACE_AMPLE && size >= VALUE_PIECE_BYTES))
+        return true;
+    part->packed_size = (uint32_t)packed_bytes(self, set, part);
+    return (uint64_t)part->packed_size * 8 > size * 7;
 }
 
 void value_files_note_commit(struct value_files *self)
@@ -142,6 +151,8 @@ static int write_part(struct value_lane *self, const struct value_set *set, cons
     const struct value_device *device = &self->files->options.device;
     const uint8_t *data = set->body->data + part->at;
     const uint64_t offset = part->span.place.offset;
+    if (self->direct.mapping != NULL)
+        return value__direct_append(self, part->span.place.offset, data, part->span.size);
     unsigned commits = atomic_load(&self->files->commits);
     uint32_t done = 0;
     for (uint64_t busy_until_ns = 0; part->span.size - done > PACED_BYTES && may_pace(self, set); done += PACED_BYTES) {
@@ -222,6 +233,8 @@ static void sync_lane(struct value_lane *self)
     const struct value_device *device = &self->files->options.device;
     if (self->unsynced_bytes == 0 && !self->failed)
         return;
+    if (!self->failed)
+        (void)succeeded(self, "writing", value__direct_flush(self));
     if (!self->failed)
         (void)succeeded(self, "syncing", device->sync(device->context, self->handle));
     complete(self, &self->unsynced);
