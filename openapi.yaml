@@ -741,6 +741,8 @@ paths:
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
         - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
         - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/operations/backup.md.", schema: {type: boolean, default: false}}
+        - {name: site, in: query, description: "Include the versions that holds keep and, with `lambdas`, those of open windows. Needs `notes`, and has no effect below cluster level 5.", schema: {type: boolean, default: false}}
+        - {name: mirrors, in: query, description: "Include each mirror's URL, CA and token for the other cluster. Needs the admin role.", schema: {type: boolean, default: false}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -776,6 +778,7 @@ paths:
         - {name: last, in: query, description: "With `step=end`: the `id` of the last backup restored in full, which a later run may continue.", schema: {type: string}}
         - {name: until, in: query, description: "Required with `step`: the time up to which the run restores.", schema: {type: string}}
         - {name: final, in: query, description: "With `step`: refuse a store that was already restored to a time after `until`.", schema: {type: boolean, default: false}}
+        - {name: token_id, in: query, description: "Restores this stored token instead of a block; the body is its `record` from the backup. Needs a token from the gateway's token file. `restored` is false if this cluster has revoked it.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       requestBody:
         required: false
@@ -2398,8 +2401,7 @@ components:
       description: Durations have a unit, as in `10s`. Sizes are bytes, or have a unit, as in `500kB`.
       type: object
       additionalProperties: false
-      required: [prefix]
-      oneOf: [{required: [to]}, {required: [from]}]
+      oneOf: [{required: [prefix, to]}, {required: [prefix, from]}, {required: [resume], maxProperties: 1, properties: {resume: {const: true}}}]
       properties:
         prefix: {description: The folder at the source; not the root., type: string, minLength: 1, maxLength: 256}
         into: {description: The folder at the target. The default is `prefix`., type: string, minLength: 1, maxLength: 256}
@@ -2407,7 +2409,9 @@ components:
         from: {description: The URL of the source's gateway. This cluster is the target., type: string}
         token: {description: A token of the other cluster., type: string, writeOnly: true}
         ca: {description: "CA certificates to trust for the URL, in PEM. The default is the system's.", type: string, maxLength: 16384, writeOnly: true}
-        resume: {description: Accept a target prefix that has objects of the same source., type: boolean, default: false}
+        resume: {description: "Accept a target prefix that has objects of the same source. As the only member, it starts an existing mirror again after a restore.", type: boolean, default: false}
+        paused: {description: "Store a new mirror without calling the other cluster, as a restore does. Needs cluster level 5.", type: boolean, default: false}
+        replaces: {description: "With `paused`: the other cluster's end, NAME@ID, that resuming removes.", type: string, writeOnly: true}
         history: {description: "If false, begin with the present objects.", type: boolean, default: true}
         glob: {description: Only source keys that match., type: string}
         label: {description: "Only puts whose labels meet all of these requirements: `name=value`, `name!=value`, `name` or `!name`.", type: array, maxItems: 32, items: {type: string}}
@@ -2429,7 +2433,7 @@ components:
         prefix: {description: The folder at the source., type: string}
         into: {description: The folder at the target., type: string}
         url: {description: The other cluster's gateway. Absent if that cluster runs the mirror., type: string}
-        state: {description: "`behind`: the lag is more than 10 s beyond two heartbeats and `every`.", enum: [starting, current, behind, failing]}
+        state: {description: "`behind`: the lag is more than 10 s beyond two heartbeats and `every`.", enum: [starting, current, behind, failing, paused]}
         closed: {description: The source time up to which everything has arrived. Absent until there is one., type: string, format: date-time}
         closed_ns: {type: string, pattern: "^[0-9]+$"}
         activity: {$ref: "#/components/schemas/Activity"}

@@ -126,14 +126,15 @@ const struct operation operation_table[] = {
     {"backup", "GET", "/v1/backup", "/sluice.v1.Store/Backup",
      .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .audited = true,
      .parameters = TAKES(AT, {QUERY("history", FLAG)}, {QUERY("since", TEXT)}, CURSOR, {QUERY("lambdas", FLAG)},
-                         {QUERY("notes", FLAG), .field = ""})},
+                         {QUERY("notes", FLAG), .field = ""}, {QUERY("site", FLAG), .field = ""},
+                         {QUERY("mirrors", FLAG), .field = ""})},
     {"restore", "POST", "/v1/restore", "/sluice.v1.Store/Restore",
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING,
      .parameters = TAKES({QUERY("cut", TEXT), .field = ""},
                          {QUERY("step", CHOICE), .choices = {"begin", "end"}, .field = ""},
                          {QUERY("backup", TEXT), .field = ""}, {QUERY("since", TEXT), .field = ""},
                          {QUERY("last", TEXT), .field = ""}, {QUERY("until", TIME), .field = ""},
-                         {QUERY("final", FLAG), .field = ""}, VALUE)},
+                         {QUERY("final", FLAG), .field = ""}, {QUERY("token_id", TEXT), .field = ""}, VALUE)},
 
     /* Pools and holds */
     {"getPool", "GET", "/v1/pools/{prefix}", "/sluice.v1.Pools/Get",
