@@ -99,6 +99,8 @@ enum sluice_status dedup_read(struct versions *self, uint64_t from, uint64_t upt
                               record != NULL && record->revision <= upto ? record->revision - 1 : upto, out, count);
     else
         *count = 0;
+    if (nowait_missed())
+        return SLUICE_AGAIN;
     for (uint32_t i = 0; i <= self->dedup.older_count && status == SLUICE_OK; i++) {
         const struct dedup_table *table = table_at(&self->dedup, i);
         for (uint64_t number = dedup_table_seek(table, from); *count < room; number++) {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/step.h"
 #include "core/versions/versions__.h"
 #include "protocol/large.h"
 
@@ -26,12 +27,13 @@ struct meter {
     struct versions *versions;
     struct meter_usage usage;
     bool counted;
-    bool doubted;      /* another scan is needed, whatever `retained` says */
-    uint64_t retained; /* versions_retained when the latest scan began */
-    uint64_t purged;   /* the revision of the newest purge then */
-    uint64_t examined; /* versions, by that scan */
-    uint64_t changed;  /* bytes that were written since it began, or that it found to be gone */
-    struct scan *scan; /* NULL: none is under way */
+    bool doubted;                 /* another scan is needed, whatever `retained` says */
+    uint64_t retained;            /* versions_retained when the latest scan began */
+    uint64_t purged;              /* the revision of the newest purge then */
+    uint64_t examined;            /* versions, by that scan */
+    uint64_t changed;             /* bytes that were written since it began, or that it found to be gone */
+    struct scan *scan;            /* NULL: none is under way */
+    struct versions_fetch *fetch; /* what the scan waits for */
     size_t prefix_size;
     char prefix[]; /* with its slash */
 };
@@ -63,6 +65,7 @@ void meter_close(struct meter *self)
     while (*at != self)
         at = &(*at)->next;
     *at = self->next;
+    versions_fetch_release(self->fetch);
     free(self->scan);
     free(self);
 }
@@ -227,7 +230,7 @@ static bool skip_object(void *arg, struct slice key)
     return spend(self->scan);
 }
 
-enum sluice_status meter_scan(struct meter *self, uint32_t steps)
+static enum sluice_status scan_on(struct meter *self, uint32_t steps)
 {
     char after[KEY_BYTES_MAX];
     ASSERT(steps > 0);
@@ -261,4 +264,13 @@ enum sluice_status meter_scan(struct meter *self, uint32_t steps)
     self->scan = NULL;
     free(scan);
     return SLUICE_OK;
+}
+
+enum sluice_status meter_scan(struct meter *self, uint32_t steps)
+{
+    if (!versions_step_begin(self->versions, self->fetch))
+        return SLUICE_AGAIN;
+    const enum sluice_status status = scan_on(self, steps);
+    (void)versions_step_end(self->versions, &self->fetch);
+    return status;
 }

@@ -292,6 +292,8 @@ static enum sluice_status walk_version(const struct walk *self, const struct hot
 static enum sluice_status walk_close(const struct walk *self, enum sluice_status status)
 {
     enum sluice_status closed = cold_clock_close(self->store);
+    if (nowait_missed()) /* the store's run may only seem to have ended */
+        return SLUICE_AGAIN;
     bool rests_on_it = status == SLUICE_OK || status == SLUICE_NOT_FOUND ||
                        (status == SLUICE_AGAIN && self->search != NULL && self->search->stopped);
     return rests_on_it && closed != SLUICE_OK ? closed : status;
@@ -330,6 +332,8 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
         status = SLUICE_GONE;
     if (status == SLUICE_OK && current == NULL)
         status = SLUICE_NOT_FOUND;
+    if (nowait_missed())
+        return walk_close(&walk, SLUICE_AGAIN);
     if (status == SLUICE_OK)
         status = is_there(&walk, &current->at) ? walk_version(&walk, &current->at, with_value, &version) : SLUICE_AGAIN;
     if (status == SLUICE_AGAIN && current != NULL && walk.search != NULL)
@@ -407,7 +411,7 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
     if (status == SLUICE_OK && walk.first > 1 &&
         ((begins && span->from <= walk.gone_until) || (span->behind != 0 && span->behind < walk.first)))
         status = SLUICE_GONE;
-    while (status == SLUICE_OK && more && (next = next_of(&walk, &delayed)) != NULL) {
+    while (status == SLUICE_OK && more && !nowait_missed() && (next = next_of(&walk, &delayed)) != NULL) {
         const struct hot_instant at = walk_current(next)->at;
         struct version version;
         if (at.time < span->from || at.time > span->to)

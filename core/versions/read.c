@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/step.h"
 #include "core/versions/versions__.h"
 
 static void count(struct versions *self, bool hit)
@@ -145,6 +146,7 @@ void versions_read_as(struct versions *self, const struct versions_manner *manne
 {
     if (self->stored == NULL)
         return;
+    fetches__step(&self->fetches, manner == NULL ? NULL : self->cold);
     self->view.fetches = manner == NULL ? NULL : &self->fetches;
     self->view.part_offset = manner == NULL ? 0 : manner->offset;
     self->view.part_size = manner == NULL ? 0 : manner->size;
@@ -152,9 +154,12 @@ void versions_read_as(struct versions *self, const struct versions_manner *manne
 
 struct versions_fetch *versions_awaited(struct versions *self)
 {
-    struct versions_fetch *fetch = self->fetches.awaited;
-    self->fetches.awaited = NULL;
-    return fetch;
+    return fetches__take(&self->fetches);
+}
+
+bool versions_deferred(const struct versions *self)
+{
+    return self->fetches.deferred;
 }
 
 void versions_await(struct versions *self, struct versions_fetch **at, bool done)
@@ -260,7 +265,7 @@ static enum sluice_status merge_begin(struct merge *self, struct versions *versi
 static bool merge_current(const struct merge *self, bool *in_hot, bool *in_cold)
 {
     int order = 0;
-    if (self->hot == NULL && !self->cold_here)
+    if ((self->hot == NULL && !self->cold_here) || (self->cold != NULL && cold_keys_status(self->cold) != SLUICE_OK))
         return false;
     if (self->hot == NULL)
         order = 1;
@@ -298,8 +303,11 @@ static enum sluice_status pick_by_object_time(struct versions *self, struct slic
 {
     struct version latest;
     enum sluice_status status = versions_by_object_time(self, key, range->at, range->known, range->values, out);
-    if (status != SLUICE_GONE || !range->provisional || versions_latest(self, key, false, &latest) != SLUICE_OK)
+    if (status != SLUICE_GONE || !range->provisional)
         return status;
+    status = versions_latest(self, key, false, &latest);
+    if (status != SLUICE_OK)
+        return status == SLUICE_AGAIN ? status : SLUICE_GONE;
     bool ahead = version_ahead_class(latest.flags) != 0;
     version_release(&latest);
     return ahead ? SLUICE_NOT_FOUND : SLUICE_GONE;
@@ -377,7 +385,8 @@ enum sluice_status versions_list(struct versions *self, const struct versions_ra
         if (!visited && range->skipped != NULL)
             more = range->skipped(arg, key);
         status = seer.status;
-        merge_advance(&merge, in_hot, in_cold);
+        if (more)
+            merge_advance(&merge, in_hot, in_cold);
     }
     return merge_end(&merge, status);
 }

@@ -174,21 +174,15 @@ static void finish(struct building *self, const struct version *raw, struct vers
  * again: it would not get on if one part went while another one came. */
 static enum sluice_status gather(struct building *self, uint64_t last)
 {
-    struct fetches *fetches = &self->versions->fetches;
-    enum sluice_status status = SLUICE_AGAIN;
-    versions_fetch_release(versions_awaited(self->versions));
-    fetches->gathers = true;
-    for (uint64_t number = self->value == NULL ? self->first : self->number + 1;
-         number <= last && status == SLUICE_AGAIN; number++) {
+    for (uint64_t number = self->value == NULL ? self->first : self->number + 1; number <= last; number++) {
         struct version part;
+        self->versions->fetches.missed = false; /* each part has iterators of its own */
         enum sluice_status its = fetch(self, number, &part);
         if (its == SLUICE_OK)
             version_release(&part);
-        else
-            status = its;
     }
-    fetches->gathers = false;
-    return status;
+    self->versions->fetches.missed = true;
+    return SLUICE_AGAIN;
 }
 
 /* ---- A range of a value that has only been appended to ---- */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/client.h"
+#include "core/versions/step.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/errand.h"
 
@@ -100,7 +101,8 @@ struct node__visit {
     struct fabric_link *link; /* NULL: who asked has gone */
     struct wire_header header;
     uint64_t until_ns;
-    bool running; /* or over */
+    struct versions_fetch *fetch; /* of its event */
+    bool running;                 /* or over */
     enum sluice_status status;
     uint8_t *answer;
     size_t answer_size;
@@ -119,6 +121,7 @@ static void reply(const struct node__visit *visit, enum sluice_status status, co
 
 static void visit_free(struct node__visit *visit)
 {
+    versions_fetch_release(visit->fetch);
     free(visit->answer);
     free(visit);
 }
@@ -143,7 +146,7 @@ static void over(void *arg, enum sluice_status status, const void *body, size_t 
 }
 
 /* The event as this replica has it. AGAIN: not yet. */
-static enum sluice_status find_event(const struct node__visit *visit, struct version *out)
+static enum sluice_status find_event(struct node__visit *visit, struct version *out)
 {
     struct host *host = visit->self->node->host;
     const struct wire_lambda_run *run = &visit->run;
@@ -151,10 +154,11 @@ static enum sluice_status find_event(const struct node__visit *visit, struct ver
     uint64_t epoch = 0;
     if (versions == NULL || !host_group_has(host, visit->header.shard, &epoch) || epoch != run->epoch)
         return SLUICE_STALE_MAP;
-    if (versions_applied(versions, NULL) < run->revision)
+    if (versions_applied(versions, NULL) < run->revision || !versions_step_begin(versions, visit->fetch))
         return SLUICE_AGAIN;
     const struct slice key = {visit->key, run->key_size};
     enum sluice_status status = versions_by_version(versions, key, run->version, true, out);
+    (void)versions_step_end(versions, &visit->fetch);
     if (status != SLUICE_OK)
         return status;
     if (out->revision == run->revision && out->operation == run->operation)

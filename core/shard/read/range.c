@@ -13,6 +13,7 @@
 #include "core/shard/replication/repair.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/step.h"
 #include "protocol/stored_type.h"
 
 #define RANGE_ENTRIES_MAX 256u
@@ -84,7 +85,10 @@ static enum sluice_status take_version(struct range *self, const struct version 
 {
     const size_t at = self->body.size;
     bool held = false;
-    if (is_stray(self, version, &held) && (!held || self->query->object_version == 0))
+    const bool stray = is_stray(self, version, &held);
+    if (versions_deferred(self->replica->versions))
+        return SLUICE_AGAIN;
+    if (stray && (!held || self->query->object_version == 0))
         return SLUICE_OK;
     size_t size =
         wire_record_bytes(version->key_size, version->content_type_size, self->values ? version->value_size : 0);
@@ -183,6 +187,8 @@ static enum sluice_status restored_at(struct range *self, uint64_t revision, uin
             version_release(&version);
         }
         buf_unref(entry.body);
+        if (versions_deferred(versions))
+            return SLUICE_AGAIN;
         if (found)
             return SLUICE_OK;
         revision++;
@@ -360,8 +366,8 @@ static enum sluice_status report_gap(struct range *self, struct gap gap, uint64_
     return status;
 }
 
-uint64_t range__serve(struct replica *self, void *link, const struct wire_header *header,
-                      const struct wire_query *query)
+enum sluice_status range__serve(struct replica *self, void *link, const struct wire_header *header,
+                                const struct wire_query *query, uint64_t *corrupt)
 {
     struct range range = {.replica = self,
                           .query = query,
@@ -375,18 +381,20 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
     uint64_t last = 0;
     struct gap gap = {0};
     enum sluice_status status = find_gap(&range, &gap);
+    if (versions_deferred(self->versions))
+        return SLUICE_AGAIN;
     if (gap.until != 0 && !retained) {
         static const char text[] =
             "the history before that time is not kept here: retention has dropped it, or a restored cut had none";
         reply(&range, link, header, SLUICE_GONE, gap.until, text, sizeof(text) - 1);
-        return 0;
+        return SLUICE_OK;
     }
     uint64_t purged = purged__from_range(self, query);
     if (purged != 0 && (!retained || (query->flags & WIRE_QUERY_SKIP_PURGED) != 0)) {
         static const char text[] = "a purge has removed versions from this part of the history; begin after the purge, "
                                    "or choose a prefix without that key";
         reply(&range, link, header, SLUICE_GONE, purged, text, sizeof(text) - 1);
-        return 0;
+        return SLUICE_OK;
     }
     if (status == SLUICE_OK && retained)
         status = report_gap(&range, gap, purged);
@@ -394,12 +402,12 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
         status = begin(&range, &last);
     uint64_t began = range.next;
     if (status == SLUICE_OK)
-        status = walk(&range, last);
+        status = versions_deferred(self->versions) ? SLUICE_AGAIN : walk(&range, last);
     uint64_t damaged = status == SLUICE_CORRUPT ? range.corrupt : 0;
     if (status == SLUICE_CORRUPT && damaged == 0)
         damaged = range.next;
-    /* What was read before a damaged entry is an answer; the next page begins at it. */
-    if (damaged != 0 && (range.body.size > range.head || range.next > began)) {
+    /* What was read before a damaged or deferred entry is an answer; the next page begins at it. */
+    if ((damaged != 0 || status == SLUICE_AGAIN) && (range.body.size > range.head || range.next > began)) {
         status = SLUICE_OK;
         damaged = 0;
     }
@@ -407,8 +415,12 @@ uint64_t range__serve(struct replica *self, void *link, const struct wire_header
         reply(&range, link, header, status, range.next, range.body.data, range.body.size);
     else if (range.lost[0] != '\0')
         serve__text(self->host, link, header, status, range.lost);
-    else if (damaged == 0)
+    else if (damaged == 0 && status != SLUICE_AGAIN)
         serve__text(self->host, link, header, status, sluice_status_text(status));
     bytes_free(&range.body);
-    return range.lost[0] != '\0' ? 0 : damaged;
+    *corrupt = range.lost[0] != '\0' ? 0 : damaged;
+    if (status == SLUICE_AGAIN)
+        return status;
+    versions_fetch_release(versions_awaited(self->versions));
+    return *corrupt != 0 ? SLUICE_CORRUPT : SLUICE_OK;
 }

@@ -283,7 +283,9 @@ static void serve_author(struct replica *self, void *link, const struct wire_hea
 {
     struct bytes body = {0};
     uint64_t damaged;
+    versions_read_as(self->versions, &versions_patient);
     enum sluice_status status = read_author__reply(self, query, header->flags, &body, &damaged);
+    versions_read_as(self->versions, NULL);
     if (status == SLUICE_OK) {
         host_reply(self->host, link, header, SLUICE_OK, 0, body.data, body.size);
     } else if (status == SLUICE_AGAIN) {
@@ -475,7 +477,6 @@ static void yield(struct replica *self, void *link, const struct wire_header *he
 /* Prepares a second walk with sparse_visit, which can tell which value is corrupt. */
 static void page_restart(struct page *page)
 {
-    versions_read_as(page->replica->versions, NULL); /* a failed background read is not kept, and would be repeated */
     page->body.size = 0;
     page->left = page->query->limit == 0 ? UINT32_MAX : page->query->limit;
     page->until_ns = host__now(page->replica->host) + HOST__PAGE_NS;
@@ -487,6 +488,7 @@ static void reply_page(struct page *page, void *link, const struct wire_header *
 {
     struct host *host = page->replica->host;
     if (status == SLUICE_AGAIN && page->body.size == 0) {
+        bytes_free(&page->body);
         wait_for_value(page->replica, link, header, query, tries);
         return;
     }
@@ -559,18 +561,25 @@ static void serve_list(struct replica *self, void *link, const struct wire_heade
     /* A search holds the progress of one key, so the keys before that one must not be searched again. */
     if (status == SLUICE_AGAIN && page.body.size == 0 && page.passed_size > 0)
         page_rest(&page, (struct slice){passed, page.passed_size});
-    if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL)
+    if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL) {
+        bytes_free(&page.body);
         yield(self, link, header, page.rest, status, tries);
-    else
+    } else {
         reply_page(&page, link, header, query, status, tries);
+    }
     free(page.rest);
 }
 
 static void serve_range(struct replica *self, void *link, const struct wire_header *header,
                         const struct wire_query *query, uint32_t tries)
 {
-    uint64_t damaged = range__serve(self, link, header, query);
-    if (damaged != 0 && !wait_for_repair(self, link, header, query, damaged, tries))
+    uint64_t damaged = 0;
+    versions_read_as(self->versions, &versions_patient);
+    const enum sluice_status status = range__serve(self, link, header, query, &damaged);
+    versions_read_as(self->versions, NULL);
+    if (status == SLUICE_AGAIN)
+        wait_for_value(self, link, header, query, tries);
+    else if (status == SLUICE_CORRUPT && !wait_for_repair(self, link, header, query, damaged, tries))
         leave_it(self, link, header, query, true);
 }
 
@@ -613,13 +622,13 @@ static void serve_history(struct replica *self, void *link, const struct wire_he
     if (status == SLUICE_OK)
         status = page.status;
     page.status = SLUICE_OK;
-    versions_read_as(self->versions, NULL);
     if (status == SLUICE_OK && page.body.size == 0) {
         struct version latest;
         status = versions_latest(self->versions, key, false, &latest);
         if (status == SLUICE_OK)
             version_release(&latest);
     }
+    versions_read_as(self->versions, NULL);
     if ((status == SLUICE_NOT_FOUND || status == SLUICE_GONE) && refuse_foreign(self, link, header, query))
         bytes_free(&page.body);
     else

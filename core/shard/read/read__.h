@@ -34,12 +34,14 @@ struct host__reader {
     struct replica *replica;
     uint64_t next_revision;
     uint32_t next_operation;
-    uint64_t after_time;          /* entries up to this time are not wanted */
-    bool blocked;                 /* its sink is full */
-    bool dead;                    /* to be freed at the end of the round */
-    bool late;                    /* what it reads next comes later */
-    uint64_t awaits;              /* the damaged revision that the next value builds on; 0: none */
-    struct versions_fetch *fetch; /* the value that is being read for it; NULL: none */
+    uint64_t after_time;              /* entries up to this time are not wanted */
+    bool blocked;                     /* its sink is full */
+    bool dead;                        /* to be freed at the end of the round */
+    bool late;                        /* what it reads next comes later */
+    uint64_t awaits;                  /* the damaged revision that the next value builds on; 0: none */
+    struct versions_fetch *fetch;     /* the value that is being read for it; NULL: none */
+    struct versions_fetch *gap_fetch; /* the same for finding its start and its gaps */
+    bool unplaced;                    /* the revision of `after_time` is not known yet */
     /* A client's watch. */
     UT_hash_handle hh; /* host->watches */
     void *link;
@@ -83,9 +85,9 @@ void read__drop_waiting(struct replica *self, void *link);
 void read__forget_rounds(struct replica *self);
 
 /* range.c */
-/* Answers a page of a WIRE_QUERY_RANGE. Not 0: it did not, for the entry of that revision is damaged. */
-uint64_t range__serve(struct replica *self, void *link, const struct wire_header *header,
-                      const struct wire_query *query);
+/* In a step: answers a page of a WIRE_QUERY_RANGE, unless it returns AGAIN, or CORRUPT for the revision `*corrupt`. */
+enum sluice_status range__serve(struct replica *self, void *link, const struct wire_header *header,
+                                const struct wire_query *query, uint64_t *corrupt);
 
 /* watch.c */
 void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query);

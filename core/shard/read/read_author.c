@@ -17,9 +17,7 @@ static enum sluice_status logged_read(struct versions *versions, uint64_t revisi
     struct entry entry;
     const char *why;
     size_t offset = 0;
-    versions_read_as(versions, &versions_patient);
     enum sluice_status status = versions_entry(versions, revision, &entry);
-    versions_read_as(versions, NULL);
     if (status == SLUICE_CORRUPT)
         *damaged = revision;
     if (status != SLUICE_OK)

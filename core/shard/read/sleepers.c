@@ -206,7 +206,8 @@ static void look_at_entries(struct replica *replica, struct host__sleepers *self
     for (uint32_t read = 0; self->seen < applied && read < ENTRIES_MAX; read++) {
         struct entry entry;
         uint64_t next = 0;
-        enum sluice_status status = self->seen + 1 < versions_whole_from(replica->versions)
+        enum sluice_status status = self->seen + 1 < versions_whole_from(replica->versions) ||
+                                            versions_on_disk_only(replica->versions, self->seen + 1)
                                         ? SLUICE_CORRUPT
                                         : versions_entry(replica->versions, self->seen + 1, &entry);
         if (status == SLUICE_OK) {

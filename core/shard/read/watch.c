@@ -13,6 +13,7 @@
 #include "core/shard/retention/unfinished.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/floors.h"
+#include "core/versions/step.h"
 #include "protocol/stored_type.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
@@ -192,6 +193,7 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
         bool taken = deliver(reader, command, &version, body);
         version_release(&version);
         if (!taken) {
+            reader->late = versions_deferred(reader->replica->versions);
             reader->next_operation = number;
             return false;
         }
@@ -262,6 +264,9 @@ static const char gone_text[] =
 static const char purged_text[] =
     "a purge has removed versions that come after this cursor; list again and watch from there";
 
+static const char unplaced_text[] =
+    "the shard no longer keeps its log back to that time; list again and watch from there";
+
 static void add_purge(struct host__reader *reader, struct gap *gap)
 {
     const struct floor_mark *newest = &floors_newest(reader->replica->versions)->mark;
@@ -276,7 +281,8 @@ static void add_retention(struct host__reader *reader, uint64_t revision, struct
     struct gap_scope scope = {.pattern = reader->pattern, .time = reader->after_time + 1, .revision = revision};
     scope.prefix.data = pattern_prefix(reader->pattern, &scope.prefix.size);
     gaps__add_retention(gap, reader->replica, &scope, versions_whole_after(versions));
-    reader->retention_checked = versions_retained(versions);
+    if (!versions_deferred(versions))
+        reader->retention_checked = versions_retained(versions);
 }
 
 /* Tells the client of the gap, if there is one. False: that has ended the watch. */
@@ -294,14 +300,50 @@ static bool pass_gap(struct host__reader *reader, const struct gap *gap)
     return true;
 }
 
-/* Has retention or a purge overtaken the client's watch? False: that has ended it. */
+/* Finds the revision at which a watch from a time starts, and what it has missed. AGAIN: it stays unplaced. */
+static enum sluice_status place_by_time(struct host__reader *reader, struct gap *gap)
+{
+    struct versions *versions = reader->replica->versions;
+    struct gap found = *gap;
+    uint64_t revision = 0;
+    if (!versions_step_begin(versions, reader->gap_fetch))
+        return SLUICE_AGAIN;
+    const enum sluice_status status = versions_revision_after(versions, reader->after_time, &revision);
+    if (status == SLUICE_OK && reader->after_time < versions_whole_after(versions))
+        add_retention(reader, 0, &found);
+    reader->unplaced = !versions_step_end(versions, &reader->gap_fetch);
+    if (reader->unplaced)
+        return SLUICE_AGAIN;
+    *gap = found;
+    if (purged__after_time(reader))
+        add_purge(reader, gap);
+    reader->next_revision = revision;
+    return status;
+}
+
+/* False: the watch has ended, or waits for the disk. */
+static bool finish_placing(struct host__reader *reader)
+{
+    struct gap gap = {0};
+    const enum sluice_status status = place_by_time(reader, &gap);
+    if (status != SLUICE_OK && status != SLUICE_AGAIN)
+        reader_end(reader, status, unplaced_text);
+    return status == SLUICE_OK && pass_gap(reader, &gap);
+}
+
+/* Has retention or a purge overtaken the client's watch? False: that has ended it, or is being read from the disk. */
 static bool check_gaps(struct host__reader *reader)
 {
-    const struct versions *versions = reader->replica->versions;
+    struct versions *versions = reader->replica->versions;
     struct gap gap = {0};
     if (reader->next_revision < versions_whole_from(versions) &&
-        reader->retention_checked != versions_retained(versions))
+        reader->retention_checked != versions_retained(versions)) {
+        if (!versions_step_begin(versions, reader->gap_fetch))
+            return false;
         add_retention(reader, reader->next_revision, &gap);
+        if (!versions_step_end(versions, &reader->gap_fetch))
+            return false;
+    }
     if (purged__from_watch(reader))
         add_purge(reader, &gap);
     return pass_gap(reader, &gap);
@@ -321,13 +363,23 @@ static void feed_behind(struct host__reader *reader, uint64_t upto)
         reader->feed.behind(reader->feed.arg, from, upto);
 }
 
-/* The entry at next_revision, and what it made. */
-static enum sluice_status read_next(struct host__reader *reader, struct bytes *body, struct effort *effort, bool *full)
+/* The entry at next_revision, and what it made. GONE: `*next` is the next entry that is kept, or stays 0 if the
+ * index is corrupt. */
+static enum sluice_status read_next(struct host__reader *reader, struct bytes *body, struct effort *effort, bool *full,
+                                    uint64_t *next)
 {
     struct versions *versions = reader->replica->versions;
     struct entry entry;
     versions_read_as(versions, &versions_patient);
     enum sluice_status status = repair__entry(reader->replica, reader->next_revision, &entry);
+    if (status == SLUICE_GONE) {
+        uint64_t kept = 0;
+        const enum sluice_status found = versions_next(versions, reader->next_revision, &kept);
+        if (comes_later(found))
+            status = found;
+        else if (found != SLUICE_CORRUPT)
+            *next = kept > reader->next_revision ? kept : versions_applied(versions, NULL) + 1;
+    }
     reader->late = comes_later(status);
     if (status == SLUICE_OK) {
         *full = !read_entry(reader, &entry, body, effort);
@@ -355,14 +407,13 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
         feed_behind(reader, whole_from - 1);
     while (!full && !reader->dead && reader->next_revision <= applied && read++ < READER_ENTRIES_MAX) {
         uint64_t next = 0;
-        enum sluice_status status = read_next(reader, &body, &effort, &full);
+        enum sluice_status status = read_next(reader, &body, &effort, &full, &next);
         if (reader->late) { /* whoever reads far back waits for the disk by itself */
             full = true;
             break;
         }
-        if (status == SLUICE_GONE && versions_next(replica->versions, reader->next_revision, &next) != SLUICE_CORRUPT) {
+        if (status == SLUICE_GONE && next != 0) {
             /* Left out were entries that made nothing, or what retention dropped. */
-            next = next > reader->next_revision ? next : applied + 1;
             missed__uncounted(reader, reader->next_revision, next - 1);
             reader->next_revision = next;
             reader->next_operation = 0;
@@ -442,6 +493,7 @@ void watch__dispatch(struct replica *self, const struct wire_command *command, c
 static void reader_free(struct host__reader *reader)
 {
     versions_fetch_release(reader->fetch);
+    versions_fetch_release(reader->gap_fetch);
     pattern_destroy(reader->pattern);
     free((char *)reader->filter.content_type);
     free((char *)reader->filter.labels);
@@ -463,7 +515,7 @@ void watch__pump(struct replica *self, uint64_t now)
 {
     struct host__reader *next;
     for (struct host__reader *reader = sleepers__look(self, now); reader != NULL; reader = next) {
-        if (!reader->dead)
+        if (!reader->dead && (!reader->unplaced || finish_placing(reader)))
             pump_reader(reader, now);
         next = reader->list_next;
         if (reader->dead)
@@ -555,12 +607,10 @@ static enum sluice_status place(struct host__reader *reader, const struct wire_q
     }
     /* The time may be one that is not closed yet: what was on its way then has an earlier one. */
     reader->after_time = query->from;
-    if (query->from < versions_whole_after(self->versions))
-        add_retention(reader, 0, gap);
-    if (purged__after_time(reader))
-        add_purge(reader, gap);
-    snprintf(error, error_size, "the shard no longer keeps its log back to that time; list again and watch from there");
-    return versions_revision_after(self->versions, query->from, &reader->next_revision);
+    reader->next_revision = 1;
+    snprintf(error, error_size, "%s", unplaced_text);
+    const enum sluice_status status = place_by_time(reader, gap);
+    return status == SLUICE_AGAIN ? SLUICE_OK : status;
 }
 
 void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query)

@@ -8,6 +8,7 @@
 #include "core/shard/replication/replication__.h"
 #include "core/shard/write/quota__.h"
 #include "core/versions/space.h"
+#include "core/versions/step.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
@@ -311,19 +312,16 @@ void disk__check_entries(struct replica *self, uint16_t receiver, struct version
     }
     disk->check_ns = now;
     const uint64_t until_ns = host__now(self->host) + HOST__PAGE_NS;
-    while (disk->check_next <= disk->check_end && versions_fetch_done(*fetch) && host__now(self->host) < until_ns) {
+    while (disk->check_next <= disk->check_end && host__now(self->host) < until_ns &&
+           versions_step_begin(self->versions, *fetch)) {
         struct entry entry;
         uint64_t found = 0;
         enum sluice_status status = versions_next(self->versions, disk->check_next, &found);
         if (status == SLUICE_NOT_FOUND)
             disk->check_next = disk->check_end + 1;
-        if (status != SLUICE_OK)
-            return;
-        versions_read_as(self->versions, &versions_patient);
-        status = repair__entry(self, found, &entry);
-        versions_read_as(self->versions, NULL);
-        if (status == SLUICE_AGAIN || *fetch != NULL)
-            versions_await(self->versions, fetch, status != SLUICE_AGAIN);
+        if (status == SLUICE_OK)
+            status = repair__entry(self, found, &entry);
+        (void)versions_step_end(self->versions, fetch);
         if (status == SLUICE_OK)
             buf_unref(entry.body);
         else if (status != SLUICE_GONE)

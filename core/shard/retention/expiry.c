@@ -9,6 +9,7 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
+#include "core/versions/step.h"
 
 #define PAUSE_NS          (10 * NS_PER_MS) /* between steps, so that one command carries the deletes of many puts */
 #define IDLE_NS           NS_PER_S
@@ -43,7 +44,8 @@ void expiry__set(struct expiry *self, uint64_t ttl_ns, uint64_t max_bytes)
 void expiry__deinit(struct expiry *self)
 {
     versions_fetch_release(self->fetch);
-    self->fetch = NULL;
+    versions_fetch_release(self->count_fetch);
+    self->fetch = self->count_fetch = NULL;
 }
 
 static void start_again(struct expiry *self, uint64_t ballot)
@@ -180,20 +182,13 @@ static enum sluice_status read_entry(struct expiry *self, struct replica *replic
 {
     struct versions *versions = replica->versions;
     uint64_t next = 0;
-    if (!versions_fetch_done(self->fetch))
-        return SLUICE_AGAIN;
     enum sluice_status status = versions_next(versions, self->revision, &next);
     if (status != SLUICE_OK)
         return status;
     if (next != self->revision)
         self->operation = 0;
     self->revision = next;
-    versions_read_as(versions, &versions_patient);
-    status = repair__entry(replica, next, out);
-    versions_read_as(versions, NULL);
-    if (status == SLUICE_AGAIN || self->fetch != NULL)
-        versions_await(versions, &self->fetch, status != SLUICE_AGAIN);
-    return status;
+    return repair__entry(replica, next, out);
 }
 
 static enum sluice_status walk(struct step *self)
@@ -205,11 +200,14 @@ static enum sluice_status walk(struct step *self)
     expiry->time = 0;
     while (!is_full(self)) {
         struct entry entry;
+        if (!versions_step_begin(self->replica->versions, expiry->fetch))
+            return SLUICE_AGAIN;
         enum sluice_status status = read_entry(expiry, self->replica, &entry);
-        if (status != SLUICE_OK)
-            return status;
-        status = visit_entry(self, &entry);
-        buf_unref(entry.body);
+        if (status == SLUICE_OK) {
+            status = visit_entry(self, &entry);
+            buf_unref(entry.body);
+        }
+        (void)versions_step_end(self->replica->versions, &expiry->fetch);
         if (status != SLUICE_OK)
             return status;
         expiry->revision++;
@@ -257,14 +255,22 @@ static uint64_t take_step(struct expiry *self, struct replica *replica)
     return pause_after(&step, status);
 }
 
+/* True: there are more objects to count. */
+static bool count_live(struct expiry *self, struct replica *replica)
+{
+    if (!versions_step_begin(replica->versions, self->count_fetch))
+        return true;
+    const bool more = machine_count_live(replica->machine, replica->host->options.scan_keys_max);
+    return !versions_step_end(replica->versions, &self->count_fetch) || more;
+}
+
 void expiry__turn(struct expiry *self, struct replica *replica, bool current, uint64_t now)
 {
     if (self->ttl_ns == 0 && self->max_bytes == 0)
         return;
     if (now >= self->due_ns) {
         /* Followers count too, so that a new leader knows the size at once. */
-        bool counting =
-            self->max_bytes != 0 && machine_count_live(replica->machine, replica->host->options.scan_keys_max);
+        bool counting = self->max_bytes != 0 && count_live(self, replica);
         if (self->ballot != replica->paxos.ballot || self->proposed > 0)
             start_again(self, replica->paxos.ballot);
         uint64_t pause = replica->leading && current ? take_step(self, replica) : IDLE_NS;

@@ -19,7 +19,8 @@ struct expiry {
     uint64_t spared;              /* the size limit spared that object when this revision was applied; 0: it did not */
     uint32_t proposed;            /* commands that are not applied yet */
     struct versions_fetch *fetch; /* the entry that is being read from disk */
-    enum sluice_status stopped;   /* why the last step left work; OK: it left none */
+    struct versions_fetch *count_fetch; /* the same for counting the objects */
+    enum sluice_status stopped;         /* why the last step left work; OK: it left none */
 };
 
 void expiry__set(struct expiry *self, uint64_t ttl_ns, uint64_t max_bytes);

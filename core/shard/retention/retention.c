@@ -12,6 +12,7 @@
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/retention__.h"
 #include "core/versions/floors.h"
+#include "core/versions/step.h"
 #include "protocol/map/mirror.h"
 
 #define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
@@ -52,6 +53,7 @@ struct known_time {
 };
 
 struct host__retain {
+    struct versions_fetch *fetch;         /* of read_time_before */
     struct known_time known[KNOWN_TIMES]; /* the most recently used first */
     uint64_t count, age_ns, bytes;        /* the pool's, as one shard has them; 0: no limit */
     struct expiry expiry;
@@ -154,6 +156,7 @@ void retain__deinit(struct replica *self)
     missed__deinit(self);
     if (self->retain != NULL) {
         expiry__deinit(&self->retain->expiry);
+        versions_fetch_release(self->retain->fetch);
         free(self->retain->mirrors);
     }
     free(self->retain);
@@ -380,15 +383,22 @@ static uint64_t time_of_minimum(const struct replica *self)
 
 /* ---- The decision ---- */
 
+/* 0: the entry is being read from the disk. */
 static uint64_t read_time_before(const struct replica *self, uint64_t revision)
 {
+    struct versions *versions = self->versions;
     struct entry entry;
-    uint64_t next = 0;
+    uint64_t next = 0, time = UINT64_MAX;
+    const bool cold = versions_on_disk_only(versions, revision);
+    if (cold && !versions_step_begin(versions, self->retain->fetch))
+        return 0;
     /* The next entry's time stands in for that of a corrupt one. */
-    for (; versions_next(self->versions, revision, &next) == SLUICE_OK; revision = next + 1)
-        if (versions_header(self->versions, next, &entry) == SLUICE_OK)
-            return entry.time - 1;
-    return UINT64_MAX;
+    for (; time == UINT64_MAX && versions_next(versions, revision, &next) == SLUICE_OK; revision = next + 1) {
+        const enum sluice_status status = versions_header(versions, next, &entry);
+        if (status == SLUICE_OK || status == SLUICE_AGAIN)
+            time = status == SLUICE_OK ? entry.time - 1 : 0;
+    }
+    return !cold || versions_step_end(versions, &self->retain->fetch) ? time : 0;
 }
 
 /* Every decision asks this for every lambda, and the storage engine reads a whole batch for its header. Lambdas that
@@ -401,7 +411,7 @@ uint64_t retain__time_before(const struct replica *self, uint64_t revision)
            (known[at].time == 0 || known[at].epoch != wanted.epoch || known[at].revision != revision))
         at++;
     wanted.time = at < KNOWN_TIMES ? known[at].time : read_time_before(self, revision);
-    if (wanted.time != UINT64_MAX) {
+    if (wanted.time != UINT64_MAX && wanted.time != 0) {
         memmove(known + 1, known, lower(at, KNOWN_TIMES - 1) * sizeof(*known));
         known[0] = wanted;
     }

@@ -323,6 +323,10 @@ static void scan(struct host *host)
             break;
         }
         enum sluice_status status = meter_scan(part->meter, SCAN_STEPS);
+        if (status == SLUICE_AGAIN) { /* it waits for the disk */
+            self->scan_ns = MAX(self->scan_ns, host__now(host) + NS_PER_MS);
+            break;
+        }
         if (status != SLUICE_OK)
             LOG_DEBUG("shard", "group=%u counting a quota's usage waits: %s", part->shard, sluice_status_text(status));
         else if (meter_falls_behind(part->meter))

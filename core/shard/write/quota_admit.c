@@ -4,6 +4,7 @@
 
 #include "core/shard/write/quota__.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/step.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
 
@@ -212,6 +213,27 @@ bool quota__has_room(struct replica *replica, const struct wire_command *command
     return verdict.status == SLUICE_OK;
 }
 
+/* A key that would have to be read from the disk counts as new. Only if that decides against the write, it is read. */
+static void demand_write(struct demand *self, const struct wire_command *command)
+{
+    struct versions *versions = self->replica->versions;
+    struct versions_fetch *fetch = NULL;
+    struct verdict verdict;
+    (void)versions_step_begin(versions, NULL);
+    demand_command(self, command);
+    if (versions_step_end(versions, &fetch))
+        return;
+    versions_fetch_release(fetch);
+    verdict.status = SLUICE_OK;
+    for (struct quota__account *account = self->touched; account != NULL; account = account->touched_next)
+        check_account(&verdict, self->replica, account);
+    if (verdict.status == SLUICE_OK)
+        return;
+    for (; self->touched != NULL; self->touched = self->touched->touched_next)
+        self->touched->touched = false;
+    demand_command(self, command);
+}
+
 bool quota__refuses(struct replica *replica, void *link, const struct wire_header *header,
                     const struct wire_command *command)
 {
@@ -219,7 +241,7 @@ bool quota__refuses(struct replica *replica, void *link, const struct wire_heade
     struct verdict verdict;
     verdict.status = SLUICE_OK;
     if (machine_makes_versions(command))
-        demand_command(&demand, command);
+        demand_write(&demand, command);
     for (struct quota__account *account = demand.touched; account != NULL; account = account->touched_next) {
         account->touched = false;
         check_account(&verdict, replica, account);

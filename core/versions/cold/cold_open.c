@@ -11,6 +11,7 @@
 #include "core/base/panic.h"
 #include "core/versions/cold/cold.h"
 #include "core/versions/cold/key_filter.h"
+#include "core/versions/cold/nowait.h"
 #include "core/versions/cold/records.h"
 #include "core/versions/packed/span.h"
 #include "core/versions/values/values.h"
@@ -39,6 +40,10 @@ bool cold__is_corruption(const char *error)
  * good as one that it reads wrongly. */
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error)
 {
+    if (nowait_missed()) {
+        rocksdb_free(error);
+        return SLUICE_AGAIN;
+    }
     enum sluice_status status = SLUICE_IO;
     bool table = strstr(error, ".sst") != NULL && self->damaged != NULL, said = false;
     if (cold__is_corruption(error))
@@ -104,7 +109,7 @@ static void set_table(const struct cold *self, rocksdb_options_t *options)
 
 static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_bytes_min)
 {
-    rocksdb_options_t *options = rocksdb_options_create();
+    rocksdb_options_t *options = nowait_options_create();
     rocksdb_options_set_create_if_missing(options, 1);
     /* A flush and two merges: behind a long one alone small runs pile up, which slow every read down, and in the end
      * hold back the flushes, so that there is much to replay after a crash. */

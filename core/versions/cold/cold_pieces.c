@@ -88,8 +88,9 @@ enum sluice_status cold__long_version(const struct cold *self, uint32_t group, s
     bool part = self->part_size > 0 && record->format == COLD_RECORD_PIECES && size < all;
     if (part && (size < COLD_LONG_BYTES || self->fetches == NULL)) {
         enum sluice_status status = part_read(self, group, key, record, type, offset, size, out);
-        if (status != SLUICE_NOT_FOUND)
-            return status; /* else a repair has written it whole */
+        /* NOT_FOUND: a repair has written it whole. */
+        if (status != SLUICE_NOT_FOUND && (status != SLUICE_AGAIN || nowait_missed()))
+            return status;
     }
     if (part && self->fetches != NULL)
         return fetches__version(self->fetches, self, group, key, number, record, type, out);

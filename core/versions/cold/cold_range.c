@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/versions/cold/cold.h"
+#include "core/versions/cold/nowait.h"
 
 enum sluice_status cold__get_short(const struct cold *self, struct slice name, uint8_t *out, size_t *size)
 {
@@ -30,7 +31,7 @@ void cold__range_open(struct cold_range *self, const struct cold *cold, bool fil
 
 bool cold__range_at(const struct cold_range *self, struct slice *name, struct slice *stored)
 {
-    if (self->iterator == NULL || !rocksdb_iter_valid(self->iterator))
+    if (self->iterator == NULL || !rocksdb_iter_valid(self->iterator) || nowait_missed())
         return false;
     name->data = rocksdb_iter_key(self->iterator, &name->size);
     stored->data = rocksdb_iter_value(self->iterator, &stored->size);
@@ -46,5 +47,7 @@ enum sluice_status cold__range_close(struct cold_range *self, const struct cold 
     rocksdb_iter_destroy(self->iterator);
     rocksdb_readoptions_destroy(self->options);
     self->iterator = NULL;
-    return failure == NULL ? SLUICE_OK : cold__error(cold, "scanning", failure);
+    if (failure != NULL)
+        return cold__error(cold, "scanning", failure);
+    return nowait_missed() ? SLUICE_AGAIN : SLUICE_OK;
 }

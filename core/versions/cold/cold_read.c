@@ -22,6 +22,8 @@ static enum sluice_status get(const struct cold *self, const void *key, size_t k
 
 static enum sluice_status damaged(uint32_t group, const char *what, uint64_t number)
 {
+    if (nowait_missed())
+        return SLUICE_AGAIN;
     LOG_ERROR("store", "group=%u %s %llu is corrupt", group, what, (unsigned long long)number);
     return SLUICE_CORRUPT;
 }
@@ -70,9 +72,7 @@ enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, ui
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision), size;
     rocksdb_pinnableslice_t *found;
-    struct cold waiting = *self;
-    waiting.fetches = NULL;
-    enum sluice_status status = span_entry(&waiting, group, revision, out);
+    enum sluice_status status = span_entry(self, group, revision, out);
     if (status == SLUICE_OK) {
         *body_size = out->body->size;
         buf_unref(out->body);
@@ -96,6 +96,8 @@ static enum sluice_status next_record(const struct cold *self, uint32_t group, u
     cold_key from, end;
     size_t size = cold__entry_key(end, group, last);
     enum sluice_status status = blobs_first_key(self, from, end, cold__entry_key(from, group, revision));
+    if (nowait_missed())
+        return SLUICE_AGAIN;
     if (status == SLUICE_OK)
         *next = cold__key_revision((struct slice){from, size});
     return status;
@@ -206,6 +208,8 @@ static enum sluice_status entry_copy(const struct cold *self, const char *value,
             status = SLUICE_CORRUPT;
         if (status != SLUICE_OK) {
             buf_unref(entry.body);
+            if (status == SLUICE_AGAIN && !nowait_missed())
+                return fetches__entry(self->fetches, self, group, revision, out);
             return status == SLUICE_NOT_FOUND ? SLUICE_CORRUPT : status;
         }
     }
@@ -445,7 +449,7 @@ enum sluice_status cold_facts(const struct cold *self, uint32_t group,
     rocksdb_iter_destroy(iterator);
     if (failure != NULL)
         return cold__error(self, "reading facts", failure);
-    return status;
+    return nowait_missed() ? SLUICE_AGAIN : status;
 }
 
 static uint64_t mark_revision(const char *key, size_t size)
@@ -519,6 +523,8 @@ enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, 
 {
     uint64_t low, high;
     enum sluice_status status = mark_after(self, group, time, last, &low, &high);
+    if (nowait_missed())
+        return SLUICE_AGAIN;
     /* The answer lies in [low, high]; what has a mark is not read. */
     while (status == SLUICE_OK && low < high) {
         uint64_t middle = low + (high - low) / 2, next;

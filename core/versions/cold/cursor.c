@@ -3,6 +3,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/versions/cold/nowait.h"
+
 void cursor_init(struct cursor *self, const struct cold *cold, uint32_t group, const rocksdb_readoptions_t *options)
 {
     memset(self, 0, offsetof(struct cursor, bound));
@@ -25,6 +27,8 @@ void cursor_deinit(struct cursor *self)
 enum sluice_status cursor_status(const struct cursor *self)
 {
     char *failure = NULL;
+    if (nowait_missed())
+        return SLUICE_AGAIN;
     if (self->iterator != NULL && !self->valid)
         rocksdb_iter_get_error(self->iterator, &failure);
     return failure == NULL ? SLUICE_OK : cold__error(self->cold, "scanning the index", failure);
@@ -41,7 +45,7 @@ static rocksdb_iterator_t *iterator_of(struct cursor *self)
 static void enter(struct cursor *self, bool newest)
 {
     struct slice name = {0}, stored = {0};
-    self->valid = rocksdb_iter_valid(self->iterator);
+    self->valid = rocksdb_iter_valid(self->iterator) && !nowait_missed();
     if (!self->valid)
         return;
     name.data = rocksdb_iter_key(self->iterator, &name.size);

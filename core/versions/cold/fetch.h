@@ -1,11 +1,12 @@
-/* Long values, and entries that hold some, which a thread of the store reads, so that the reactor, which has other keys
- * to answer for, does not wait for the disk. Private to core/versions. */
+/* The threads that read for the reactor: long values, and whatever else a step (step.h) finds in no cache. Private to
+ * core/versions. */
 #ifndef VERSIONS_FETCH_H
 #define VERSIONS_FETCH_H
 
 #include "core/versions/cold/cold.h"
+#include "core/versions/cold/nowait.h"
 
-/* One a store. The thread begins with the first value that is asked for. */
+/* One a store. Threads start when they are needed. */
 struct fetcher;
 /* `done(arg)` is called by the thread after each. NULL: no memory. */
 struct fetcher *fetcher_create(void (*done)(void *arg), void *arg);
@@ -16,9 +17,18 @@ void fetcher_destroy(struct fetcher *self);
 struct fetches {
     struct fetcher *fetcher;
     struct fetch *first;
-    struct versions_fetch *awaited; /* what the last AGAIN was about, until versions_awaited takes it */
-    bool gathers;                   /* a value is built of several: all that it asks for is awaited together */
+    /* Of the step, until fetches__take. */
+    const struct cold *cold;
+    struct versions_fetch *awaited; /* all fetches that it has begun or used */
+    bool deferred;                  /* one of them was not done */
+    bool missed;                    /* see nowait_missed */
+    bool waits;                     /* it is opening a table itself, so RocksDB's reads must not fail */
 };
+
+/* Begins a step on this thread, or (NULL) ends it. */
+void fetches__step(struct fetches *self, const struct cold *cold);
+/* What the step waits for. If it is still open, it starts afresh. */
+struct versions_fetch *fetches__take(struct fetches *self);
 
 /* The version with its value, as cold__version gives it. AGAIN: that is being read; see `awaited`. */
 enum sluice_status fetches__version(struct fetches *self, const struct cold *cold, uint32_t group, struct slice key,

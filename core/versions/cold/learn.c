@@ -9,7 +9,9 @@
 #include <string.h>
 
 #include "core/versions/cold/cursor.h"
+#include "core/versions/cold/key_filter.h"
 #include "core/versions/memory.h"
+#include "core/versions/step.h"
 #include "core/versions/versions__.h"
 
 #define THREADS  7u  /* beside the caller's own */
@@ -77,6 +79,28 @@ static void know(struct versions *self, struct slice key, const struct cold_foun
     };
     const struct hot_bare places = {.key_offset = record->key_offset, .type_offset = record->type_offset};
     hot_know(&self->hot, key, found->number, &version, places, found->type);
+}
+
+static bool load_key(struct versions *self, struct slice key)
+{
+    struct cursor cursor;
+    struct cold_found found;
+    cold_key prefix;
+    if (key_filter_excludes(self->cold->filter, (struct slice){prefix, cold__index_prefix(prefix, self->group, key)}))
+        return true;
+    cursor_init(&cursor, self->cold, self->group, self->cold->point);
+    if (cold__newest(&cursor, key, UINT64_MAX) == SLUICE_OK && cursor_copy(&cursor, &found) == SLUICE_OK)
+        know(self, key, &found);
+    cursor_deinit(&cursor);
+    return !nowait_missed();
+}
+
+bool versions_load_key(struct versions *self, struct slice key)
+{
+    self->fetches.missed = false;
+    if (self->stored == NULL || self->hot.all_keys || key.size > KEY_BYTES_MAX)
+        return true;
+    return hot_find(&self->hot, key) != NULL || load_key(self, key);
 }
 
 static int by_order(const void *a, const void *b)

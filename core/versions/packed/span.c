@@ -328,7 +328,7 @@ static enum sluice_status read_entry(const struct cold *cold, uint32_t group, ui
     const uint32_t size = (uint32_t)span.size[slot];
     status = span_read_file_block(cold, &span, head, span_file_offset(&span, head, slot), size, cold->fetches == NULL,
                                   stored);
-    if (status == SLUICE_AGAIN)
+    if (status == SLUICE_AGAIN && !nowait_missed())
         return fetches__entry(cold->fetches, cold, group, revision, out);
     return status != SLUICE_OK ? status : span_file_entry(cold, (struct slice){stored, size}, group, revision, out);
 }

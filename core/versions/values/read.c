@@ -6,6 +6,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
+#include "core/versions/cold/nowait.h"
 #include "core/versions/memory.h"
 #include "core/versions/values/files__.h"
 
@@ -23,7 +24,9 @@ static enum sluice_status read_piece(const struct value_device *device, int hand
                                      uint32_t crc, uint8_t *out)
 {
     char path[PATH_MAX];
-    const int error = device->read(device->context, handle, piece.place.offset, out, piece.size, true);
+    const int error = device->read(device->context, handle, piece.place.offset, out, piece.size, !nowait_active());
+    if (error == EAGAIN && nowait_active())
+        return SLUICE_AGAIN;
     if (error != 0 && error != ENODATA)
         return failed(device, piece.place.file, error);
     if (error == 0 && crc32c(out, piece.size) == crc)

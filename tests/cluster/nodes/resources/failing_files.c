@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 static bool fails(int fd, const char *variable, const char *suffix, int error)
@@ -30,4 +31,10 @@ ssize_t write(int fd, const void *buf, size_t n)
 ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
 {
     return fails(fd, "UNREADABLE_FILE", ".blob", EIO) ? -1 : syscall(SYS_pread64, fd, buf, nbytes, offset);
+}
+
+ssize_t preadv2(int fp, const struct iovec *iovec, int count, off_t offset, int flags)
+{
+    return fails(fp, "UNREADABLE_FILE", ".blob", EAGAIN) ? -1
+                                                         : syscall(SYS_preadv2, fp, iovec, count, offset, 0L, flags);
 }
