@@ -25,9 +25,6 @@ void preflight_fill_defaults(struct node_options *options)
         options->peer_timeout_max_ms = 3000;
     if (options->volatile_bytes == 0)
         options->volatile_bytes = 1u << 30;
-    const long processors = sysconf(_SC_NPROCESSORS_ONLN);
-    if (options->catch_up_rate == 0)
-        options->catch_up_rate = (uint64_t)(processors > 0 ? processors : 1) * (8u << 20);
 }
 
 uint64_t preflight_memory_bytes(const struct node_options *options)

@@ -78,6 +78,11 @@ void paxos_fed(struct paxos *self, uint16_t node, uint64_t first, uint32_t count
         follower->next = first + count;
 }
 
+void paxos_prefer_snapshot(struct paxos *self, uint16_t node, bool prefer)
+{
+    self->followers[node].far = prefer;
+}
+
 void paxos_resend(struct paxos *self, uint16_t node, uint64_t index)
 {
     struct paxos_follower *follower = &self->followers[node];
@@ -117,7 +122,7 @@ static uint64_t turn_at(const struct paxos *self, uint16_t node)
  * while that was on its way would ask for the next one, and so on as long as writes go on. */
 static bool snapshot_due(const struct paxos *self, const struct paxos_follower *follower)
 {
-    if (follower->next <= self->compacted)
+    if (follower->next <= self->compacted || (follower->far && !follower->served && lags(self, follower)))
         return true;
     return self->options.behind_max != 0 && !follower->served && follower->match < self->stable &&
            self->stable - follower->match > self->options.behind_max;
@@ -164,6 +169,7 @@ void feed__node(struct step *step, uint16_t node)
             return;
         if (follower->acknowledged && snapshot_due(self, follower)) {
             follower->snapshot = true;
+            follower->far = false;
             paxos__effect(step, PAXOS_EFFECT_SNAPSHOT)->node = node;
             return;
         }
@@ -242,6 +248,7 @@ void feed__answered(struct paxos *self, const struct paxos_message *message)
     struct paxos_follower *follower = &self->followers[message->from];
     follower->unanswered = 0;
     follower->served = follower->served && follower->match < self->stable;
+    follower->far = follower->far && !follower->served && follower->match < self->stable;
     relay__answered(self, message->from);
     if (follower->match >= follower->next)
         follower->next = follower->match + 1;

@@ -282,6 +282,7 @@ struct paxos_follower {
     bool probing;            /* next is a guess */
     bool snapshot;           /* the caller sends it one */
     bool served;             /* it was sent one, and has not caught up since */
+    bool far;                /* see paxos_prefer_snapshot */
     bool paging;             /* a page of what is chosen is on its way, and it did not say yet that it has it */
     bool paced;              /* it would be its turn, but for options.pace */
     bool passed;             /* `via` has acknowledged that entry */
@@ -381,6 +382,8 @@ enum sluice_status paxos_step(struct paxos *self, const struct paxos_event *even
 /* After a PAXOS_EFFECT_SEND of entries of which the first is stable, and after any that was cut short: how many of them
  * were sent, for only the caller knows the sizes of those, and how many bytes they had. */
 void paxos_fed(struct paxos *self, uint16_t node, uint64_t first, uint32_t count, uint64_t bytes);
+/* Whether the follower lacks so many bytes that a snapshot is the faster way, however few entries those are. */
+void paxos_prefer_snapshot(struct paxos *self, uint16_t node, bool prefer);
 /* The follower could not decode the entry at `index`. It is sent again with the follower's next response. */
 void paxos_resend(struct paxos *self, uint16_t node, uint64_t index);
 /* Before a message from `first` on goes by the direct path: does it still continue what went by it? Not where one

@@ -31,6 +31,7 @@ static void sample_followers(const struct replica *self, uint64_t now, struct ac
 void host_sample_activities(struct host *self, struct activities *out)
 {
     const uint64_t now = host__now(self);
+    progress__sample(self);
     for (const struct replica *replica = self->replicas; replica != NULL; replica = replica->next) {
         if (replica->leading)
             sample_followers(replica, now, out);

@@ -12,6 +12,7 @@
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/export.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 
@@ -111,8 +112,6 @@ enum sluice_status host_create(const struct host_options *options, const struct 
         self->options.compact_tail = self->options.window;
     if (self->options.snapshot_chunk == 0)
         self->options.snapshot_chunk = 1u << 20;
-    if (self->options.catch_up_rate == 0)
-        self->options.catch_up_rate = 16u << 20;
     if (self->options.requests_max == 0)
         self->options.requests_max = 16384;
     if (self->options.large_bytes == 0)
@@ -156,6 +155,7 @@ void host_destroy(struct host *self)
         self->recovered = next;
     }
     trash_release_some(&self->trash, INT64_MAX);
+    exporter_destroy(self->refill.exporter);
     direct__destroy(self);
     quota__destroy(self);
     free(self->mirrored);
@@ -179,6 +179,7 @@ static void client_message(struct host *self, void *link, enum sluice_status sta
     if (header->type != WIRE_TIME || header->shard != MAP_GROUP) {
         self->client_ns = host__turn(self);
         pairs_work(&self->pairs, self->client_ns);
+        pace__request(self, header);
     }
     serve__message(self, link, header, body);
 }
@@ -226,29 +227,6 @@ void host_client_down(struct host *self, void *link)
 }
 
 /* ---- Disk, time, rounds ---- */
-
-#define CLIENTS_WORK_NS    NS_PER_S
-#define CATCH_UP_SHARE     9u    /* of the reactor's time a tenth, at most */
-#define CATCH_UP_BYTES_MIN 1024u /* what an entry costs however small it is */
-
-void host__pace(struct host *self, uint64_t began_ns, uint64_t bytes, uint64_t entries)
-{
-    uint64_t now = host__now(self);
-    if (self->client_ns == 0 || now - self->client_ns > CLIENTS_WORK_NS)
-        return;
-    if (now - self->written_ns >= NS_PER_S) {
-        self->written_rate = self->written_bytes * 1000 / ((now - self->written_ns) / NS_PER_MS);
-        self->written_bytes = 0;
-        self->written_ns = now;
-    }
-    /* Faster than what is being written, or it would never be there. */
-    uint64_t rate = self->options.catch_up_rate + 2 * self->written_rate;
-    if (bytes < entries * CATCH_UP_BYTES_MIN)
-        bytes = entries * CATCH_UP_BYTES_MIN;
-    uint64_t by_time = (now - began_ns) * CATCH_UP_SHARE, by_bytes = bytes * NS_PER_MS / (rate / 1000 + 1);
-    uint64_t from = self->pace.due_ns > began_ns ? self->pace.due_ns : began_ns;
-    self->pace.due_ns = from + (by_time > by_bytes ? by_time : by_bytes);
-}
 
 void host_persisted(struct host *self, uint64_t ticket)
 {
@@ -423,13 +401,13 @@ void host_flush(struct host *self)
         if (replica->delivered != NULL)
             delivered__pump(replica);
     }
+    if (self->refill.turns != NULL)
+        snapshot__pump(self, now);
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         if (replica->waiting != NULL)
             read__waiting(replica, now);
         if (replica->readers != NULL)
             watch__pump(replica, now);
-        if (replica->sendings != NULL)
-            snapshot__pump(replica, now);
         if (replica->install.asker != 0 || replica->install.owed != 0)
             install__pump(replica);
         if (replica->repairs != NULL)

@@ -138,7 +138,7 @@ struct host_options {
     uint32_t compact_tail;        /* entries; older ones that made no version are dropped; 0, or less than behind_max:
                                      behind_max, so that nobody is fed from what goes */
     uint32_t snapshot_chunk;      /* bytes of a snapshot in one message; 0: 1 MiB */
-    uint64_t catch_up_rate;       /* bytes a second to replicas that lag, while clients work; 0: 16 MiB */
+    uint64_t catch_up_rate;       /* bytes a second to replicas that lag, while clients work; 0: see refill/pace.c */
     uint32_t requests_max;        /* requests that wait in one group, writes and reads each; 0: 16,384 */
     uint32_t large_bytes;         /* a value of this size is sent as the payload of its message; 0: 256 KiB */
     uint64_t waiting_bytes_max;   /* of requests that wait in all groups; 0: 256 MiB */

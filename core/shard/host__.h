@@ -10,6 +10,7 @@
 #include "core/base/pattern_index.h"
 #include "core/base/random.h"
 #include "core/shard/host.h"
+#include "core/shard/refill/refill__.h"
 #include "core/shard/replication/peer.h"
 #include "core/shard/retention/backlog.h"
 #include "core/shard/retention/disk.h"
@@ -106,6 +107,7 @@ struct replica {
     struct host__repair *repairs; /* damaged entries that others are asked for */
     uint32_t repair_count;
     struct disk__replica disk;
+    struct refill__replica refill;
     struct host__sending *sendings; /* snapshots on their way to others */
     struct host__late *late;        /* pages for followers that wait for the disk */
     struct host__gift *gifts;       /* long entries that peers have asked for, to repair them */
@@ -247,12 +249,12 @@ struct host {
     uint64_t ceiling_sequence;
     struct host__ticket ceiling_tickets[64];
     uint32_t ceiling_ticket_first, ceiling_ticket_count;
-    struct host__reader *watches;                     /* clients', by link and request */
-    uint64_t load_bytes;                              /* of all groups */
-    uint64_t opened;                                  /* how many groups this process has opened */
-    uint64_t client_ns;                               /* when a client asked for something last */
-    struct paxos_pace pace;                           /* of what replicas are sent that lag, all groups together */
-    uint64_t written_bytes, written_ns, written_rate; /* proposed since written_ns; bytes a second before that */
+    struct host__reader *watches; /* clients', by link and request */
+    uint64_t load_bytes;          /* of all groups */
+    uint64_t opened;              /* how many groups this process has opened */
+    uint64_t client_ns;           /* when a client asked for something last */
+    struct paxos_pace pace;       /* of what replicas are sent that lag, all groups together */
+    struct refill__host refill;
     bool peer_added[PAIRS_NODES_MAX];
     uint8_t peer_version[PAIRS_NODES_MAX]; /* agreed with it; 0: nothing heard yet; PEER_SPEECHLESS: none */
     bool peer_elsewhere[PAIRS_NODES_MAX];  /* on another host */
@@ -289,8 +291,6 @@ void host__due(struct host *self, uint64_t at_ns);
 void host__beats_sent(struct host *self);
 /* Hands what was appended for the disk over, and notes who waits for it. Returns its ticket; 0: nothing. */
 uint64_t host__submit(struct host *self);
-/* Something was sent to a replica that lags: when the next may be, so that others' work goes first. */
-void host__pace(struct host *self, uint64_t began_ns, uint64_t bytes, uint64_t entries);
 uint64_t host__now(const struct host *self);
 /* The same as of the round's beginning: good for everything but leases, which must not look fresher than they are, and
  * for durations within a round. And the cluster time (clock__read) in the same way. */

@@ -292,6 +292,8 @@ void sim_node_start(struct sim_node *node)
         .window = 64,
         .leases_off = sim.leases_off,
         .behind_max = sim.behind_max,
+        /* Small chunks fill the windows, and make a few entries worth a snapshot. */
+        .snapshot_chunk = sim.behind_max != 0 && sim.seed % 5 < 3 ? 512u << sim.seed % 5 : 0,
         .catch_up_rate = sim.catch_up_rate,
         .progress_ns = 50 * NS_PER_MS,
         .retain_kept_ns = 400 * NS_PER_MS,

@@ -442,6 +442,8 @@ struct versions *sim_store_copy(struct sim_node *node, uint32_t group);
 void sim_store_damage(struct sim_node *node);
 bool sim_store_readable(const struct sim_node *node, uint32_t group);
 void sim_store_forget(const struct versions *versions);
+/* The node that has these versions open gets a round after the delay. False: there is none. */
+bool sim_store_rings(const struct versions *versions, uint64_t delay_ns);
 /* All copies are read and found good: fewer of them are to hold what there is. */
 void sim_store_scrub(uint32_t group);
 

@@ -120,21 +120,25 @@ static void again(struct sim_event *event)
     }
 }
 
+bool sim_store_rings(const struct versions *versions, uint64_t delay_ns)
+{
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        for (uint32_t group = 0; group <= sim.group_count; group++)
+            if (sim.nodes[id].store[group].open == versions) {
+                sim_after(delay_ns, again, &sim.nodes[id])->c = sim.nodes[id].incarnation;
+                return true;
+            }
+    return false;
+}
+
 /* Whoever can wait for a value is told, now and then, that a thread is reading it. That one is done by the time that it
  * is asked for: then the node has a round. */
 static bool late(const struct versions *self)
 {
     if (patient != self || !sim.slow_reads || sim.looking || random_below(&sim.reads, 8) != 0)
         return false;
-    for (uint32_t id = 1; id <= sim.node_count; id++)
-        for (uint32_t group = 0; group <= sim.group_count; group++)
-            if (sim.nodes[id].store[group].open == self) {
-                sim_after(random_below(&sim.reads, 20 * NS_PER_MS), again, &sim.nodes[id])->c =
-                    sim.nodes[id].incarnation;
-                sim.totals.slow_reads++;
-                return true;
-            }
-    return false;
+    sim.totals.slow_reads++;
+    return sim_store_rings(self, random_below(&sim.reads, 20 * NS_PER_MS));
 }
 
 void __wrap_versions_read_as(struct versions *self, const struct versions_manner *manner)

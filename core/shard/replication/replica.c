@@ -518,7 +518,7 @@ static uint32_t propose_batch(struct replica *self, uint32_t first, uint32_t mos
         count++;
     }
     host__load_drop(self, bytes);
-    host->written_bytes += bytes;
+    pace__proposed(self, bytes, count);
     /* Who asks for a cut of now while there are writes finds that time can be closed. */
     replica__want_ceiling(self, host->clock.last, host__turn_wall(host));
     struct paxos_event event = {.type = PAXOS_EVENT_PROPOSE, .proposals = proposals, .proposal_count = count};

@@ -116,7 +116,7 @@ void send__drop_late(struct replica *self);
 
 /* snapshot.c */
 void snapshot__begin(struct replica *self, uint16_t node);
-void snapshot__pump(struct replica *self, uint64_t now);
+void snapshot__pump(struct host *host, uint64_t now);
 uint64_t snapshot__next_ns(const struct replica *self);
 void snapshot__acknowledged(struct replica *self, uint16_t from, const struct peer_snapshot_ack *ack);
 void snapshot__drop_all(struct replica *self);

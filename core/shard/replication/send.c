@@ -171,7 +171,7 @@ static void send_one(struct replica *self, const struct paxos_effect *effect, co
     if (chosen || gathered < message->entry_count)
         paxos_fed(&self->paxos, node, message->first, gathered, bytes);
     if (chosen)
-        host__pace(self->host, began, bytes, gathered);
+        pace__page_sent(self, node, began, message->first, gathered, bytes);
     for (uint32_t i = 0; i < gathered; i++)
         buf_unref(entries[i].body);
 }

@@ -7,18 +7,20 @@
  * where it stands. See install.c for the other end. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
 
 #include "core/shard/activities.h"
-#include "core/shard/read/read__.h"
-#include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/dedup.h"
-#include "core/versions/space.h"
+#include "core/versions/export.h"
 #include "core/versions/survivors.h"
 
 #define CHUNKS_IN_FLIGHT 4u
 #define PAGE_KEYS        256u /* of the list of survivors */
-#define CHUNK_ENTRIES    1024u
+#define CHUNKS_PER_NODE  6u   /* that are being read for one receiver or are on their way to it, of all shards */
+#define LAST_LAP_ENTRIES 256u
+#define FLUSH_NS         (100 * NS_PER_MS) /* for the receiver's flush before the last step */
 #define ASK_AGAIN_NS     (500 * NS_PER_MS)
 #define REPAIR_NS        (50 * NS_PER_MS) /* a damaged entry is on its way from elsewhere */
 #define GIVE_UP_NS       (15 * NS_PER_S)
@@ -35,23 +37,31 @@ struct listing {
 
 struct host__sending {
     struct listing listing;
+    struct replica *replica;
     struct host__sending *next;
+    struct host__sending *turn_prev, *turn_next; /* in the host's list */
     uint16_t node;
     uint64_t id;
     uint64_t revision; /* the next to be sent; 0: the receiver has not said where it stands */
     uint64_t end;      /* what was there when it began, and in the second lap what has come since */
     bool answered;     /* a node that is down is asked over and over, and must hold nothing back */
     bool second_lap, finish_sent;
-    struct bytes facts; /* second lap: as of `end`, as they are sent */
+    struct bytes facts;           /* second lap: as of `end`, as they are sent */
+    struct export_job *facts_job; /* reads the stored ones, which `facts` lacks until then */
     size_t facts_sent;
     uint64_t retained;               /* second lap: versions_retained as of `end` */
     uint32_t dedup_second;           /* second lap: the deduplication table's time as of `end` */
     uint64_t time, opened;           /* second lap: of the entry `end` */
     uint64_t acked;                  /* the receiver's position, and the bytes of facts that it holds */
     uint64_t upto[CHUNKS_IN_FLIGHT]; /* where the latest chunks end, the oldest at `chunks` modulo their number */
-    uint64_t chunks;
+    uint64_t chunks, entries;
     uint64_t sent_ns, heard_ns, pace_ns;
     struct versions_fetch *fetch; /* the entry that is being read for it; NULL: none */
+    struct export_job *job;       /* the chunk from `revision` on that is being read; NULL: none */
+    uint64_t stuck;               /* a job could not read on from this revision */
+    uint64_t extended;            /* by how much the first lap was last extended; 0: never */
+    uint64_t written_bytes;       /* the shard's, as the pace knows them */
+    bool queued;                  /* other shards' chunks take up the receiver's share */
 };
 
 static struct host__sending *sending_to(const struct replica *self, uint16_t node)
@@ -70,12 +80,21 @@ static void keep_tombstones(struct replica *self)
     survivors_keep_tombstones(self->versions, sending != NULL);
 }
 
+static void drop_job(struct host__sending *sending)
+{
+    export_release(sending->job);
+    sending->job = NULL;
+}
+
 static void sending_free(struct replica *self, struct host__sending *sending)
 {
     struct host__sending **at = &self->sendings;
     while (*at != sending)
         at = &(*at)->next;
     *at = sending->next;
+    DL_DELETE2(self->host->refill.turns, sending, turn_prev, turn_next);
+    drop_job(sending);
+    export_release(sending->facts_job);
     bytes_free(&sending->facts);
     versions_fetch_release(sending->fetch);
     free(sending);
@@ -97,6 +116,7 @@ void snapshot__drop_all(struct replica *self)
 {
     while (self->sendings != NULL)
         sending_free(self, self->sendings);
+    progress__forget(self);
 }
 
 uint64_t snapshot__position(const struct replica *self, uint16_t node)
@@ -113,28 +133,29 @@ uint64_t snapshot__receivers(const struct replica *self)
     return mask;
 }
 
-static void send(struct replica *self, struct host__sending *sending, const struct bytes *message, uint64_t now)
+/* `owner`: the buffer that consists of the message, or NULL. */
+static void send(struct replica *self, struct host__sending *sending, struct slice message, struct buf *owner,
+                 uint64_t now)
 {
     struct peer_header header = {.kind = PEER_SNAPSHOT, .group = self->group};
-    struct slice parts[3] = {[1] = {message->data, message->size}};
-    struct buf *payload = message->size >= self->host->options.large_bytes && self->host->env.send_peer_stream != NULL
-                              ? buf_dup(message->data, (uint32_t)message->size)
-                              : NULL;
+    struct slice parts[3] = {[1] = message};
+    struct buf *payload = NULL;
+    if (message.size >= self->host->options.large_bytes && self->host->env.send_peer_stream != NULL)
+        payload = owner != NULL ? buf_ref(owner) : buf_dup(message.data, (uint32_t)message.size);
     /* In order among themselves; clients' values need not wait for them. */
     peers__send_stream(self->host, sending->node, PEER_STREAM_SNAPSHOT(self->group), &header, parts,
                        payload != NULL ? 1 : 2, payload);
     buf_unref(payload);
-    self->host->figures.snapshot_bytes += message->size;
+    self->host->figures.snapshot_bytes += message.size;
     sending->sent_ns = now;
 }
 
 static void send_bare(struct replica *self, struct host__sending *sending, struct peer_snapshot snapshot, uint64_t now)
 {
-    struct bytes message = {.data = (uint8_t *)&snapshot, .size = sizeof(snapshot)};
     snapshot.epoch = self->epoch;
     snapshot.id = sending->id;
     snapshot.end = sending->end;
-    send(self, sending, &message, now);
+    send(self, sending, (struct slice){&snapshot, sizeof(snapshot)}, NULL, now);
 }
 
 /* A leader whose ballot has not opened may have applied less than the one before it, and may need the receiver to get
@@ -145,6 +166,7 @@ static void ask(struct replica *self, struct host__sending *sending, uint64_t no
     uint64_t alone = self->leading ? 0 : self->paxos.ballot;
     uint64_t outdated = disk__outdated_before(self, sending->node);
     sending->revision = 0;
+    drop_job(sending);
     send_bare(self, sending, (struct peer_snapshot){.type = PEER_SNAPSHOT_BEGIN, .first = alone, .upto = outdated},
               now);
 }
@@ -157,12 +179,15 @@ void snapshot__begin(struct replica *self, uint16_t node)
     struct host__sending *sending = calloc(1, sizeof(*sending));
     if (sending == NULL)
         return; /* consensus asks again */
+    sending->replica = self;
+    sending->written_bytes = self->refill.written_bytes;
     sending->node = node;
     sending->id = random_next(&self->host->random) | 1;
     sending->end = versions_applied(self->versions, NULL);
     sending->heard_ns = now;
     sending->next = self->sendings;
     self->sendings = sending;
+    DL_APPEND2(self->host->refill.turns, sending, turn_prev, turn_next);
     host__busy(self);
     LOG_INFO("shard", "group=%u node %u is too far behind to catch up from the log; sending it a snapshot", self->group,
              node);
@@ -174,198 +199,76 @@ void snapshot__begin(struct replica *self, uint16_t node)
 
 /* ---- Chunks ---- */
 
-/* The numbers of the versions that the entry made, and their flags, as peer.h lays them out. The entry says what was
- * asked for; what became of it stands in the versions: nothing, where a condition failed. GONE: it is a placeholder,
- * and none is left. */
-static enum sluice_status append_numbers(struct replica *self, const struct entry *entry, struct bytes *message)
+static enum sluice_status send_run(struct replica *self, struct host__sending *sending, const struct export_run *run,
+                                   uint64_t now)
 {
-    const struct wire_command *command = NULL;
-    const char *why = NULL;
-    struct wire_operation_view view;
-    size_t offset = 0, at = message->size;
-    uint64_t count = 0;
-    bool any = false;
-    enum sluice_status status = bytes_append(message, &count, sizeof(count));
-    if (self->machine == NULL || entry->kind != ENTRY_COMMAND || entry->body == NULL ||
-        wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK ||
-        !machine_makes_versions(command))
-        return entry->lost ? SLUICE_GONE : status;
-    for (uint32_t number = 0; status == SLUICE_OK && wire_operation_next(command, &offset, &view); number++) {
-        struct version version;
-        uint64_t made = 0;
-        status = machine_made_here(self->versions, entry, command, &view, number, &version);
-        if (status == SLUICE_OK) {
-            made = peer_made(version.version, version.flags | (entry->lost ? PEER_MADE_LOST : 0));
-            any = true;
-            version_release(&version);
-        } else if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE) {
-            status = SLUICE_OK;
-        }
-        if (status == SLUICE_OK)
-            status = bytes_append(message, &made, sizeof(made));
-        count++;
-    }
-    if (status == SLUICE_OK)
-        memcpy(message->data + at, &count, sizeof(count));
-    return status == SLUICE_OK && entry->lost && !any ? SLUICE_GONE : status;
-}
-
-static enum sluice_status append_entry(struct replica *self, const struct entry *entry, struct bytes *message)
-{
-    static const uint8_t padding[8];
-    struct entry_header header;
-    uint32_t size = entry->body == NULL ? 0 : entry->body->size;
-    size_t before = message->size;
-    entry_header_write(entry, &header);
-    enum sluice_status status = bytes_reserve(message, sizeof(header) + wire_pad(size));
-    if (status == SLUICE_OK)
-        status = bytes_append(message, &header, sizeof(header));
-    if (status == SLUICE_OK && size > 0)
-        status = bytes_append(message, entry->body->data, size);
-    if (status == SLUICE_OK)
-        status = bytes_append(message, padding, wire_pad(size) - size);
-    if (status == SLUICE_OK)
-        status = append_numbers(self, entry, message);
-    if (status != SLUICE_OK)
-        message->size = before;
-    return status;
-}
-
-static void chunk_sent(struct replica *self, struct host__sending *sending, struct bytes *message,
-                       const struct peer_snapshot *head, uint64_t upto, uint64_t now)
-{
-    memcpy(message->data, head, sizeof(*head));
-    send(self, sending, message, now);
-    sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = upto;
-}
-
-/* The deduplication records from sending->revision on. If they fill a chunk, `*last` is lowered to where they end. */
-static enum sluice_status append_records(struct replica *self, const struct host__sending *sending,
-                                         struct bytes *message, uint64_t *last)
-{
-    uint32_t count = CHUNK_ENTRIES;
-    enum sluice_status status = bytes_reserve(message, count * sizeof(struct dedup_record));
-    if (status != SLUICE_OK)
-        return status;
-    struct dedup_record *records = (struct dedup_record *)(void *)(message->data + message->size);
-    status = dedup_read(self->versions, sending->revision, *last, records, &count);
-    if (status != SLUICE_OK)
-        return status == SLUICE_CORRUPT ? SLUICE_IO : status; /* no peer can repair a record */
-    message->size += count * sizeof(*records);
-    if (count == CHUNK_ENTRIES)
-        *last = records[count - 1].revision;
+    ASSERT(run->first == sending->revision && run->next <= sending->end + 1);
+    struct buf *message =
+        chunk__encode(run, (struct peer_snapshot){.epoch = self->epoch, .id = sending->id, .end = sending->end});
+    if (message == NULL)
+        return SLUICE_MEMORY;
+    send(self, sending, (struct slice){message->data, message->size}, message, now);
+    buf_unref(message);
+    sending->revision = run->next;
+    sending->entries += run->count;
+    sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = run->next - 1;
+    progress__sent(self, sending->node, run->first, run->next, run->count, run->bytes);
     return SLUICE_OK;
 }
 
-/* Removes the records beyond the chunk's last revision; the entries behind them move up. */
-static void trim_records(struct bytes *message, struct peer_snapshot *head)
+static void end_reading(struct replica *self, struct host__sending *sending, enum sluice_status status)
 {
-    uint8_t *records = message->data + sizeof(*head);
-    size_t size = 0;
-    while (size < head->facts_size && ((const struct dedup_record *)(void *)(records + size))->revision <= head->upto)
-        size += sizeof(struct dedup_record);
-    memmove(records + size, records + head->facts_size, message->size - sizeof(*head) - head->facts_size);
-    message->size -= head->facts_size - size;
-    head->facts_size = size;
-}
-
-/* BUSY: it is being repaired, or is lost and the receiver's release knows no placeholders. */
-static enum sluice_status read_entry(struct replica *self, const struct host__sending *sending, uint64_t revision,
-                                     struct entry *out)
-{
-    versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status = repair__entry(self, revision, out);
     versions_read_as(self->versions, NULL);
-    if (status == SLUICE_OK && out->lost && host_peer_version(self->host, sending->node) < PEER_VERSION_LOST) {
-        buf_unref(out->body);
-        return SLUICE_BUSY;
-    }
-    return status == SLUICE_CORRUPT ? SLUICE_BUSY : status;
+    if (status == SLUICE_AGAIN || sending->fetch != NULL)
+        versions_await(self->versions, &sending->fetch, status != SLUICE_AGAIN);
 }
 
-/* The cache outlasts retention, and the receiver may have no space for what retention removed. Deletes are still sent,
- * since the versions before them may have been. */
-static bool is_freed(const struct replica *self, const struct entry *entry)
+/* The reactor reads what only memory has, and a single entry at which a job is stuck. */
+static enum sluice_status gather_and_send(struct replica *self, struct host__sending *sending, uint64_t now)
 {
-    const struct wire_command *command = watch__command(entry);
-    struct wire_operation_view view;
-    size_t offset = 0;
-    while (command != NULL && wire_operation_next(command, &offset, &view))
-        if (view.operation->kind == WIRE_DELETE)
-            return false;
-    return command != NULL && versions_entry_freed(self->versions, entry->index);
+    struct export_run run = {.first = sending->revision, .next = sending->revision};
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status =
+        chunk__gather(self, sending->node, sending->end, sending->stuck == run.first ? 1 : EXPORT_ENTRIES_MAX, &run);
+    end_reading(self, sending, status);
+    if ((status == SLUICE_BUSY || status == SLUICE_AGAIN) && run.next > run.first)
+        status = SLUICE_OK; /* up to there; the one that can't be read yet is met again with the next chunk */
+    if (status == SLUICE_OK)
+        status = send_run(self, sending, &run, now);
+    export_run_deinit(&run);
+    return status;
 }
 
 /* What is kept of the entries from sending->revision on, up to the end or a chunk's size. */
 static enum sluice_status send_entries(struct replica *self, struct host__sending *sending, uint64_t now)
 {
-    struct bytes message = {0};
-    struct peer_snapshot head = {.type = PEER_SNAPSHOT_ENTRIES,
-                                 .epoch = self->epoch,
-                                 .id = sending->id,
-                                 .first = sending->revision,
-                                 .end = sending->end};
-    uint64_t next = sending->revision, last = sending->end, until_ns = host__now(self->host) + HOST__PAGE_NS;
-    enum sluice_status status = bytes_append(&message, &head, sizeof(head));
-    if (status == SLUICE_OK)
-        status = append_records(self, sending, &message, &last);
-    head.facts_size = message.size - sizeof(head);
-    while (status == SLUICE_OK && next <= last && head.count < CHUNK_ENTRIES &&
-           (head.count == 0 || (message.size - head.facts_size < self->host->options.snapshot_chunk &&
-                                host__now(self->host) < until_ns))) {
-        struct entry entry;
-        uint64_t found = 0;
-        status = versions_next(self->versions, next, &found);
-        if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && found > last)) {
-            next = last + 1; /* nothing more is kept */
-            status = SLUICE_OK;
-            break;
-        }
-        if (status == SLUICE_OK)
-            status = read_entry(self, sending, found, &entry);
-        if (status != SLUICE_OK)
-            break;
-        status = is_freed(self, &entry) ? SLUICE_GONE : append_entry(self, &entry, &message);
-        buf_unref(entry.body);
-        if (status != SLUICE_OK && status != SLUICE_GONE)
-            break;
-        next = found + 1;
-        head.count += status == SLUICE_OK;
-        status = SLUICE_OK;
+    if (sending->job == NULL) {
+        if (sending->stuck != sending->revision)
+            sending->job = export_start(&self->host->refill.exporter, self->versions, sending->revision, sending->end,
+                                        self->host->options.snapshot_chunk);
+        return sending->job != NULL ? SLUICE_OK : gather_and_send(self, sending, now);
     }
-    if (status == SLUICE_AGAIN || sending->fetch != NULL)
-        versions_await(self->versions, &sending->fetch, status != SLUICE_AGAIN);
-    if ((status == SLUICE_BUSY || status == SLUICE_AGAIN) && next > sending->revision)
-        status = SLUICE_OK; /* up to there; the one that can't be read yet is met again with the next chunk */
-    if (status == SLUICE_OK) {
-        head.upto = next - 1;
-        sending->revision = next;
-        trim_records(&message, &head);
-        chunk_sent(self, sending, &message, &head, head.upto, now);
-    }
-    bytes_free(&message);
+    const struct export_run *run = export_result(sending->job);
+    const enum sluice_status status = run->next > run->first ? send_run(self, sending, run, now) : SLUICE_OK;
+    sending->stuck = run->stuck ? run->next : 0;
+    drop_job(sending);
     return status;
 }
-
-struct gathering {
-    struct bytes *facts;
-    enum sluice_status status;
-};
 
 static void gather_fact(void *arg, struct slice name, struct slice value)
 {
     static const uint8_t padding[8];
-    struct gathering *gathering = arg;
+    struct export_facts *gathering = arg;
     const struct peer_fact fact = {.name_size = (uint32_t)name.size, .value_size = (uint32_t)value.size};
     size_t size = sizeof(fact) + name.size + value.size;
     if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(gathering->facts, &fact, sizeof(fact));
+        gathering->status = bytes_append(&gathering->bytes, &fact, sizeof(fact));
     if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(gathering->facts, name.data, name.size);
+        gathering->status = bytes_append(&gathering->bytes, name.data, name.size);
     if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(gathering->facts, value.data, value.size);
+        gathering->status = bytes_append(&gathering->bytes, value.data, value.size);
     if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(gathering->facts, padding, wire_pad(size) - size);
+        gathering->status = bytes_append(&gathering->bytes, padding, wire_pad(size) - size);
 }
 
 static void gather_other_fact(void *arg, struct slice name, struct slice value)
@@ -378,7 +281,7 @@ static void gather_other_fact(void *arg, struct slice name, struct slice value)
  * said even where no entry has changed them yet, since the receiver may know none. */
 static enum sluice_status begin_second_lap(struct replica *self, struct host__sending *sending)
 {
-    struct gathering gathering = {&sending->facts, SLUICE_OK};
+    struct export_facts gathering = {sending->facts, SLUICE_OK};
     struct entry newest;
     sending->second_lap = true;
     sending->retained = versions_retained(self->versions);
@@ -391,7 +294,8 @@ static enum sluice_status begin_second_lap(struct replica *self, struct host__se
         sending->opened = self->paxos.stable_opened; /* GONE: this replica got a snapshot up to there itself */
         status = SLUICE_OK;
     }
-    if (status == SLUICE_OK)
+    sending->facts_job = export_start_facts(&self->host->refill.exporter, self->versions, gather_other_fact);
+    if (status == SLUICE_OK && sending->facts_job == NULL)
         status = versions_facts(self->versions, gather_other_fact, &gathering);
     if (self->machine != NULL)
         machine_each_answer(self->machine, gather_fact, &gathering);
@@ -399,9 +303,27 @@ static enum sluice_status begin_second_lap(struct replica *self, struct host__se
     const struct versions_fact members = replica__members_fact(self), opened = replica__opened_fact(&at_end);
     gather_fact(&gathering, members.name, members.value);
     gather_fact(&gathering, opened.name, opened.value);
-    if (status == SLUICE_OK && gathering.status == SLUICE_OK && sending->facts.size > PEER_FACTS_BYTES_MAX)
-        status = SLUICE_TOO_LARGE;
+    sending->facts = gathering.bytes;
     return status != SLUICE_OK ? status : gathering.status;
+}
+
+static bool awaits_facts(const struct host__sending *sending)
+{
+    return sending->facts_job != NULL && sending->revision > sending->end && export_result(sending->facts_job) == NULL;
+}
+
+static enum sluice_status take_stored_facts(struct host__sending *sending)
+{
+    struct export_facts *stored = &export_result(sending->facts_job)->facts;
+    const struct bytes rest = sending->facts;
+    enum sluice_status status = stored->status;
+    if (status == SLUICE_OK)
+        status = bytes_append(&stored->bytes, rest.data, rest.size);
+    sending->facts = stored->bytes;
+    stored->bytes = rest;
+    export_release(sending->facts_job);
+    sending->facts_job = NULL;
+    return status;
 }
 
 static enum sluice_status send_facts(struct replica *self, struct host__sending *sending, uint64_t now)
@@ -427,7 +349,8 @@ static enum sluice_status send_facts(struct replica *self, struct host__sending 
         status = bytes_append(&message, sending->facts.data + sending->facts_sent, offset - sending->facts_sent);
     if (status == SLUICE_OK) {
         sending->facts_sent = offset;
-        chunk_sent(self, sending, &message, &head, sending->end + offset, now);
+        send(self, sending, (struct slice){message.data, message.size}, NULL, now);
+        sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = sending->end + offset;
     }
     bytes_free(&message);
     return status;
@@ -455,11 +378,13 @@ static enum sluice_status send_survivors(struct replica *self, struct host__send
                                        .upto = sending->end,
                                        .end = sending->end};
     enum sluice_status status = bytes_append(&message, &head, sizeof(head));
+    versions_read_as(self->versions, &versions_patient);
     if (status == SLUICE_OK)
         status = survivors_list(self->versions, &listing->after, machine_restored(self->machine)->last,
                                 most < PAGE_KEYS ? most : PAGE_KEYS, &message, &listing->last);
+    end_reading(self, sending, status);
     if (status == SLUICE_OK) {
-        send(self, sending, &message, now);
+        send(self, sending, (struct slice){message.data, message.size}, NULL, now);
         listing->waits = true;
     }
     bytes_free(&message);
@@ -472,6 +397,19 @@ static void put_off_end(struct replica *self, struct host__sending *sending)
     sending->id = random_next(&self->host->random) | 1;
     sending->second_lap = false;
     sending->facts.size = 0;
+    export_release(sending->facts_job);
+    sending->facts_job = NULL;
+}
+
+/* What is written during the second lap goes by the log, which is slower. So the first goes on while it gains. */
+static void extend_first_lap(const struct replica *self, struct host__sending *sending)
+{
+    const uint64_t more = versions_applied(self->versions, NULL) - sending->end;
+    if (more <= MIN(LAST_LAP_ENTRIES, self->host->options.behind_max / 8) ||
+        (sending->extended != 0 && more >= sending->extended))
+        return;
+    sending->extended = more;
+    sending->end += more;
 }
 
 static enum sluice_status send_next(struct replica *self, struct host__sending *sending, uint64_t now)
@@ -484,12 +422,17 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
     if (sending->revision > sending->end && !sending->second_lap) {
         if (needs_survivors(self, sending))
             return send_survivors(self, sending, now);
-        enum sluice_status status = begin_second_lap(self, sending);
+        extend_first_lap(self, sending);
+        enum sluice_status status = sending->revision > sending->end ? begin_second_lap(self, sending) : SLUICE_OK;
         if (status != SLUICE_OK)
             return status;
     }
     if (sending->revision <= sending->end)
         return send_entries(self, sending, now);
+    if (sending->facts_job != NULL)
+        return awaits_facts(sending) ? SLUICE_OK : take_stored_facts(sending);
+    if (sending->facts.size > PEER_FACTS_BYTES_MAX)
+        return SLUICE_TOO_LARGE;
     if (sending->facts_sent < sending->facts.size)
         return send_facts(self, sending, now);
     send_bare(self, sending,
@@ -511,54 +454,125 @@ static bool may_send(const struct host__sending *sending)
            versions_fetch_done(sending->fetch) && sending->upto[sending->chunks % CHUNKS_IN_FLIGHT] <= sending->acked;
 }
 
-void snapshot__pump(struct replica *self, uint64_t now)
+/* ---- Turns ---- */
+
+static uint32_t unacknowledged(const struct host__sending *sending)
 {
-    for (struct host__sending *sending = self->sendings, *next; sending != NULL; sending = next) {
-        next = sending->next;
-        if (self->paxos.role != PAXOS_LEADER) {
-            sending_free(self, sending); /* the next leader has its own */
-            continue;
-        }
-        if (now - sending->heard_ns > GIVE_UP_NS) {
-            end_transfer(self, sending, false);
-            continue;
-        }
-        disk__check_entries(self, sending->node, &sending->fetch);
-        if (!may_send(sending) && now - sending->sent_ns > ASK_AGAIN_NS)
-            ask(self, sending, now);
-        while (may_send(sending) && now >= sending->pace_ns && now >= self->host->pace.due_ns) {
-            uint64_t began = host__now(self->host), bytes = self->host->figures.snapshot_bytes;
-            uint64_t revision = sending->revision;
-            enum sluice_status status = send_next(self, sending, now);
-            if (status == SLUICE_AGAIN)
-                break;
-            if (status == SLUICE_BUSY) {
-                sending->pace_ns = now + REPAIR_NS;
-                break;
-            }
-            if (status != SLUICE_OK) {
-                LOG_WARN("shard", "group=%u the snapshot for node %u stops at revision %llu: %s", self->group,
-                         sending->node, (unsigned long long)sending->revision, sluice_status_text(status));
-                end_transfer(self, sending, false);
-                break;
-            }
-            host__pace(self->host, began, self->host->figures.snapshot_bytes - bytes, sending->revision - revision);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < CHUNKS_IN_FLIGHT; i++)
+        count += sending->upto[i] > sending->acked;
+    return count;
+}
+
+static uint32_t under_way(const struct host__sending *sending)
+{
+    return unacknowledged(sending) + (sending->job != NULL);
+}
+
+/* False: it waits for this node alone. */
+static bool awaits_receiver(const struct host__sending *sending)
+{
+    return !may_send(sending) || (sending->queued && unacknowledged(sending) > 0);
+}
+
+static void check(struct host__sending *sending, uint64_t now)
+{
+    struct replica *self = sending->replica;
+    if (self->paxos.role != PAXOS_LEADER) {
+        sending_free(self, sending); /* the next leader has its own */
+        return;
+    }
+    if (may_send(sending) && unacknowledged(sending) == 0 && self->repair_count == 0)
+        sending->heard_ns = now; /* the receiver owes no response */
+    if (now - sending->heard_ns > GIVE_UP_NS) {
+        end_transfer(self, sending, false);
+        return;
+    }
+    disk__check_entries(self, sending->node, &sending->fetch);
+    if (awaits_receiver(sending) && now - sending->sent_ns > ASK_AGAIN_NS)
+        ask(self, sending, now);
+}
+
+/* `chunks`: under way to the receiver. With a full disk, that takes only the map and volatile pools, so those never
+ * wait for other shards. */
+static bool has_turn(struct host__sending *sending, uint32_t chunks, uint64_t now)
+{
+    const struct replica *self = sending->replica;
+    const bool exempt = (self->memory_only || self->machine == NULL) && under_way(sending) == 0;
+    sending->queued = sending->job == NULL && chunks >= CHUNKS_PER_NODE && !exempt;
+    if (!may_send(sending) || sending->queued || awaits_facts(sending))
+        return false;
+    if (sending->job != NULL)
+        return export_result(sending->job) != NULL;
+    return now >= sending->pace_ns && now >= pace__chunk_due_ns(self);
+}
+
+/* Starts to read a chunk, or sends one. The sending then goes to the end of the list, unless it has failed. */
+static void take_turn(struct host__sending *sending, uint32_t *chunks, uint64_t now)
+{
+    struct replica *self = sending->replica;
+    struct host *host = self->host;
+    const uint64_t began = host__now(host), bytes = host->figures.snapshot_bytes, entries = sending->entries;
+    *chunks -= under_way(sending);
+    const enum sluice_status status = send_next(self, sending, now);
+    if (status != SLUICE_OK && status != SLUICE_AGAIN && status != SLUICE_BUSY) {
+        LOG_WARN("shard", "group=%u the snapshot for node %u stops at revision %llu: %s", self->group, sending->node,
+                 (unsigned long long)sending->revision, sluice_status_text(status));
+        end_transfer(self, sending, false);
+        return;
+    }
+    *chunks += under_way(sending);
+    if (status != SLUICE_OK)
+        sending->pace_ns = now + (status == SLUICE_BUSY ? REPAIR_NS : 1);
+    else
+        pace__chunk_sent(host, began, host->figures.snapshot_bytes - bytes, sending->entries - entries);
+    DL_DELETE2(host->refill.turns, sending, turn_prev, turn_next);
+    DL_APPEND2(host->refill.turns, sending, turn_prev, turn_next);
+}
+
+void snapshot__pump(struct host *host, uint64_t now)
+{
+    uint32_t chunks[PAIRS_NODES_MAX] = {0};
+    uint64_t written_bytes = 0;
+    bool active = false;
+    for (struct host__sending *sending = host->refill.turns, *next; sending != NULL; sending = next) {
+        next = sending->turn_next;
+        check(sending, now);
+    }
+    for (struct host__sending *sending = host->refill.turns; sending != NULL; sending = sending->turn_next) {
+        chunks[sending->node] += under_way(sending);
+        if (sending->answered)
+            written_bytes += sending->replica->refill.written_bytes - sending->written_bytes;
+        sending->written_bytes = sending->replica->refill.written_bytes;
+    }
+    pace__begin(host, written_bytes);
+    for (struct host__sending *sending = host->refill.turns; sending != NULL;) {
+        if (has_turn(sending, chunks[sending->node], now)) {
+            take_turn(sending, &chunks[sending->node], now);
+            sending = host->refill.turns;
+        } else {
+            active = active || (sending->revision != 0 && under_way(sending) > 0);
+            sending = sending->turn_next;
         }
     }
+    pace__end(host, active);
 }
 
 uint64_t snapshot__next_ns(const struct replica *self)
 {
     uint64_t due = UINT64_MAX;
     for (const struct host__sending *sending = self->sendings; sending != NULL; sending = sending->next) {
-        uint64_t pace_ns = sending->pace_ns > self->host->pace.due_ns ? sending->pace_ns : self->host->pace.due_ns;
-        uint64_t at = may_send(sending) ? pace_ns : sending->sent_ns + ASK_AGAIN_NS + 1;
-        uint64_t check = disk__check_next_ns(self, sending->node);
-        due = at < due ? at : due;
-        due = check < due ? check : due;
+        const uint64_t pace_ns = pace__chunk_due_ns(self), check_ns = disk__check_next_ns(self, sending->node);
+        if (awaits_receiver(sending))
+            due = MIN(due, sending->sent_ns + ASK_AGAIN_NS + 1);
+        else if (!sending->queued && sending->job == NULL && !awaits_facts(sending))
+            due = MIN(due, MAX(sending->pace_ns, pace_ns));
+        due = MIN(due, check_ns);
     }
     return due;
 }
+
+/* ---- Responses ---- */
 
 /* The facts must be taken after the list, so a new list also ends the second lap. */
 static void list_again(struct replica *self, struct host__sending *sending)
@@ -608,9 +622,13 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
         survivors_acknowledged(self, sending, ack);
         return;
     }
-    if (ack->position + ack->facts > sending->acked)
+    const bool advanced = ack->position + ack->facts > sending->acked;
+    if (advanced)
         sending->acked = ack->position + ack->facts;
-    if (sending->revision != 0 && ack->state != PEER_SNAPSHOT_BEHIND)
+    else if (sending->finish_sent && sending->revision != 0 && !self->memory_only)
+        sending->sent_ns = sending->heard_ns + FLUSH_NS - ASK_AGAIN_NS;
+    /* On a slow link, the responses to earlier chunks precede the one to a question. Nothing is lost then. */
+    if (ack->state != PEER_SNAPSHOT_BEHIND && (sending->revision != 0 || (advanced && unacknowledged(sending) > 0)))
         return;
     /* It says where it stands: go on from there. It may hold more than this replica has applied so far; then it is
      * asked again, or fed. */
@@ -623,6 +641,7 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
     sending->listing.waits = false;
     sending->finish_sent = false;
     sending->revision = ack->position + 1;
+    drop_job(sending);
     sending->facts_sent = sending->second_lap && ack->facts <= sending->facts.size ? ack->facts : 0;
     sending->acked = ack->position + ack->facts;
     memset(sending->upto, 0, sizeof(sending->upto));

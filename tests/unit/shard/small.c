@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/versions/export.h"
 
 struct small small;
 
@@ -391,6 +392,7 @@ static void step(void)
             }
             host_tick(node->host);
             host_flush(node->host);
+            exporter_drain(node->host->refill.exporter); /* the clock does not wait for threads */
         }
     }
 }
