@@ -177,6 +177,7 @@ void sluice__get_known(struct sluice_client *client, const struct sluice_get *re
 
 /* --- History --- */
 
+#define HISTORY_ATTEMPTS      3u
 #define HISTORY_LIMIT_DEFAULT 1000u
 #define HISTORY_LIMIT_MAX     10000u
 #define HISTORY_BYTES_MAX     (8u << 20) /* of one answer; the rest is another page */
@@ -194,7 +195,8 @@ struct history_job {
     struct job job;
     struct ask ask;
     struct wire_query *query;
-    uint32_t limit;
+    struct wire_query first; /* the query's head before any reply */
+    uint32_t limit, attempts;
     bool values, descending, by_object_time, fixed;
     bool resumes;
     uint64_t epoch;           /* of the cursor that it resumes from */
@@ -292,11 +294,24 @@ static void drop_hidden(struct pages *pages)
     pages->object_count--;
 }
 
+/* One response can take several replies, and retention can remove the version at which the next one would begin. The
+ * caller has not named that version, and has seen nothing yet. False: the reply stands. */
+static bool history_restart(struct history_job *self, enum sluice_status status)
+{
+    if (status != SLUICE_GONE || self->resumes || memcmp(self->query, &self->first, sizeof(self->first)) == 0 ||
+        ++self->attempts == HISTORY_ATTEMPTS)
+        return false;
+    pages__free(&self->pages);
+    *self->query = self->first;
+    ask__start(&self->ask);
+    return true;
+}
+
 static void history_came(struct ask *ask, const struct reply *reply)
 {
     struct history_job *self = ask->owner;
     struct pages *pages = &self->pages;
-    if (!check_cursor(self))
+    if (!check_cursor(self) || history_restart(self, reply->status))
         return;
     if (reply->status != SLUICE_OK) {
         /* An earlier page has shown that the key had more versions. */
@@ -410,6 +425,7 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
     }
     if (cut != NULL)
         query__cut(self->query, cut);
+    self->first = *self->query;
     job__ask(&self->job, &self->ask, WIRE_HISTORY, history_came);
     self->ask.flags |= cut != NULL ? WIRE_FLAG_LOST : 0;
     self->ask.target = ASK_KEY;

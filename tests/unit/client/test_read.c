@@ -751,6 +751,34 @@ Test(history, versions_come_in_order_either_way_over_all_pages)
     bed_close(&bed);
 }
 
+static unsigned overtakings;
+
+static void is_overtaken(struct fake *node, struct fabric_link *link, const struct wire_header *header,
+                         const uint8_t *body)
+{
+    if (note(node, header, body)->from > 8 && overtakings > 0) {
+        overtakings--;
+        fake_reply(node, link, header, SLUICE_GONE, 0, "gone", 4);
+    } else {
+        has_history(node, link, header, body);
+    }
+}
+
+Test(history, a_response_that_retention_overtakes_is_read_again_twice)
+{
+    struct bed bed;
+    struct got got = {0};
+    bed_open(&bed, 3, is_overtaken);
+    overtakings = 2;
+    cr_assert_eq(walk_history(&bed, false, 100, 1, 25), 25);
+    overtakings = 3;
+    sluice_history(bed.client, &(struct sluice_history){.key = "a", .key_size = 1}, got_answer, &got);
+    bed_run(&bed, &got.done, 2000);
+    cr_assert_eq(got.status, SLUICE_GONE);
+    bed_close(&bed);
+    got_free(&got);
+}
+
 static void garbage(struct fake *node, struct fabric_link *link, const struct wire_header *header, const uint8_t *body)
 {
     (void)body;

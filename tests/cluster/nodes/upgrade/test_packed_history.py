@@ -80,8 +80,7 @@ def test_a_released_history_is_continued_retained_and_purged(release):
         secrets = [each["value"] for each in written["farm/secret"]]
         assert is_stored(cluster, secrets[:VERSIONS]) and is_stored(cluster, secrets[VERSIONS:])
         set_pool(cluster, retention={"count": 25})
-        # A history that retention overtakes between two pages ends with 410.
-        wait_for(lambda: cluster.http().get("farm/report", f"?version={3 * VERSIONS - 25}").status == 410, 60, "retention drops nothing")
+        wait_for(lambda: len(ok(cluster.http().call("GET", "/v1/history/farm/report")).json["versions"]) == 25, 60, "retention drops nothing")
         assert len(history(cluster, "farm/report")) == 25
         ok(cluster.http().call("POST", "/v1/purge/farm/secret"))
         wait_for(lambda: not is_stored(cluster, secrets), 90, "purged values stay on the disk", interval=0.5)
