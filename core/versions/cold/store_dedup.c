@@ -1,7 +1,8 @@
 /* Deduplication records in RocksDB; cold.h has their keys. They are grouped in generations as long as the window: a
  * lookup reads two generations, and one range deletion expires an older one. A key occurs at most once in a generation,
  * so a record is never overwritten with a different one. From format 5, the records of PACK_RECORDS consecutive
- * revisions are stored together, under the last of those revisions. */
+ * revisions are stored together, under the last of those revisions. A record whose pack is unreadable when it comes is
+ * stored alone, right behind the pack. */
 #include <string.h>
 
 #include "core/base/log/log.h"
@@ -55,6 +56,26 @@ static size_t revision_name(cold_key out, uint32_t group, uint32_t generation, u
     revision = __builtin_bswap64(revision);
     memcpy(out + size, &revision, sizeof(revision));
     return size + sizeof(revision);
+}
+
+static size_t stray_name(cold_key out, uint32_t group, uint32_t generation, uint64_t revision)
+{
+    const size_t size = revision_name(out, group, generation, PACK_LAST(revision));
+    out[size] = revision % PACK_RECORDS;
+    return size + 1;
+}
+
+/* Keeps the `room` lowest revisions in order, each once. */
+static void insert(struct dedup_record *records, size_t *count, size_t room, const struct dedup_record *record)
+{
+    size_t at = *count;
+    while (at > 0 && records[at - 1].revision > record->revision)
+        at--;
+    if (at == room || (at > 0 && records[at - 1].revision == record->revision))
+        return;
+    *count += *count < room;
+    memmove(&records[at + 1], &records[at], (*count - 1 - at) * sizeof(*record));
+    records[at] = *record;
 }
 
 /* Copies up to `*count` elements of `size` bytes, at least one, and says how many there were. */
@@ -151,19 +172,15 @@ static void add_record(const struct store_group *group, struct open_pack *open, 
         sizeof(record->revision));
     if (last != open->last || generation != open->generation) {
         close_pack(group, open);
+        if (store->packs && get_pack(group, generation, last, pack) != SLUICE_OK) {
+            put(store, (struct slice){name, stray_name(name, group->group, generation, record->revision)}, record,
+                sizeof(*record));
+            return;
+        }
         open->generation = generation;
         open->last = last;
-        const enum sluice_status status = store->packs ? get_pack(group, generation, last, pack) : SLUICE_OK;
-        if (status != SLUICE_OK)
-            store__fail(store, status);
     }
-    size_t at = 0;
-    while (at < pack->count && pack->records[at].revision < record->revision)
-        at++;
-    if (pack->count == PACK_RECORDS || (at < pack->count && pack->records[at].revision == record->revision))
-        return;
-    memmove(&pack->records[at + 1], &pack->records[at], (pack->count++ - at) * sizeof(*record));
-    pack->records[at] = *record;
+    insert(pack->records, &pack->count, PACK_RECORDS, record);
 }
 
 void store__dedup_encode(struct store *self, const struct store_group *group)
@@ -234,6 +251,13 @@ static enum sluice_status get_record(const struct store_group *group, uint32_t g
             *out = pack.records[i];
             return SLUICE_OK;
         }
+    cold_key key;
+    size_t count = 1;
+    const struct slice name = {key, stray_name(key, group->group, generation, revision)};
+    const enum sluice_status stray =
+        status == SLUICE_AGAIN ? status : get(&group->store->cold, name, out, sizeof(*out), &count);
+    if (stray != SLUICE_NOT_FOUND)
+        return stray;
     return status == SLUICE_OK ? SLUICE_CORRUPT : status; /* it was written in one batch with its key */
 }
 
@@ -261,30 +285,32 @@ enum sluice_status store__dedup_read(const struct store_group *group, uint32_t s
     uint32_t newest = store__dedup_generation(second), room = *count;
     enum sluice_status status = SLUICE_OK;
     char *failure = NULL;
-    *count = 0;
+    size_t found = 0;
     rocksdb_iterator_t *iterator = rocksdb_create_iterator(cold->db, cold->walk);
-    for (uint32_t generation = newest == 0 ? 0 : newest - 1; generation <= newest && failure == NULL; generation++) {
+    for (uint32_t generation = newest == 0 ? 0 : newest - 1; generation <= newest && failure == NULL && found < room;
+         generation++) {
         cold_key first, last;
         size_t size = revision_name(first, group->group, generation, from);
         revision_name(last, group->group, generation, PACK_LAST(upto));
         for (rocksdb_iter_seek(iterator, (const char *)first, size);
-             status == SLUICE_OK && *count < room && rocksdb_iter_valid(iterator); rocksdb_iter_next(iterator)) {
+             status == SLUICE_OK && rocksdb_iter_valid(iterator); rocksdb_iter_next(iterator)) {
             struct slice name, sealed;
             name.data = rocksdb_iter_key(iterator, &name.size);
-            if (name.size != size || memcmp(name.data, last, size) > 0)
+            if (name.size < size || memcmp(name.data, last, size) > 0)
                 break;
             sealed.data = rocksdb_iter_value(iterator, &sealed.size);
             struct pack pack = {.count = PACK_RECORDS};
             status = unseal(name, sealed, pack.records, sizeof(*out), &pack.count);
             /* A record that came twice can be there in both formats. */
-            for (size_t i = 0; status == SLUICE_OK && i < pack.count && *count < room; i++)
-                if (pack.records[i].revision >= from && pack.records[i].revision <= upto) {
-                    out[(*count)++] = pack.records[i];
-                    from = pack.records[i].revision + 1;
-                }
+            for (size_t i = 0; status == SLUICE_OK && i < pack.count; i++)
+                if (pack.records[i].revision >= from && pack.records[i].revision <= upto)
+                    insert(out, &found, room, &pack.records[i]);
+            if (found == room)
+                revision_name(last, group->group, generation, PACK_LAST(out[found - 1].revision));
         }
         rocksdb_iter_get_error(iterator, &failure);
     }
     rocksdb_iter_destroy(iterator);
+    *count = (uint32_t)found;
     return failure == NULL ? status : cold__error(cold, "reading deduplication records", failure);
 }
