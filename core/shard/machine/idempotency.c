@@ -63,6 +63,12 @@ enum sluice_status idempotency__replay(const struct machine *self, const struct 
     return SLUICE_OK;
 }
 
+bool idempotency__unreadable(const struct machine *self, const struct wire_command *command)
+{
+    struct machine_outcome outcome;
+    return idempotency__replay(self, command, &outcome) == SLUICE_CORRUPT;
+}
+
 enum sluice_status idempotency__keep(struct machine *self, const struct wire_command *command,
                                      const struct machine_outcome *outcome)
 {

@@ -34,6 +34,8 @@ enum sluice_status idempotency__resume(struct machine *self) SLUICE_MUST_CHECK;
 /* OK: the command's key is in the table, and `outcome` is the response. NOT_FOUND: it has no key, or a new one. */
 enum sluice_status idempotency__replay(const struct machine *self, const struct wire_command *command,
                                        struct machine_outcome *outcome) SLUICE_MUST_CHECK;
+/* Would that fail for corruption? */
+bool idempotency__unreadable(const struct machine *self, const struct wire_command *command);
 enum sluice_status idempotency__keep(struct machine *self, const struct wire_command *command,
                                      const struct machine_outcome *outcome) SLUICE_MUST_CHECK;
 /* Are at least `keys` kept in memory, with the table not in use? */

@@ -435,6 +435,12 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     *status = SLUICE_DEADLINE;   /* its entry's time would lie beyond: that it is not proposed costs nobody anything */
     if (command->deadline != 0 && host->clock.last > command->deadline && !machine_answered(self->machine, command))
         return "the write arrived after its deadline; it was not applied";
+    /* Such an entry would stop the node, which needs peers to rebuild its database. */
+    *status = SLUICE_IO; /* for the client, the outcome is unknown */
+    if (self->paxos.members.voters == paxos_mask(host->options.pairs.node) &&
+        idempotency__unreadable(self->machine, command))
+        return "the record of this idempotency key is corrupt; this request was not applied, but an earlier one may "
+               "have been";
     *status = SLUICE_BUSY;
     if (machine_crowded(self->machine, command))
         return "the shard's deduplication table is nearly full, and this client has reached its limit of 4096 "
