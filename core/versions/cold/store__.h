@@ -18,6 +18,9 @@
 #define STORE_BATCH_ENTRIES   2048u
 /* Written to RocksDB's memory since the last flush: then it is flushed, so that at most twice this waits in memory. */
 #define STORE_FLUSH_BYTES (8u << 20)
+/* Without room for upkeep, blocks are rewritten in portions of this size, and a reclaim frees the old ones after each.
+ * A portion comes out of the reclaim's safety margins, so that it cannot be what prevents the reclaim. */
+#define STORE_BORROWED_BYTES (1u << 20)
 /* Nothing waits for the index, so after waking the thread lets a batch gather. */
 #define STORE_GATHER_NS 2000000
 /* If so many entries have come by then, it waits for a full batch, which costs less for each of them. */
@@ -190,6 +193,7 @@ struct store {
     struct sweep_mark *sweep_marks;  /* store_retain.c */
     _Atomic uint64_t schedule_bytes; /* of all groups, as of their last sweeps */
     _Atomic uint64_t dropped_bytes;  /* by sweeps, since space was given back last */
+    _Atomic uint64_t borrowed_bytes; /* see STORE_BORROWED_BYTES */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
     atomic_bool damaged; /* see store_damaged */
     atomic_bool full;    /* the flush thread waits for room */

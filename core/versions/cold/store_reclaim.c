@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -81,6 +82,7 @@ static uint64_t room_beside(const struct store *self, uint64_t table_bytes)
 {
     uint64_t total = 0, room = store__room(self, &total);
     uint64_t needed = table_bytes + store__property(self, "rocksdb.cur-size-all-mem-tables") + MARGIN_BYTES;
+    needed -= MIN(2 * self->borrowed_bytes, MARGIN_BYTES); /* they are in the tables, and no longer free */
     return room > needed ? room - needed : 0;
 }
 
@@ -179,6 +181,7 @@ struct job {
     bool pending, collected, compacted;
     enum attempt last;
     uint64_t retry_at_ns, backoff_ns, early_at_ns;
+    uint64_t repays_bytes; /* the store's borrowed_bytes at the request */
 };
 
 static void work(struct store *self, struct job *job)
@@ -189,6 +192,10 @@ static void work(struct store *self, struct job *job)
     job->collected = values == ATTEMPT_DONE;
     const enum attempt tables = compact(self, &job->compacted), result = tables != ATTEMPT_DONE ? tables : values;
     job->pending = result != ATTEMPT_DONE;
+    if (job->collected && job->compacted) {
+        self->borrowed_bytes -= job->repays_bytes;
+        job->repays_bytes = 0;
+    }
     job->backoff_ns = result != ATTEMPT_FAILED || job->last != ATTEMPT_FAILED ? RETRY_MIN_NS
                       : job->backoff_ns < RETRY_MAX_NS / 2                    ? 2 * job->backoff_ns
                                                                               : RETRY_MAX_NS;
@@ -220,7 +227,8 @@ static void work(struct store *self, struct job *job)
 /* A node that refuses writes may never drop enough history to reach the sweep's threshold. */
 static void request_early(struct store *self, const struct job *job)
 {
-    if (!atomic_load(&self->space_wanted) || atomic_load(&self->dropped_bytes) < EARLY_BYTES_MIN ||
+    const bool rewrites_wait = self->borrowed_bytes - job->repays_bytes >= STORE_BORROWED_BYTES;
+    if (!atomic_load(&self->space_wanted) || (atomic_load(&self->dropped_bytes) < EARLY_BYTES_MIN && !rewrites_wait) ||
         clock_monotonic_ns() < job->early_at_ns)
         return;
     atomic_store(&self->dropped_bytes, 0);
@@ -273,7 +281,7 @@ static void *reclaim_run(void *arg)
         if (!self->stop && !self->reclaim_asked)
             (void)pthread_cond_clockwait(&self->reclaim_wanted, &self->mutex, CLOCK_MONOTONIC, &until);
         if (self->reclaim_asked)
-            job = (struct job){.pending = true, .last = job.last};
+            job = (struct job){.pending = true, .last = job.last, .repays_bytes = self->borrowed_bytes};
         self->reclaim_asked = false;
         bool stop = self->stop;
         pthread_mutex_unlock(&self->mutex);

@@ -20,6 +20,7 @@ struct packer {
     uint64_t lap_ns;            /* of the next walk over the untidy spans, while one is under way */
     struct bytes lap, next_lap; /* the ranges of marks that these walks have yet to read */
     bool listed;                /* those cover all marks */
+    uint64_t appended_bytes;    /* to value files, in this step */
     /* merge.c */
     struct bytes due_keys;
     struct unmerged *unmerged;

@@ -1,8 +1,8 @@
 /* Rewrites the blocks of a span that has lost entries, or that several windows have filled.
  *
  * Table blocks are packed anew. The entries that are left in a file block move to records of their own, so none is
- * copied twice. A span waits until it has not changed for a while, because retention usually goes on to remove all of
- * it. No removed entry stays for good: a later purge of its key could not find it.
+ * copied twice, except on a full disk. A span waits for a while, because retention usually goes on to remove all of it.
+ * Further changes do not prolong that wait once it has lost an entry: a later purge could not find that entry.
  *
  * RocksDB can keep deleted marks for months, and a walk over all marks steps over each of them. The marks are therefore
  * also listed in memory. */
@@ -18,6 +18,7 @@
 #define RETRY_NS   (60 * NS_PER_S) /* after a read error */
 #define LAP_GAP_NS NS_PER_S        /* at least, between two walks over spans that are not due */
 #define STEP_NS    (2 * NS_PER_MS)
+#define STEP_BYTES (STORE_BORROWED_BYTES / 4)
 #define LISTED_MAX 32768u
 
 /* The marks from this one on, or this one alone. */
@@ -55,8 +56,18 @@ static void put_mark(struct store *store, uint32_t group, uint64_t revision, uin
     list_mark(store->packer, group, revision, due_ns);
 }
 
+static bool has_removed(const struct span *span)
+{
+    for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
+        if (span->block[slot] != 0 && span->left[slot] == 0)
+            return true;
+    return false;
+}
+
 void tidy_request(struct store *store, struct span *span)
 {
+    if (span->flags == SPAN_UNTIDY && has_removed(span))
+        return;
     span->flags |= SPAN_UNTIDY;
     put_mark(store, span->group, span->first, (span->flags & SPAN_URGENT) != 0 ? 0 : clock_monotonic_ns() + DELAY_NS);
 }
@@ -70,6 +81,39 @@ static void move_out_lost(struct store *store, struct span *span, size_t slot)
     blocks_move_out(store, span, &lost);
 }
 
+/* Records of their own take more space than a block, which a full disk may never have. The entries keep their
+ * checksums. False: few are left, or the new block cannot be written. */
+static bool shorten_file_block(struct store *store, struct span *span, size_t head, struct slice stored)
+{
+    struct span shorter = *span;
+    struct value_span kept = {0};
+    size_t first = SPAN_SLOTS;
+    uint8_t *bytes = malloc(stored.size);
+    if (bytes == NULL)
+        return false;
+    for (size_t slot = head; slot < SPAN_SLOTS; slot++)
+        if (span->block[slot] == span->block[head] && span->left[slot] == 0) {
+            shorter.block[slot] = shorter.size[slot] = 0;
+        } else if (span->block[slot] == span->block[head]) {
+            first = MIN(first, slot);
+            shorter.block[slot] = span_block_id(first, true);
+            memcpy(bytes + kept.size, (const uint8_t *)stored.data + span_file_offset(span, head, slot),
+                   span->size[slot]);
+            kept.size += (uint32_t)span->size[slot];
+        }
+    const bool written =
+        kept.size > stored.size / 2 && values_replace(store, (struct slice){bytes, kept.size}, &kept.place);
+    free(bytes);
+    if (!written)
+        return false;
+    if (first != head)
+        values_entry_drop(store, span->group, span->first + head);
+    values_block_put(store, span->group, span->first + first, kept);
+    store->packer->appended_bytes += kept.size;
+    *span = shorter;
+    return true;
+}
+
 /* A read error may pass, so only a wrong checksum makes an entry lost. */
 static enum sluice_status dissolve_file_block(struct store *store, struct span *span, size_t head)
 {
@@ -81,6 +125,9 @@ static enum sluice_status dissolve_file_block(struct store *store, struct span *
     uint8_t *bytes = store->packer->scratch;
     const uint32_t size = span_file_offset(span, head, SPAN_SLOTS);
     const bool loaded = span_read_file_block(&store->cold, span, head, 0, size, true, bytes) == SLUICE_OK;
+    if (loaded && atomic_load(&store->space_wanted) &&
+        shorten_file_block(store, span, head, (struct slice){bytes, size}))
+        return SLUICE_OK;
     enum sluice_status result = SLUICE_OK;
     for (size_t slot = head; slot < SPAN_SLOTS; slot++) {
         struct entry entry = {0};
@@ -121,12 +168,9 @@ static enum sluice_status take_table_block(struct store *store, struct span *spa
 static void count_garbage(struct store *store, const struct span *span)
 {
     uint64_t parts = 0;
-    bool lost = false;
-    for (size_t slot = 0; slot < SPAN_SLOTS; slot++) {
-        lost = lost || (span->block[slot] != 0 && span->left[slot] == 0);
+    for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
         parts += span_is_head(span, slot) && !span_in_file(span, slot) ? span->size[slot] : 0;
-    }
-    store->dropped_bytes += lost ? parts * COLD_TABLE_BYTES_MAX : 0;
+    store->dropped_bytes += has_removed(span) ? parts * COLD_TABLE_BYTES_MAX : 0;
 }
 
 static enum sluice_status rewrite_blocks(struct store *store, struct span *span)
@@ -218,6 +262,18 @@ static enum sluice_status visit_one(struct store *store, const struct marks *mar
     return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
 }
 
+static uint64_t step_bytes(const struct store *store)
+{
+    size_t size = 0;
+    (void)rocksdb_writebatch_data(store->batch, &size);
+    return rocksdb_writebatch_count(store->batch) == 0 ? 0 : size + store->packer->appended_bytes;
+}
+
+static bool step_is_over(const struct store *store, uint64_t began_ns)
+{
+    return clock_monotonic_ns() >= began_ns + STEP_NS || step_bytes(store) >= STEP_BYTES;
+}
+
 /* AGAIN: the step is over, and `marks` has the rest. */
 static enum sluice_status visit_onward(struct store *store, struct marks *marks, bool all, uint64_t now)
 {
@@ -232,7 +288,7 @@ static enum sluice_status visit_onward(struct store *store, struct marks *marks,
         marks->revision = cold__key_revision(name);
         visit(store, marks, stored, all, now);
         marks->revision += SPAN_SLOTS;
-        more = clock_monotonic_ns() >= now + STEP_NS;
+        more = step_is_over(store, now);
     }
     const enum sluice_status status = cold__range_close(&range, &store->cold);
     return status == SLUICE_OK && more ? SLUICE_AGAIN : status;
@@ -241,11 +297,14 @@ static enum sluice_status visit_onward(struct store *store, struct marks *marks,
 bool tidy_step(struct store *store, bool all)
 {
     struct packer *self = store->packer;
-    if (!store__has_upkeep_room(store) || (self->lap.size == 0 && !begin_lap(self))) {
+    const bool borrows = !store__has_upkeep_room(store);
+    self->appended_bytes = 0;
+    if ((borrows && (store->borrowed_bytes >= STORE_BORROWED_BYTES || !store__flush_fits(store))) ||
+        (self->lap.size == 0 && !begin_lap(self))) {
         self->tidy_ns = clock_monotonic_ns() + LAP_GAP_NS;
         return false;
     }
-    for (const uint64_t now = clock_monotonic_ns(); self->lap.size > 0 && clock_monotonic_ns() < now + STEP_NS;) {
+    for (const uint64_t now = clock_monotonic_ns(); self->lap.size > 0 && !step_is_over(store, now);) {
         struct marks *marks = (struct marks *)(void *)(self->lap.data + self->lap.size) - 1;
         const enum sluice_status status =
             marks->onward ? visit_onward(store, marks, all, now) : visit_one(store, marks, all, now);
@@ -259,6 +318,7 @@ bool tidy_step(struct store *store, bool all)
     }
     const bool more = self->lap.size > 0;
     self->tidy_ns = more ? 0 : self->lap_ns;
+    store->borrowed_bytes += borrows ? step_bytes(store) : 0;
     if (!store__write_upkeep(store, "rewriting blocks"))
         return false;
     store__ask_space_back(store, 0);

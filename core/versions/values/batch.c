@@ -160,7 +160,7 @@ struct value_set *values_write_one(struct store *store, struct buf *body)
     return value_set_bytes(set) > 0 ? set : NULL;
 }
 
-bool values_append(struct store *store, struct slice bytes, struct value_place *out)
+static bool append(struct store *store, struct slice bytes, bool replaces, struct value_place *out)
 {
     struct buf *body = usable(store) ? buf_dup(bytes.data, (uint32_t)bytes.size) : NULL;
     struct value_set *set = body == NULL ? NULL : value_set_of_body(store->cold.values, body);
@@ -168,9 +168,20 @@ bool values_append(struct store *store, struct slice bytes, struct value_place *
     set = hold(store, set, set != NULL);
     if (set == NULL)
         return false;
+    set->replaces = replaces;
     value_set_write(set);
     *out = set->parts[0].span.place;
     return out->file != 0;
+}
+
+bool values_append(struct store *store, struct slice bytes, struct value_place *out)
+{
+    return append(store, bytes, false, out);
+}
+
+bool values_replace(struct store *store, struct slice bytes, struct value_place *out)
+{
+    return append(store, bytes, true, out) && values_sync(store);
 }
 
 bool values_sync(struct store *store)

@@ -101,7 +101,10 @@ static enum sluice_status outlive_deleted(struct store *store)
 {
     const uint64_t sequence = rocksdb_get_latest_sequence_number(store->cold.db);
     uint64_t total = 0;
-    if (store__room(store, &total) < store__property(store, "rocksdb.cur-size-all-mem-tables") + FLUSH_MARGIN_BYTES)
+    /* Little comes meanwhile on a node that refuses puts. */
+    const uint64_t margin = atomic_load(&store->space_wanted) ? FLUSH_MARGIN_BYTES / 2 : FLUSH_MARGIN_BYTES;
+    if (store__room(store, &total) <
+        store__property(store, "rocksdb.cur-size-all-mem-tables") + margin - store->borrowed_bytes)
         return SLUICE_STORAGE_FULL;
     store__flush_now(store);
     for (;;) {

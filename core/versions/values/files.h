@@ -73,6 +73,7 @@ struct value_set {
     atomic_bool done;   /* from then on the parts are constant, and those that have a place are durable */
     atomic_bool shared; /* another set uses or has used some of its blocks */
     bool derived;       /* a lambda wrote it, so its values may repeat others */
+    bool replaces;      /* a longer value, so it is written even with VALUE_SPACE_NONE */
     bool lost;          /* the body has zeros in place of its values, which could not be read */
     /* Under the files' mutex. */
     bool staged, recorded, findable;

@@ -67,6 +67,8 @@ struct value_set *values_write_one(struct store *store, struct buf *body);
 bool values_append(struct store *store, struct slice bytes, struct value_place *out);
 /* False: all that was appended since the last call is void. */
 bool values_sync(struct store *store);
+/* Both at once, for bytes that replace longer ones and may therefore use the disk's reserve. */
+bool values_replace(struct store *store, struct slice bytes, struct value_place *out);
 /* After each write to RocksDB. */
 void values_publish(struct store *store);
 /* RocksDB has the group's state record for this revision, so a start after the next flush replays nothing up to it. */

@@ -120,7 +120,7 @@ static bool belongs(struct value_lane *self, const struct value_set *set, struct
     const uint64_t size = part->span.size;
     const enum value_space space = options->space == NULL ? VALUE_SPACE_AMPLE : options->space(options->arg, size);
     if (space == VALUE_SPACE_NONE)
-        return false;
+        return set->replaces;
     if (!is_queued(self) || (space == VALUE_SPACE_AMPLE && size >= VALUE_PIECE_BYTES))
         return true;
     part->packed_size = (uint32_t)packed_bytes(self, set, part);
