@@ -44,6 +44,8 @@
  *  'D' revision BE64                            → nothing: the entry made no version, compaction may drop it
  *  'T' revision BE64                            → struct cold_count: of an entry that made several versions, how many
  *                                                 are left
+ *  'U' revision BE64, 8 random bytes            → versions that the entry has lost while its directory or count was
+ *                                                 unreadable: store_drop.c (from format 5)
  *  'P'                                          → struct cold_progress: how far a snapshot has been taken in
  *  'R'                                          → the same: up to where compaction or a snapshot may have left
  *                                                 revisions out
@@ -171,7 +173,7 @@ bool cold__is_corruption(const char *error);
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 
 /* The kinds of keys that belong to a group. */
-#define COLD_KINDS 16
+#define COLD_KINDS 17
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);

@@ -221,7 +221,8 @@ struct store {
     rocksdb_writebatch_t *batch;
     struct store_group *touched; /* those with a part of the window */
     uint64_t window_versions, window_large_bytes, window_ends_ns;
-    bool packs; /* the window that is being written goes to pages and blocks */
+    bool packs;           /* the window that is being written goes to pages and blocks */
+    uint64_t deferred_ns; /* when store__drop_deferred is due */
     struct packer *packer;
     struct value_batch values;
     struct store_sorted sorted[STORE_SORTED_MAX];
@@ -290,6 +291,7 @@ struct store_drop {
     uint32_t group;
     enum sluice_status status; /* not OK: no further version is dropped */
     uint64_t count, bytes;
+    bool deferred; /* an entry stays until it is readable */
     struct bytes entries;
     /* The page that is losing versions. */
     uint64_t first;
@@ -304,6 +306,8 @@ void store__drop_begin(struct store_drop *self, struct store *store, uint32_t gr
 void store__drop_version(struct store_drop *self, struct slice key, const struct store_version *version);
 /* Completes the batch, which must not be written before. `purge`: the blocks are rewritten without delay. */
 void store__drop_end(struct store_drop *self, bool purge);
+/* Removes some of the entries that were unreadable when they lost their versions. Writes the batch. */
+void store__drop_deferred(struct store *self);
 /* store_records.c, likewise. The item was written: the record cache, the key filter and the schedule take its
  * versions. */
 void store__records_written(struct store *self, const struct store_item *item);

@@ -1,17 +1,31 @@
-/* Removes versions from the index, and each entry with the last version that it made. */
+/* Removes versions from the index, and each entry with the last version that it made.
+ *
+ * An entry whose directory or count is unreadable must hold up neither retention nor a purge. A record of kind 'U' then
+ * stands for its removed versions, until the entry can follow. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/clock.h"
+#include "core/base/random.h"
 #include "core/versions/cold/store__.h"
 
-#define RECORD_COST 128u /* of a version and its entry, beside the value */
-#define PACKED_COST 32u
+#define RECORD_COST   128u /* of a version and its entry, beside the value */
+#define PACKED_COST   32u
+#define RETRY_NS      (10 * NS_PER_S)
+#define RETRY_ENTRIES 256u /* are removed in one step */
 
 struct dropped {
     uint64_t revision, time;
     uint32_t value_size;
 };
+
+/* The value of a record of kind 'U'. */
+struct deferred {
+    uint32_t seal, value_size;
+    uint64_t time, versions;
+};
+_Static_assert(sizeof(struct deferred) == 24, "frozen layout");
 
 void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group)
 {
@@ -100,8 +114,8 @@ static void drop_mark(const struct store_drop *self, const struct dropped *versi
                                   cold__mark_key(key, self->group, version->time, version->revision));
 }
 
-/* An entry whose count cannot be read stays. `moved`: out of a block, which the revision's extent may belong to. */
-static void drop_record(const struct store_drop *self, const struct dropped *version, uint32_t versions, bool moved)
+/* False: the count is unreadable. `moved`: out of a block, which the revision's extent may belong to. */
+static bool drop_record(const struct store_drop *self, const struct dropped *version, uint32_t versions, bool moved)
 {
     struct store *store = self->store;
     cold_key key;
@@ -109,10 +123,10 @@ static void drop_record(const struct store_drop *self, const struct dropped *ver
     const enum sluice_status status = cold__count(&store->cold, self->group, version->revision, &left);
     const bool several = status == SLUICE_OK;
     if (!several && status != SLUICE_NOT_FOUND)
-        return;
+        return false;
     if (left > versions) {
         store__count_encode(store, self->group, version->revision, left - versions);
-        return;
+        return true;
     }
     if (several)
         rocksdb_writebatch_delete(store->batch, (const char *)key,
@@ -121,32 +135,119 @@ static void drop_record(const struct store_drop *self, const struct dropped *ver
         values_entry_drop(store, self->group, version->revision);
     store__entry_delete(store, self->group, version->revision, moved ? 0 : version->value_size);
     drop_mark(self, version, several || version->value_size >= COLD_MARK_BYTES / 2);
+    return true;
+}
+
+/* A directory while its entries lose versions. */
+struct open_span {
+    struct span span;
+    bool readable, changed, emptied;
+};
+
+static void open_span(const struct store_drop *self, uint64_t revision, struct open_span *out)
+{
+    out->readable = span_read(&self->store->cold, self->group, revision, &out->span) == SLUICE_OK;
+    out->changed = out->emptied = false;
+}
+
+static void close_span(const struct store_drop *self, struct open_span *open, bool purge)
+{
+    open->span.flags |= purge && open->emptied ? SPAN_URGENT : 0;
+    if (open->changed)
+        blocks_put_span(self->store, &open->span, open->emptied);
+}
+
+/* False: something is unreadable, and nothing has changed. */
+static bool drop_of_entry(const struct store_drop *self, struct open_span *open, const struct dropped *version,
+                          uint32_t versions)
+{
+    struct span *span = &open->span;
+    const size_t slot = version->revision % SPAN_SLOTS;
+    if (!open->readable)
+        return false;
+    if (span->left[slot] == 0)
+        return drop_record(self, version, versions, span->block[slot] != 0);
+    span->left[slot] -= MIN(span->left[slot], versions);
+    open->changed = true;
+    open->emptied = open->emptied || span->left[slot] == 0;
+    if (span->left[slot] == 0)
+        drop_mark(self, version, false);
+    return true;
+}
+
+static void defer(struct store_drop *self, const struct dropped *version, uint32_t versions)
+{
+    struct store *store = self->store;
+    cold_key key;
+    const uint64_t nonce = random_os();
+    const size_t size = cold__revision_key(key, 'U', self->group, version->revision);
+    const struct slice name = {key, size + sizeof(nonce)};
+    struct deferred deferred = {.value_size = version->value_size, .time = version->time, .versions = versions};
+    if (!cold__packs(&store->cold))
+        return;
+    memcpy(key + size, &nonce, sizeof(nonce));
+    cold__seal(name, (uint8_t *)&deferred, sizeof(deferred));
+    rocksdb_writebatch_put(store->batch, name.data, name.size, (const char *)&deferred, sizeof(deferred));
+    store->deferred_ns = MIN(store->deferred_ns, clock_monotonic_ns() + RETRY_NS);
+    self->deferred = true;
 }
 
 /* Each count is changed once, since the batch cannot be read back. */
-static void drop_in_span(const struct store_drop *self, const struct dropped *versions, size_t count, bool purge)
+static void drop_in_span(struct store_drop *self, const struct dropped *versions, size_t count, bool purge)
 {
-    struct span span;
-    bool changed = false, emptied = false;
-    if (span_read(&self->store->cold, self->group, versions[0].revision, &span) != SLUICE_OK)
-        return;
+    struct open_span open;
+    open_span(self, versions[0].revision, &open);
     for (size_t from = 0, to = 0; from < count; from = to) {
-        const size_t slot = versions[from].revision - span.first;
         while (to < count && versions[to].revision == versions[from].revision)
             to++;
-        if (span.left[slot] == 0) {
-            drop_record(self, &versions[from], (uint32_t)(to - from), span.block[slot] != 0);
-            continue;
-        }
-        span.left[slot] -= MIN(span.left[slot], to - from);
-        changed = true;
-        emptied = emptied || span.left[slot] == 0;
-        if (span.left[slot] == 0)
-            drop_mark(self, &versions[from], false);
+        if (!drop_of_entry(self, &open, &versions[from], (uint32_t)(to - from)))
+            defer(self, &versions[from], (uint32_t)(to - from));
     }
-    span.flags |= purge && emptied ? SPAN_URGENT : 0;
-    if (changed)
-        blocks_put_span(self->store, &span, emptied);
+    close_span(self, &open, purge);
+}
+
+/* Writes the batch. False: the record stays. */
+static bool drop_deferred(const struct store_drop *self, struct open_span *open, struct slice name, struct slice stored,
+                          uint64_t revision)
+{
+    struct deferred deferred;
+    if (stored.size != sizeof(deferred) || !cold__is_sealed(name, stored))
+        return false;
+    memcpy(&deferred, stored.data, sizeof(deferred));
+    if (!drop_of_entry(self, open, &(struct dropped){revision, deferred.time, deferred.value_size},
+                       (uint32_t)deferred.versions))
+        return false;
+    close_span(self, open, false);
+    rocksdb_writebatch_delete(self->store->batch, name.data, name.size);
+    return store__write_upkeep(self->store, "dropping history");
+}
+
+void store__drop_deferred(struct store *self)
+{
+    struct store_drop drop = {.store = self};
+    struct cold_range range = {.from = "U", .from_size = 1, .end = "V", .end_size = 1};
+    struct slice name, stored;
+    uint32_t done = 0;
+    bool left = false;
+    cold__range_open(&range, &self->cold, false);
+    for (rocksdb_iter_seek_to_first(range.iterator); done < RETRY_ENTRIES && cold__range_at(&range, &name, &stored);) {
+        cold_key next;
+        struct open_span open;
+        const uint64_t revision = cold__key_revision(name);
+        (void)cold__group_at(range.iterator, 'U', &drop.group);
+        open_span(&drop, revision, &open);
+        if (drop_deferred(&drop, &open, name, stored, revision))
+            done++;
+        else
+            left = true;
+        if (open.readable)
+            rocksdb_iter_next(range.iterator);
+        else
+            rocksdb_iter_seek(range.iterator, (const char *)next,
+                              span_key(next, 'U', drop.group, revision + SPAN_SLOTS));
+    }
+    left = cold__range_close(&range, &self->cold) != SLUICE_OK || left;
+    self->deferred_ns = done == RETRY_ENTRIES ? 0 : left ? clock_monotonic_ns() + RETRY_NS : UINT64_MAX;
 }
 
 static int by_revision(const void *left, const void *right)

@@ -116,6 +116,7 @@ bool store__write_upkeep(struct store *self, const char *what)
 
 static void tidy_all(struct store *self)
 {
+    store__drop_deferred(self);
     for (int lap = 0; lap < 2; lap++) /* one may be under way */
         while (tidy_step(self, true))
             continue;
@@ -249,7 +250,7 @@ static uint64_t due_ns(struct store *self)
     if (failed(self) || !cold__packs(&self->cold) || atomic_load(&self->damaged))
         return window_ns;
     const uint64_t merge_ns = merge_due_ns(self->packer);
-    return MIN(window_ns, MIN(self->packer->tidy_ns, merge_ns));
+    return MIN(MIN(window_ns, self->deferred_ns), MIN(self->packer->tidy_ns, merge_ns));
 }
 
 static void do_due_work(struct store *self)
@@ -259,7 +260,9 @@ static void do_due_work(struct store *self)
         store__window_write(self, NULL);
     if (now < due_ns(self))
         return;
-    if (now >= self->packer->tidy_ns)
+    if (now >= self->deferred_ns)
+        store__drop_deferred(self);
+    else if (now >= self->packer->tidy_ns)
         (void)tidy_step(self, false);
     else
         merge_step(self);

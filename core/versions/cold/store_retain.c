@@ -125,10 +125,7 @@ static bool has_failed(const struct sweep *self)
 
 static void check_iterator(struct sweep *self)
 {
-    char *failure = NULL;
-    rocksdb_iter_get_error(self->cursor.iterator, &failure);
-    self->unsure = self->unsure || failure != NULL;
-    rocksdb_free(failure);
+    self->unsure = self->unsure || cursor_status(&self->cursor) != SLUICE_OK;
 }
 
 static void meet(struct sweep *self, struct slice key, struct store_version *out)
@@ -588,5 +585,7 @@ enum sluice_status store__versions_discard(struct store *self, const struct stor
     const enum sluice_status status = sweep.unsure ? SLUICE_IO : cursor_status(&sweep.cursor);
     sweep_end(&sweep, true);
     self->dropped_bytes += sweep.drop.bytes;
+    if (sweep.drop.deferred) /* the log is about to use these revisions for other entries */
+        return SLUICE_CORRUPT;
     return status != SLUICE_OK ? status : sweep.drop.status;
 }

@@ -222,14 +222,15 @@ static void delete_records(struct store *store, uint32_t group, uint64_t revisio
         rocksdb_writebatch_delete(store->batch, (const char *)key, size);
 }
 
-/* Blocks whose record is unreadable, or that find no memory here, are freed at the next start. */
+/* Blocks that find no memory here are freed at the next start. */
 void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
 {
     struct found found;
-    if (get_extent(&store->cold, group, revision, &found) != SLUICE_NOT_FOUND)
-        delete_records(store, group, revision);
-    for (size_t i = 0; i < found.count; i++) {
-        const struct value_span span = values_extent_span(found.record, i);
+    if (get_extent(&store->cold, group, revision, &found) == SLUICE_NOT_FOUND)
+        return;
+    delete_records(store, group, revision);
+    for (size_t i = 0; i < MAX(found.count, 1); i++) {
+        const struct value_span span = found.count > 0 ? values_extent_span(found.record, i) : (struct value_span){0};
         if (bytes_append(&store->values.dropped, &span, sizeof(span)) != SLUICE_OK)
             break;
     }

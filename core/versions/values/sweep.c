@@ -51,6 +51,8 @@ void value_files_drop(struct value_files *self, struct value_span span)
     struct value_file *file = value__file(self, span.place.file);
     if (file != NULL)
         file->dirty = true;
+    if (span.place.file == 0) /* the record was unreadable, so the next sweep covers all files */
+        self->users_known = false;
     self->dead_bytes += span.size;
     pthread_mutex_unlock(&self->mutex);
 }
