@@ -7,10 +7,12 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "core/base/random.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/space.h"
 #include "core/versions/versions__.h"
 #include "tests/sim/value_disk.h"
 #include "twin.h"
@@ -728,5 +730,160 @@ Test(packed, a_key_that_is_written_while_idempotency_records_expire_passes_the_k
     cr_assert(dedup_advance(versions, 1) == SLUICE_OK && dedup_advance(versions, 2 * DEDUP_WINDOW_S) == SLUICE_OK);
     put_row(2, 5);
     cr_assert(!key_filter_excludes(filter, name));
+    end();
+}
+
+/* ---- Purges, full disks and unreadable records ---- */
+
+struct record {
+    cold_key name;
+    uint8_t value[COLD_TABLE_BYTES_MAX];
+    size_t name_size, size;
+};
+
+static struct record last_record(char kind)
+{
+    struct record record = {0};
+    struct cold_range range = {.from = {(uint8_t)kind}, .from_size = 1, .end = {(uint8_t)(kind + 1)}, .end_size = 1};
+    struct slice name, stored;
+    cold__range_open(&range, &world.stored.store->cold, false);
+    rocksdb_iter_seek_to_last(range.iterator);
+    if (cold__range_at(&range, &name, &stored)) {
+        memcpy(record.name, name.data, record.name_size = name.size);
+        memcpy(record.value, stored.data, record.size = stored.size);
+    }
+    cr_assert_eq(cold__range_close(&range, &world.stored.store->cold), SLUICE_OK);
+    return record;
+}
+
+/* A second call ends the fault. */
+static void flip_record(struct record *record)
+{
+    char *failure = NULL;
+    record->value[0] ^= 1;
+    rocksdb_put(world.stored.store->cold.db, world.stored.store->write_options, (const char *)record->name,
+                record->name_size, (const char *)record->value, record->size, &failure);
+    cr_assert(failure == NULL && record->size > 0);
+}
+
+static void retain_from(uint64_t revision)
+{
+    versions_retention_rule(&world.retention, world.log[revision].entry.time, 1);
+    enforce_both();
+}
+
+/* A purge cannot find what retention has removed from the index. */
+Test(packed, further_changes_do_not_postpone_the_rewrite_of_a_block_with_a_removed_value)
+{
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(10, 16);
+    put_row(10, 16);
+    retain_from(11);
+    const struct record first = last_record('H');
+    put(0, 1, 16);
+    retain_from(12);
+    const struct record later = last_record('H');
+    cr_assert(memcmp(first.value, later.value, sizeof(uint64_t)) == 0 || copies_of(1) == 0);
+    end();
+}
+
+static uint64_t nearly_nothing(const char *path, uint64_t *total)
+{
+    (void)path;
+    *total = 1u << 30;
+    return 12u << 20;
+}
+
+Test(packed, a_purge_rewrites_its_blocks_on_a_full_disk_and_adds_nothing)
+{
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(10, 16);
+    for (int i = 0; i < 12; i++) /* more than may be rewritten between two compactions */
+        put_row(50, 4 * KIB);
+    const uint64_t before = value_disk_figures(world.disk).allocated_bytes,
+                   records = take_census((struct slice){0}).records['E'];
+    world.stored.free_bytes = nearly_nothing;
+    twin_settle(&world.stored);
+    store_want_space(world.stored.store, true);
+    purge(0);
+    for (const uint64_t until_ns = clock_monotonic_ns() + 30 * NS_PER_S; last_record('H').size > 0; usleep(20000))
+        CHECK(clock_monotonic_ns() < until_ns);
+    cr_assert(copies_of(1) == 0 && take_census((struct slice){0}).records['E'] <= records);
+    twin_settle(&world.stored);
+    while (value_disk_figures(world.disk).allocated_bytes > before - (uint64_t)12 * 4 * KIB)
+        usleep(1000);
+    compare_entries();
+    end();
+}
+
+static void drop_behind_unreadable(char kind)
+{
+    begin(COLD_FORMAT_PACKED, 0);
+    put(0, 2, 5000);
+    put_row(10, 16);
+    put_row(40, KIB);
+    put_row(40, 5000);
+    struct record record = last_record(kind);
+    flip_record(&record);
+    twin_settle(&world.stored);
+    retain_from(world.last);
+    tidy();
+    flip_record(&record);
+    twin_settle(&world.stored);
+    compare_entries();
+    const struct census left = take_census((struct slice){0});
+    cr_assert_eq(left.records['C'] + left.records['L'] + left.records['T'] + left.records['U'], 0);
+    end();
+}
+
+Test(packed, entries_go_once_their_directory_is_readable_again)
+{
+    drop_behind_unreadable('G');
+}
+
+Test(packed, a_batch_goes_once_its_count_is_readable_again)
+{
+    drop_behind_unreadable('T');
+}
+
+Test(packed, a_block_whose_extent_is_unreadable_is_freed_without_a_restart)
+{
+    uint64_t freed = 0;
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(40, KIB);
+    put_row(40, 5);
+    twin_settle(&world.stored);
+    cr_assert_eq(values_collect(world.stored.store, &freed), SLUICE_OK);
+    struct record extent = last_record('L');
+    flip_record(&extent);
+    retain_from(world.last);
+    cr_assert_eq(values_collect(world.stored.store, &freed), SLUICE_OK);
+    cr_assert_eq(value_disk_figures(world.disk).allocated_bytes, 0);
+    end();
+}
+
+Test(packed, an_unreadable_pack_of_idempotency_records_costs_no_later_record)
+{
+    struct dedup_record records[10], got[10];
+    struct record pack = {0};
+    begin(COLD_FORMAT_PACKED, 0);
+    struct versions *versions = world.stored.versions;
+    cr_assert_eq(dedup_advance(versions, 1), SLUICE_OK);
+    for (uint8_t i = 0; i < 10; i++) {
+        records[i] = (struct dedup_record){.key = {i, 1}, .revision = i + 1u, .version = i, .second = 1};
+        cr_assert_eq(dedup_add(versions, &records[i]), SLUICE_OK);
+        put_row(1, 5);
+        cr_assert_eq(store__dedup_find(versions->stored, 1, records[i].key, world.last, got), SLUICE_OK);
+        if (i == 1)
+            pack = last_record('K');
+        if (i == 1 || i == 3)
+            flip_record(&pack);
+    }
+    for (uint32_t i = 0; i < 8; i++) {
+        uint32_t count = 3;
+        cr_assert(dedup_find(versions, records[i].key, got) == SLUICE_OK && got[0].version == i);
+        cr_assert_eq(dedup_read(versions, i + 1, 10, got, &count), SLUICE_OK);
+        cr_assert(count == 3 && memcmp(got, records + i, count * sizeof(*got)) == 0);
+    }
     end();
 }

@@ -66,6 +66,7 @@ void twin_reopen(struct twin *self)
         const struct store_options store = {.path = self->path,
                                             .cache_bytes = self->cache_bytes,
                                             .memory = self->kind != TWIN_REOPENED,
+                                            .free_bytes = self->free_bytes,
                                             .value_device = self->value_device};
         cr_assert_eq(store_open(&store, &self->store, error, sizeof(error)), SLUICE_OK, "%s", error);
         options.store = self->store;

@@ -20,10 +20,11 @@ struct twin {
     struct store *store;
     struct versions *versions;
     uint64_t time;
-    uint64_t hot_bytes_max;                  /* 0: what fits the kind */
-    uint64_t cache_bytes;                    /* the store's; 0: its default */
-    char path[64];                           /* of the store */
-    const struct value_device *value_device; /* from the next reopening on; NULL: that directory */
+    uint64_t hot_bytes_max;                                    /* 0: what fits the kind */
+    uint64_t cache_bytes;                                      /* the store's; 0: its default */
+    char path[64];                                             /* of the store */
+    const struct value_device *value_device;                   /* from the next reopening on; NULL: that directory */
+    uint64_t (*free_bytes)(const char *path, uint64_t *total); /* likewise */
 };
 
 const char *twin_name(enum twin_kind kind);
