@@ -106,6 +106,7 @@ struct replica {
     uint32_t waiting_count;       /* reads */
     struct host__repair *repairs; /* damaged entries that others are asked for */
     uint32_t repair_count;
+    bool scrubbed; /* the latest pass has found it healthy */
     struct disk__replica disk;
     struct refill__replica refill;
     struct host__sending *sendings; /* snapshots on their way to others */
@@ -226,6 +227,7 @@ struct host {
     struct host__mirrored *mirrored; /* see mirrored.h */
     size_t mirrored_count;
     struct backlogs backlogs;
+    struct scrub *scrub; /* see scrub.h; NULL: not enabled */
     bool started;
     struct {
         uint64_t origin;        /* the earliest at the last look; 0: none */
