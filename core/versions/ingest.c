@@ -325,8 +325,8 @@ enum sluice_status versions_repair(struct versions *self, const struct entry *en
     if (entry->group != self->group || entry->epoch != self->epoch || entry->index == 0 ||
         entry->index > self->applied || (size > 0 && crc32c(entry->body->data, size) != entry->body_crc))
         return SLUICE_INVALID;
-    /* What is in memory is whole, and the store gets it from there. */
-    if (self->stored == NULL || entry->index >= self->hot.first)
+    /* What the store lacks, it gets from memory. */
+    if (self->stored == NULL || (entry->index >= self->hot.first && entry->index > store__indexed(self->stored)))
         return SLUICE_OK;
     enum sluice_status status = cold_entry_header(self->cold, self->group, entry->index, &before, &before_size);
     if (status == SLUICE_OK && (before.time != entry->time || before.kind != entry->kind || before_size != size ||
