@@ -357,6 +357,7 @@ $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remote/layout)
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
+$(out)/fuzz_scrub: $(out)/core/shard/scrub/message.c.o
 $(out)/fuzz_options: $(out)/node/options.c.o
 $(out)/fuzz_peer $(out)/fuzz_reference: $(out)/core/shard/replication/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.

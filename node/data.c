@@ -257,7 +257,7 @@ static enum sluice_status read_identity(struct node *self, const char *path, cha
  * without its log would pass for a node that has never accepted anything. */
 static enum sluice_status set_aside(struct node *self, char *error, size_t error_size)
 {
-    static const char *const names[] = {"node.json", "store", "lambdas", "log"};
+    static const char *const names[] = {"node.json", "store", "lambdas", "scrub.json", "log"};
     char *folder = data__path(self, ASIDE "XXXXXX");
     if (folder == NULL)
         return SLUICE_MEMORY;

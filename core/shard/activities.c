@@ -1,6 +1,7 @@
 #include "core/shard/activities.h"
 
 #include "core/shard/read/read__.h"
+#include "core/shard/scrub/scrub.h"
 
 /* A node that is down is reported as such, and not once for each of its replicas. */
 static void sample_followers(const struct replica *self, uint64_t now, struct activities *out)
@@ -38,6 +39,8 @@ void host_sample_activities(struct host *self, struct activities *out)
         retain__sample(replica, out);
         repair__sample(replica, out);
     }
+    if (self->scrub != NULL)
+        scrub__sample(self, out);
 }
 
 uint64_t host_feed_unread(const struct host_feed *feed)

@@ -6,6 +6,7 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
+#include "core/shard/scrub/scrub.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
@@ -334,6 +335,8 @@ void group__destroy(struct replica *self)
     snapshot__drop_all(self);
     install__drop(self);
     repair__drop_all(self);
+    if (host->scrub != NULL)
+        scrub__forget(self);
     send__drop_late(self);
     if (self->bodies != NULL)
         bodies__destroy(self);

@@ -9,6 +9,7 @@
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/retention/unfinished.h"
+#include "core/shard/scrub/scrub.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
@@ -142,6 +143,8 @@ void host_destroy(struct host *self)
 {
     if (self == NULL)
         return;
+    if (self->scrub != NULL)
+        scrub__destroy(self);
     while (self->replicas != NULL) {
         struct replica *next = self->replicas->next;
         group__destroy(self->replicas);
@@ -389,6 +392,8 @@ void host_flush(struct host *self)
     uint64_t now = host__turn(self);
     direct__finish(self);
     unfinished__turn(self, now);
+    if (self->scrub != NULL)
+        scrub__turn(self, now);
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         if (replica->bodies != NULL)
             bodies__pump(replica);
@@ -445,6 +450,8 @@ uint64_t host_next_ns(const struct host *self)
         next = unfinished__next_ns(self);
     if (self->quotas != NULL && quota__next_ns(self) < next)
         next = quota__next_ns(self);
+    if (self->scrub != NULL && scrub__next_ns(self) < next)
+        next = scrub__next_ns(self);
     for (const struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         uint64_t watch = watch__next_ns(replica), snapshot = snapshot__next_ns(replica);
         if (replica->install.asker != 0)

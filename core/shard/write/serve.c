@@ -648,6 +648,7 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
     case WIRE_STATUS:
     case WIRE_TRANSFER:
     case WIRE_RECOVER:
+    case WIRE_SCRUB:
     case WIRE_LAMBDA_CHECK:
     case WIRE_LAMBDA_STATUS:
     case WIRE_LAMBDA_LOG:
