@@ -1,5 +1,6 @@
 /* Decides which values of the index thread's batch stay in value files, and writes those that the WAL has not. */
 #include "core/versions/cold/store__.h"
+#include "core/versions/values/hints.h"
 
 #define RECENT_SLOTS (128u << 10) /* of 16 bytes */
 #define AMPLE_BYTES  (UINT64_C(4) << 30)
@@ -28,6 +29,7 @@ enum sluice_status values_open(struct store *store, const struct store_options *
         .bytes_min = VALUE_BYTES_MIN,
         .recent_slots = RECENT_SLOTS,
         .space = space_for,
+        .find_hint = hints_find,
         .arg = store};
     store->cold.values = NULL;
     return options->memory && options->value_device == NULL ? SLUICE_OK : value_files_open(&files, &store->cold.values);
@@ -87,8 +89,14 @@ static struct value_set *write_body(struct store *store, struct buf *body, bool 
     if (set == NULL && whole)
         set = value_set_of_body(store->cold.values, body);
     set = hold(store, set, set != NULL && !value_set_compresses(set, EIGHTHS));
-    if (set != NULL)
-        value_set_write(set);
+    if (set == NULL)
+        return NULL;
+    /* A client's value finds a lambda's earlier copy only once that is durable. */
+    size_t count = 0;
+    struct value_set *const *sets = held_sets(store, &count);
+    if (!set->derived && count > 1 && sets[count - 2]->derived)
+        value_files_sync(store->cold.values);
+    value_set_write(set);
     return set;
 }
 
@@ -136,6 +144,7 @@ uint64_t values_write_batch(struct store *store)
     for (const struct store_group *group = store->touched; group != NULL; group = group->next_touched)
         for (struct store_item *item = group->first; item != NULL; item = item->next)
             if (may_have_records(item)) {
+                hints_begin(store, item->type == ITEM_INGEST);
                 item->values = values_of(store, item);
                 any = true;
             }
@@ -146,6 +155,8 @@ uint64_t values_write_batch(struct store *store)
         for (struct store_item *item = group->first; item != NULL; item = item->next) {
             const uint32_t written = item->values == NULL ? 0 : value_set_bytes(item->values);
             item->values = written == 0 ? NULL : item->values;
+            if (item->values != NULL)
+                hints_put(store, &item->entry, item->values);
             bytes += written;
         }
     return bytes;

@@ -28,6 +28,13 @@ _Static_assert(sizeof(struct value_span) == 12, "frozen layout");
 
 enum value_space { VALUE_SPACE_NONE, VALUE_SPACE_TIGHT, VALUE_SPACE_AMPLE };
 
+/* Where a durable value with this digest may be. */
+struct value_hint {
+    struct value_span span;
+    uint32_t digest;
+    bool derived; /* only lambdas have written it so far */
+};
+
 struct value_files;
 struct value_files_options {
     struct value_device device;
@@ -36,6 +43,8 @@ struct value_files_options {
     uint32_t recent_slots; /* about how many written values are remembered for sharing */
     /* How full the disk would be with so many more bytes. NULL: there is ample space. */
     enum value_space (*space)(void *arg, uint64_t bytes);
+    /* Completes a hint that has its digest and size, for value_set_write. False, or NULL: there is none. */
+    bool (*find_hint)(void *arg, struct value_hint *hint);
     void *arg;
 };
 enum sluice_status value_files_open(const struct value_files_options *options,
@@ -98,6 +107,8 @@ struct value_set *value_set_find(struct value_files *files, const struct buf *bo
 void value_set_release(struct value_set *self);
 /* How many bytes of a done set are in files. */
 uint32_t value_set_bytes(const struct value_set *self);
+/* Of a done set's part that has a place. */
+struct value_hint value_set_hint(const struct value_set *self, uint32_t part);
 
 /* Keeps the set while a start could need it to replay the entry. */
 enum sluice_status value_files_pin(struct value_set *set, const struct entry *entry) SLUICE_MUST_CHECK;

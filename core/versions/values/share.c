@@ -105,13 +105,43 @@ static bool file_holds(const struct value_device *device, struct value_span span
     return equal;
 }
 
+static struct value_recent *slot_of(const struct value_files *files, uint32_t digest)
+{
+    return &files->recent[digest % files->options.recent_slots];
+}
+
+struct value_hint value_set_hint(const struct value_set *self, uint32_t part)
+{
+    struct value_hint hint = {.span = self->parts[part].span, .digest = digest_of(&self->parts[part])};
+    pthread_mutex_lock(&self->files->mutex);
+    const struct value_recent *recent = slot_of(self->files, hint.digest);
+    const bool known = recent->place.file == hint.span.place.file && recent->place.offset == hint.span.place.offset;
+    hint.derived = self->derived && (known ? recent->derived : !atomic_load(&self->shared));
+    pthread_mutex_unlock(&self->files->mutex);
+    return hint;
+}
+
+/* Under the mutex, which it releases meanwhile. Brings back what the table has forgotten. */
+static void recall(struct value_files *files, uint32_t digest, uint32_t size)
+{
+    struct value_hint hint = {.span.size = size, .digest = digest};
+    pthread_mutex_unlock(&files->mutex);
+    const bool found = files->options.find_hint != NULL && files->options.find_hint(files->options.arg, &hint);
+    pthread_mutex_lock(&files->mutex);
+    if (found)
+        *slot_of(files, digest) = (struct value_recent){
+            .place = hint.span.place, .digest = digest, .size = size & INT32_MAX, .derived = hint.derived};
+}
+
 /* A replica that catches up can get the lambda's copy before the client's value. */
 static bool share_on_disk(struct value_set *set, struct value_part *part)
 {
     struct value_files *files = set->files;
     const uint32_t digest = digest_of(part);
     pthread_mutex_lock(&files->mutex);
-    struct value_recent *recent = &files->recent[digest % files->options.recent_slots];
+    struct value_recent *recent = slot_of(files, digest);
+    if (recent->digest != digest && set->lane == &files->lanes[VALUE_LANE_CALLER])
+        recall(files, digest, part->span.size);
     const struct value_span span = {recent->place, recent->size};
     const bool pinned = recent->digest == digest && span.size == part->span.size && (set->derived || recent->derived) &&
                         value__keep(files, span);
@@ -146,7 +176,7 @@ void value__remember(const struct value_set *set)
     for (const struct value_part *part = set->parts; part < set->parts + set->count; part++) {
         const struct value_place place = part->span.place;
         const uint32_t digest = digest_of(part);
-        struct value_recent *recent = &set->files->recent[digest % set->files->options.recent_slots];
+        struct value_recent *recent = slot_of(set->files, digest);
         if (place.file != 0 && (recent->place.file != place.file || recent->place.offset != place.offset))
             *recent = (struct value_recent){
                 .place = place, .digest = digest, .size = part->span.size & INT32_MAX, .derived = set->derived};

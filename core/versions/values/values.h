@@ -49,9 +49,11 @@ void values_entry_drop(struct store *store, uint32_t group, uint64_t revision);
 /* ---- batch.c: the index thread's writes. They stay pinned until the next values_publish. ---- */
 
 struct value_batch {
-    struct bytes sets;    /* struct value_set *, with a reference each */
-    size_t unsynced_from; /* the first one that values_sync has not seen */
-    struct bytes dropped; /* struct value_span */
+    struct bytes sets;       /* struct value_set *, with a reference each */
+    size_t unsynced_from;    /* the first one that values_sync has not seen */
+    struct bytes dropped;    /* struct value_span */
+    uint64_t hints_until_ns; /* see hints.h; 0: there are none */
+    bool hints_known;        /* this process has looked for stored ones */
 };
 
 /* Sets store->cold.values. */
