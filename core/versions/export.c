@@ -365,7 +365,9 @@ struct export_job *export_start_facts(struct exporter **exporter, struct version
     if (job == NULL)
         return NULL;
     job->each_fact = each;
-    job->run.facts.status = store__drain(versions->stored);
+    if (store__call(versions->stored, freeze_facts, job))
+        return job;
+    job->run.facts.status = SLUICE_MEMORY;
     freeze_facts(job);
     return job;
 }

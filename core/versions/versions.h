@@ -325,6 +325,9 @@ uint64_t versions_gaps(const struct versions *self);
  * off, by a crash too, had brought (durably, before a crash). It may be called again at any time. `anew`: what attempts
  * have brought does not count, and is to come again. */
 enum sluice_status versions_ingest_begin(struct versions *self, bool anew, uint64_t *position) SLUICE_MUST_CHECK;
+/* Before begin: names the cluster's generation. What attempts have brought in another one is discarded, since a forced
+ * recovery can lose committed entries. */
+enum sluice_status versions_ingest_generation(struct versions *self, uint32_t generation) SLUICE_MUST_CHECK;
 /* Without a store, begin first copies the index of what is here. This does that copying, about `steps` versions at a
  * time; AGAIN: there is more. Sweeps pause until it is done, or until an entry is applied, which undoes it. */
 enum sluice_status versions_ingest_prepare(struct versions *self, bool anew, uint64_t steps) SLUICE_MUST_CHECK;

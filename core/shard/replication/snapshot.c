@@ -14,6 +14,7 @@
 #include "core/shard/replication/replication__.h"
 #include "core/versions/dedup.h"
 #include "core/versions/export.h"
+#include "core/versions/step.h"
 #include "core/versions/survivors.h"
 
 #define CHUNKS_IN_FLIGHT 4u
@@ -216,13 +217,6 @@ static enum sluice_status send_run(struct replica *self, struct host__sending *s
     return SLUICE_OK;
 }
 
-static void end_reading(struct replica *self, struct host__sending *sending, enum sluice_status status)
-{
-    versions_read_as(self->versions, NULL);
-    if (status == SLUICE_AGAIN || sending->fetch != NULL)
-        versions_await(self->versions, &sending->fetch, status != SLUICE_AGAIN);
-}
-
 /* The reactor reads what only memory has, and a single entry at which a job is stuck. */
 static enum sluice_status gather_and_send(struct replica *self, struct host__sending *sending, uint64_t now)
 {
@@ -230,7 +224,10 @@ static enum sluice_status gather_and_send(struct replica *self, struct host__sen
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status =
         chunk__gather(self, sending->node, sending->end, sending->stuck == run.first ? 1 : EXPORT_ENTRIES_MAX, &run);
-    end_reading(self, sending, status);
+    if (!versions_step_end(self->versions, &sending->fetch) && status != SLUICE_AGAIN) {
+        run.next = run.first;
+        status = SLUICE_AGAIN;
+    }
     if ((status == SLUICE_BUSY || status == SLUICE_AGAIN) && run.next > run.first)
         status = SLUICE_OK; /* up to there; the one that can't be read yet is met again with the next chunk */
     if (status == SLUICE_OK)
@@ -382,7 +379,8 @@ static enum sluice_status send_survivors(struct replica *self, struct host__send
     if (status == SLUICE_OK)
         status = survivors_list(self->versions, &listing->after, machine_restored(self->machine)->last,
                                 most < PAGE_KEYS ? most : PAGE_KEYS, &message, &listing->last);
-    end_reading(self, sending, status);
+    if (!versions_step_end(self->versions, &sending->fetch))
+        status = SLUICE_AGAIN;
     if (status == SLUICE_OK) {
         send(self, sending, (struct slice){message.data, message.size}, NULL, now);
         listing->waits = true;

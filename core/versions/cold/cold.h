@@ -15,8 +15,8 @@
 /* One column family holds all, so that one memtable flush is one consistent prefix of everything that was written (its
  * C interface flushes column families one by one, which atomic_flush does not join). */
 /* clang-format off */
-/* Keys begin with their kind, then, but for 'V', the group as BE32. Big-endian numbers sort as they count; the
- * complement puts a key's newest version first.
+/* Keys begin with their kind, then, but for 'N' and 'V', the group as BE32. Big-endian numbers sort as they count;
+ * the complement puts a key's newest version first.
  *
  *  'E' revision BE64                            → the entry: header and body, as in the log; or (from
  *                                                 format 5) the header and a shorter block of one: packed/block.h
@@ -49,6 +49,7 @@
  *  'P'                                          → struct cold_progress: how far a snapshot has been taken in
  *  'R'                                          → the same: up to where compaction or a snapshot may have left
  *                                                 revisions out
+ *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 
@@ -91,8 +92,8 @@ struct cold_state {
 _Static_assert(sizeof(struct cold_state) == 32, "frozen layout");
 
 struct cold_progress {
-    uint32_t crc; /* CRC32C of what follows, the kind and the group */
-    uint32_t reserved;
+    uint32_t crc;        /* CRC32C of what follows, the kind and the group */
+    uint32_t generation; /* 'P': the cluster's. Earlier releases write 0, and ignore it. */
     uint64_t epoch;
     uint64_t revision;
 };

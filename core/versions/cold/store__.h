@@ -47,6 +47,8 @@ struct store_group {
     _Atomic uint64_t indexed;
     atomic_int sweep, floor_sweep; /* enum store_sweep */
     _Atomic uint64_t sweep_at_ns;  /* no pass begins before */
+    atomic_uint generation;        /* see store__generation */
+    bool generation_known;         /* the reactor's */
     /* Under the store's mutex. */
     uint64_t flushing; /* the flush under way covers up to here */
     uint64_t durable;
@@ -110,6 +112,7 @@ enum item_type {
     ITEM_ERASE,
     ITEM_CLOSE,
     ITEM_BARRIER,
+    ITEM_CALL,
     ITEM_TIDY,
     ITEM_FLUSH,
     ITEM_STOP
@@ -260,6 +263,7 @@ void store__dedup_encode(struct store *self, const struct store_group *group);
 enum sluice_status store__dedup_discard(struct store *self, const struct store_group *group) SLUICE_MUST_CHECK;
 /* store_ingest.c, for the index thread: what these items ask for. */
 void store__run_finish(struct store *self, const struct store_item *item);
+void store__run_call(const struct store_item *item);
 void store__run_discard(struct store *self, struct store_group *group);
 /* Unless it has to wait for the window. */
 void store__run_compact(struct store *self, struct store_group *group);

@@ -218,6 +218,8 @@ static void obey(struct store *self, struct store_item *item)
             store__run_compact(self, item->group);
     } else if (type == ITEM_SWEEP) {
         sweep(self, item);
+    } else if (type == ITEM_CALL) {
+        store__run_call(item);
     } else if (type == ITEM_CLOSE) {
         close_group(self, item->group);
     } else {

@@ -4,8 +4,58 @@
 
 #include "core/base/log/log.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/memory.h"
 
 #define COMPACT_BATCH 4096u
+
+/* Follows an ITEM_CALL. */
+struct item_call {
+    void (*call)(void *arg);
+    void *arg;
+};
+
+bool store__call(struct store_group *group, void (*call)(void *arg), void *arg)
+{
+    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(struct item_call));
+    if (item == NULL)
+        return false;
+    item->type = ITEM_CALL;
+    item->group = group;
+    *(struct item_call *)(void *)item->made = (struct item_call){call, arg};
+    const bool pushed = store__queue_now(group->store, item);
+    if (!pushed)
+        store__item_destroy(item);
+    return pushed;
+}
+
+void store__run_call(const struct store_item *item)
+{
+    const struct item_call *asked = (const void *)item->made;
+    asked->call(asked->arg);
+}
+
+/* The record was verified when the group was opened. If it cannot be read now, it is of no generation. */
+uint32_t store__generation(struct store_group *group)
+{
+    cold_key key;
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    struct cold_progress progress;
+    size_t size = 0;
+    if (group->generation_known)
+        return atomic_load(&group->generation);
+    const struct slice name = {key, cold__head(key, 'P', group->group)};
+    if (cold__get_short(&group->store->cold, name, stored, &size) != SLUICE_OK || size != sizeof(progress))
+        return UINT32_MAX;
+    memcpy(&progress, stored, sizeof(progress));
+    store__set_generation(group, progress.generation);
+    return progress.generation;
+}
+
+void store__set_generation(struct store_group *group, uint32_t generation)
+{
+    atomic_store(&group->generation, generation);
+    group->generation_known = true;
+}
 
 void store__run_finish(struct store *self, const struct store_item *item)
 {

@@ -242,6 +242,7 @@ void store__progress_encode(struct store *self, struct store_group *group, char 
 {
     cold_key key;
     struct cold_progress progress = {.epoch = group->epoch, .revision = revision};
+    progress.generation = kind == 'P' ? atomic_load(&group->generation) : 0;
     progress.crc = cold__progress_crc(&progress, kind, group->group);
     size_t size = cold__head(key, kind, group->group);
     rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&progress, sizeof(progress));
