@@ -1990,6 +1990,16 @@ paths:
                             skew_ms: {description: The node's wall clock minus the cluster's., type: integer}
                             lead_ms: {description: Cluster time minus the cluster's wall clock., type: integer}
                         rebuilding: {description: The node has lost data and does not vote in some shard yet., type: boolean}
+                        refill:
+                          description: Only while the node is being sent data that it lacks. Leaders of an earlier release do not report their part.
+                          type: object
+                          required: [shards, sent_bytes, left_bytes, bytes_per_second]
+                          properties:
+                            shards: {description: The number of shards in which it is behind., type: integer}
+                            sent_bytes: {description: By the present leaders., type: integer}
+                            left_bytes: {description: An estimate., type: integer}
+                            bytes_per_second: {type: integer}
+                            seconds_left: {description: An estimate. Absent while the node does not gain on the writes., type: integer}
                         generation: {description: The generation that its process belongs to., type: integer}
                         storage:
                           type: object

@@ -7,6 +7,7 @@
 
 #include "core/base/activity.h"
 #include "core/base/memory/buf.h"
+#include "core/shard/refill/refill.h"
 #include "core/shard/survey.h"
 
 struct node;
@@ -14,6 +15,7 @@ struct node;
 struct node_metrics_snapshot {
     uint64_t taken_ns; /* monotonic; 0: the reactor has not run yet */
     struct survey_report survey;
+    struct refill_report refills[PAIRS_NODES_MAX];
     struct host_figures host;
     struct wal_figures log;
     struct survey_budget index;

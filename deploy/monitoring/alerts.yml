@@ -75,7 +75,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.peer }} lacks {{ $value }} committed entries.
-          description: Check its disk and network, or raise --catch-up-rate.
+          description: Check its disk and network, and --catch-up-rate if that is set.
 
       - alert: SluiceWorkStalled
         expr: sum by (cluster, namespace, kind) (sluiced_stalled_activities) > 0
