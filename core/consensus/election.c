@@ -218,6 +218,9 @@ void election__tick(struct step *step)
         const struct pairs_peer *peer = &self->pairs->peers[self->leader];
         if (pairs_alive(self->pairs, self->leader, self->leader_incarnation, step->now)) {
             leader_lives(self);
+            /* A leader that is not wanted may drop its replica at any time, and its heartbeats would go on. */
+            if (self->wanted != 0 && (self->wanted & self->members.voters & paxos_mask(self->leader)) == 0)
+                follower__ask(step);
             return;
         }
         if (self->election_at_ns == 0) {

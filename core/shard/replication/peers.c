@@ -175,13 +175,35 @@ bool peers__take_paxos(struct replica *replica, uint16_t from, const uint8_t *bo
     return status != SLUICE_NOT_FOUND;
 }
 
+/* A follower trusts its leader for as long as that node's heartbeats arrive. A node without the replica leads under
+ * none of its earlier ballots again, and says so as leader__accepted does. */
+static void disclaim(struct host *self, uint16_t from, uint32_t group, const uint8_t *body, size_t size)
+{
+    struct peer_paxos asked;
+    if (size != sizeof(asked))
+        return;
+    memcpy(&asked, body, sizeof(asked));
+    if (asked.type != PAXOS_ACCEPTED || paxos_ballot_node(asked.ballot) != self->options.pairs.node)
+        return;
+    const struct peer_paxos reply = {.type = PAXOS_REJECT,
+                                     .epoch = asked.epoch,
+                                     .ballot = asked.ballot,
+                                     .incarnation = self->options.pairs.incarnation,
+                                     .peer_incarnation = asked.incarnation,
+                                     .instance = self->options.pairs.incarnation << PAXOS_INSTANCE_BITS,
+                                     .transfer = asked.ballot};
+    struct peer_header header = {.kind = PEER_PAXOS, .group = group};
+    struct slice parts[2] = {[1] = {&reply, sizeof(reply)}};
+    peers__send(self, from, &header, parts, 2);
+}
+
 static void receive_paxos(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
                           size_t size, struct buf *payload, bool direct)
 {
     struct replica *replica = host__replica(self, header->group);
     if (replica == NULL)
-        return; /* the map that creates the group has not come by yet */
-    if (direct)
+        disclaim(self, from, header->group, body, size);
+    else if (direct)
         (void)peers__take_paxos(replica, from, body, size, payload, PEERS__DIRECT);
     else
         defer__receive(replica, from, body, size, payload);
