@@ -1,6 +1,7 @@
 #include "node/activities.h"
 
 #include "client/large/collect.h"
+#include "core/cluster/healing/monitor.h"
 #include "core/lambda/activities.h"
 #include "core/shard/activities.h"
 #include "node/lambda/lambda_env.h"
@@ -36,6 +37,7 @@ void node_activities_sample(struct node *node, uint64_t now_ns)
     table->now_ns = now_ns;
     table->stall_ns = (node->options.stall_ms != 0 ? node->options.stall_ms : ACTIVITY_STALL_MS) * NS_PER_MS;
     host_sample_activities(node->host, table);
+    monitor_sample_activities(node->participant, table);
     if (node->mending != NULL)
         activities_note(table, (struct activity_sample){.kind = ACTIVITY_REPAIR, .shard = ACTIVITY_NO_SHARD},
                         "healthy peers and free disk space, to rebuild its corrupt database");

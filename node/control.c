@@ -5,10 +5,13 @@
 #include <string.h>
 
 #include "api/sluice_version.h"
+#include "core/cluster/healing/monitor.h"
+#include "core/versions/footprint.h"
 #include "core/versions/space.h"
 #include "node/activities.h"
 #include "node/node__.h"
 #include "protocol/map/generation.h"
+#include "protocol/map/pool_patch.h"
 
 static void send_map(struct node *self, struct node__subscriber *subscriber)
 {
@@ -161,12 +164,28 @@ static json_t *clock_json(struct node *self)
                      (json_int_t)(steady_lead_ns(steady) / (int64_t)NS_PER_MS));
 }
 
-static void reply_status(struct node *self, struct fabric_link *link, const struct wire_header *header)
+static void add_sizes(struct node *self, const json_t *groups)
+{
+    size_t i;
+    json_t *group;
+    json_array_foreach(groups, i, group)
+    {
+        uint64_t bytes = 0;
+        const uint32_t id = (uint32_t)json_integer_value(json_object_get(group, "id"));
+        if (footprint_of(&self->footprint, self->store, id, &bytes))
+            json_object_set_new(group, "stored_bytes", number_text(bytes));
+    }
+}
+
+static void reply_status(struct node *self, struct fabric_link *link, const struct wire_header *header,
+                         const void *body)
 {
     struct wal_figures log;
     json_t *groups = json_array();
     wal_figures(self->wal, &log);
     host_each_group(self->host, add_group, groups);
+    if (header->body_size == strlen(STATUS_WITH_SIZES) && memcmp(body, STATUS_WITH_SIZES, header->body_size) == 0)
+        add_sizes(self, groups);
     json_t *document = json_pack(
         "{s:i, s:o, s:I, s:o, s:{s:o, s:o, s:s, s:b}, s:o, s:{s:o, s:o, s:I, s:I}, s:o}", "node", (int)self->options.id,
         "incarnation", number_text(self->identity.incarnation), "uptime_ms",
@@ -180,6 +199,10 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
         (json_int_t)log.records, "shards", groups);
     json_object_set_new(json_object_get(document, "storage"), "min_free_bytes",
                         number_text(self->total_bytes / 100 * self->options.free_percent_min));
+    json_object_set_new(json_object_get(document, "storage"), "room_bytes", number_text(self->room_bytes));
+    const uint64_t after_ns = monitor_replace_after_ns(self->participant);
+    json_object_set_new(document, "replace_after_ms",
+                        after_ns == REPLACE_NEVER ? json_null() : json_integer((json_int_t)(after_ns / NS_PER_MS)));
     json_object_set_new(document, "generation", json_integer((json_int_t)generation_of(self->identity.incarnation)));
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
@@ -264,7 +287,7 @@ void control__request(void *arg, void *link, const struct wire_header *header, c
         subscribe(self, link, header);
         break;
     case WIRE_STATUS:
-        reply_status(self, link, header);
+        reply_status(self, link, header, body);
         break;
     case WIRE_TRANSFER:
         transfer(self, link, header, body);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/versions/footprint.h"
 #include "node/node__.h"
 
 static uint64_t env_monotonic(void *arg)
@@ -30,6 +31,12 @@ static enum sluice_status env_mend(void *arg, uint32_t group, uint64_t epoch)
 {
     struct node *self = arg;
     return wal_mend(self->wal, group, epoch);
+}
+
+static bool env_stored_bytes(void *arg, uint32_t group, uint64_t *bytes)
+{
+    struct node *self = arg;
+    return footprint_of(&self->footprint, self->store, group, bytes);
 }
 
 static const char *env_address(void *arg, unsigned index)
@@ -82,6 +89,7 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
                                           .life = self->identity.life,
                                           .survivors = self->identity.survivors,
                                           .host = self->host,
+                                          .replace_after_ns = self->options.replace_after_ns,
                                           .compute = self->options.compute,
                                           .labels = self->options.labels};
     const struct participant_env env = {
@@ -91,6 +99,7 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
         .versions = env_versions,
         .lost = env_lost,
         .mend = env_mend,
+        .stored_bytes = env_stored_bytes,
         .address = env_address,
         .bootstrap = env_bootstrap,
         .map_comes = env_map_comes,

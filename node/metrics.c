@@ -23,7 +23,8 @@ static uint64_t expected_nodes(const struct node *node)
     for (size_t i = 0; map == NULL && i < node->member_count; i++)
         mask |= paxos_mask(node->members[i].id);
     for (size_t i = 0; map != NULL && i < map->node_count; i++)
-        if (map->nodes[i].state == MAP_NODE_UP || map->nodes[i].state == MAP_NODE_DRAINING)
+        if (map->nodes[i].state == MAP_NODE_UP || map->nodes[i].state == MAP_NODE_DRAINING ||
+            map->nodes[i].absence == MAP_NODE_DEAD)
             mask |= paxos_mask(map->nodes[i].id);
     return mask;
 }

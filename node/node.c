@@ -15,6 +15,7 @@
 #include "core/base/memory/arena.h"
 #include "core/base/memory/prefault.h"
 #include "core/base/options/precheck.h"
+#include "core/versions/footprint.h"
 #include "node/check__.h"
 #include "node/node__.h"
 #include "node/preflight.h"
@@ -770,6 +771,7 @@ void node_destroy(struct node *self)
     clock_file_close(&self->clock_file, self->host);
     host_destroy(self->host);
     participant_destroy(self->participant);
+    footprint_destroy(self->footprint);
     if (self->store != NULL)
         store_close(self->store);
     while (self->subscribers != NULL) {

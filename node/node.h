@@ -70,6 +70,7 @@ struct node_options {
     char labels[LABELS_BYTES];  /* as labels_add makes them */
     uint64_t stall_ms;          /* without progress, until background work counts as stalled; 0: 30 s */
     uint64_t upload_keep_ms;    /* until chunks that no version has are collected; 0: one hour */
+    uint64_t replace_after_ns;  /* see struct participant_options */
     uint32_t root_shards;       /* of a cluster that this node founds; 0: 8 */
     uint64_t scrub_interval_ms; /* 0: only on request */
     uint64_t scrub_rate;        /* bytes per second; 0: no limit */

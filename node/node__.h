@@ -125,6 +125,8 @@ struct node {
     uint64_t submitted, ticket; /* to the log, and of it what is on the disk */
     uint64_t free_bytes, total_bytes;
     uint64_t space_early_ns; /* a busy node measures the disk again from then on */
+    uint64_t room_bytes;     /* until it refuses writes */
+    struct footprint *footprint;
     bool storage_full;
     bool damaged;                  /* there is something in the store that this node can't read */
     struct node__mending *mending; /* mend.c; NULL: there was nothing to mend */

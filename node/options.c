@@ -9,6 +9,8 @@
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "core/cluster/cluster.h"
+#include "core/cluster/healing/monitor.h"
+#include "protocol/duration.h"
 
 #define MIB            (UINT64_C(1) << 20)
 #define TIB            (UINT64_C(1) << 40)
@@ -60,6 +62,16 @@ static bool parse_role(void *settings, const char *text, char error[OPTION_ERROR
     bool compute = strcasecmp(text, "compute") == 0;
     options_of(settings)->compute = compute;
     return compute || strcasecmp(text, "storage") == 0 || option_refuse("storage or compute", text, error);
+}
+
+static bool parse_replace_after(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
+{
+    uint64_t ns = REPLACE_NEVER;
+    if (strcasecmp(text, "never") != 0 &&
+        (!duration_parse(text, DURATION_NEEDS_UNIT, &ns) || ns < NS_PER_S || ns > 366 * DAY_MS * NS_PER_MS))
+        return option_refuse("a duration from 1s to 366d with its unit, such as 15m, or never", text, error);
+    options_of(settings)->replace_after_ns = ns;
+    return true;
 }
 
 static bool parse_bootstrap(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
@@ -141,6 +153,9 @@ const struct option_row node_option_table[] = {
              " volume"},
     {.name = "cluster-name", .kind = OPTION_TEXT, .argument = "NAME", MEMBER(options.cluster_name),
      .help = "Name of a new cluster (default: sluice)"},
+    {.name = "replace-after", .kind = OPTION_CUSTOM, .argument = "DURATION", .parse = parse_replace_after,
+     .help = "Move the replicas of a node that has been absent this long to other nodes, or never (default: 15m; "
+             "never in a cluster that was founded below level 5)"},
     {.name = "root-shards", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.root_shards), .low = 1,
      .high = CLUSTER_POOL_SHARDS_MAX,
      .help = "Shards of a new cluster's root pool, 1 to 256; the same on all initial members, and fixed afterward "

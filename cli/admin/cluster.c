@@ -157,6 +157,12 @@ static void show_unready(const json_t *nodes)
         const char *error = json_string_value(json_object_get(node, "error"));
         if (error != NULL)
             printf("node %s does not respond: %s\n", cli_member(node, "id", scratch), error);
+        const char *absence = json_string_value(json_object_get(node, "absence"));
+        if (absence != NULL)
+            printf("node %s %s; see sluice doctor\n", cli_member(node, "id", scratch),
+                   strcmp(absence, "dead") == 0 ? "counts as dead" : "has returned after it counted as dead");
+        if (json_is_true(json_object_get(node, "low_space")))
+            printf("node %s is low on space, so new replicas avoid it\n", cli_member(node, "id", scratch));
     }
 }
 

@@ -217,13 +217,13 @@ static int pool_get(int argc, char **argv)
 
 /* --- put and set ------------------------------------------------------------------------------------------------- */
 
-#define CREATION_OPTIONS 4 /* the first rows, which `set` lacks */
+#define CREATION_OPTIONS 3 /* the first rows, which `set` lacks */
 static const struct argp_option put_options[] = {
     {"kind", OPTION_KIND, "KIND", 0,
      "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
     {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
-    {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
+    {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"selector", OPTION_SELECTOR, "SELECTOR", 0,
      "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
      "does not move the chunks of values over 64 MiB",
@@ -423,7 +423,8 @@ static int pool_put(int argc, char **argv)
         .doc =
             "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
             "It resets those that you omit, and says so; `sluice pool set` keeps them.\n"
-            "A pool's kind, shards, replicas and affinity cannot change. A new pool needs a PREFIX that has no "
+            "A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes its replicas. A new "
+            "pool needs a PREFIX that has no "
             "versions yet. A selector stays until you give another one, which moves the replicas.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
@@ -443,8 +444,11 @@ static int pool_set(int argc, char **argv)
         .args_doc = "PREFIX",
         .doc = "Changes the settings that you name in an existing pool, and keeps all others.\v"
                "0 removes a limit, and so does null in --policy.\n"
+               "After --replicas, the pool stays available while copies are added or dropped; `sluice cluster` shows "
+               "the progress.\n"
                "Examples:\n"
                "  sluice pool set farm/camera --lateness 2s\n"
+               "  sluice pool set farm/camera --replicas 5\n"
                "  sluice pool set farm/camera --ttl 0 --max-bytes 50GB\n"
                "  sluice pool set / --policy '{\"retention\": {\"count\": 100}}'\n" CLI_EXIT_DOC};
     return send_policy(&argp, argc, argv, true);

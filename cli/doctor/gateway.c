@@ -143,6 +143,7 @@ void doctor_check_cluster(struct findings *out, const struct cli_common *common)
         findings_pass(out, "gateway", "%s responds", common->url);
         doctor_check_shards(out, status, earlier);
         doctor_check_nodes(out, status);
+        doctor_check_replacement(out, status);
         doctor_check_domains(out, status);
         doctor_check_progress(out, status);
         check_list(out, common, "lambdas", doctor_check_lambdas);

@@ -46,6 +46,8 @@ void doctor_check_progress(struct findings *out, const json_t *status)
         reported = reported || activities != NULL;
         json_array_foreach(activities, k, activity)
         {
+            if (member_is(activity, "kind", "replacement"))
+                continue; /* replacement.c reports these at once */
             if (json_is_true(json_object_get(activity, "stalled")) && count_alike(activities, activity, k) == 0)
                 report(out, member_number(node, "id"), activity,
                        count_alike(activities, activity, json_array_size(activities)) - 1);

@@ -175,8 +175,8 @@ static json_t *activities_json(const struct job *job, const json_t *all)
 
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
-    static const char *const kept[] = {"uptime_ms",  "storage",   "peers", "figures", "log",    "generation",
-                                       "rebuilding", "not_ready", "clock", "devices", "version"};
+    static const char *const kept[] = {"uptime_ms",  "storage",   "peers", "figures", "log",     "generation",
+                                       "rebuilding", "not_ready", "clock", "devices", "version", "replace_after_ms"};
     json_t *addresses = json_array();
     const struct witness *witness = node->id < NODES_MAX ? self->by_node[node->id] : NULL;
     const json_t *told = witness == NULL ? NULL : witness->told->json;
@@ -191,6 +191,10 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
     if (linked(self, node->id))
         json_object_set_new(document, "transport", json_string(transport(self, node->id)));
     json_object_set_new(document, "membership", json_string(map_node_state_name(node->state)));
+    if (node->absence != MAP_NODE_PRESENT)
+        json_object_set_new(document, "absence", json_string(map_absence_name(node->absence)));
+    if (node->low_space)
+        json_object_set_new(document, "low_space", json_true());
     json_object_set_new(document, "role", json_string(map_role_name(node->compute)));
     json_object_set_new(document, "labels", labels_json(node->labels));
     json_object_set_new(document, "levels", json_pack("[i, i]", (int)node->level_min, (int)node->level_max));

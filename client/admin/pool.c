@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/pool_health__.h"
 #include "client/control__.h"
 #include "client/grants__.h"
 #include "client/objects/objects__.h"
@@ -18,6 +19,7 @@
 struct pool_job {
     struct job job;
     struct change change;
+    struct pool_health health;
     char *prefix;
     json_t *policy;
     bool force;
@@ -33,6 +35,7 @@ static void pool_deinit(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     orders__drop(&self->orders);
+    pool_health__deinit(&self->health);
     change__deinit(&self->change);
     json_decref(self->policy);
     free(self->prefix);
@@ -267,6 +270,17 @@ static void put_go(struct job *job)
         job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
+static void send_patch(struct job *job, json_t *health)
+{
+    struct pool_job *self = (struct pool_job *)job;
+    json_t *document = json_pack("{s:s, s:s, s:O, s:O*, s:O*}", "change", POOL_PATCH_CHANGE, "prefix", self->prefix,
+                                 "policy", self->policy, "targets", json_object_get(health, "targets"), "shards",
+                                 json_object_get(health, "shards"));
+    json_decref(health);
+    if (!change__send(&self->change, job, document, live))
+        job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
+}
+
 /* The map's own log merges the patch, so that concurrent patches do not undo each other. */
 static void patch_go(struct job *job)
 {
@@ -278,10 +292,10 @@ static void patch_go(struct job *job)
                 "changing part of a policy needs cluster level 5; finish upgrading the nodes, or put the whole policy");
         return;
     }
-    json_t *document =
-        json_pack("{s:s, s:s, s:O}", "change", POOL_PATCH_CHANGE, "prefix", self->prefix, "policy", self->policy);
-    if (!change__send(&self->change, job, document, live))
-        job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
+    if (json_object_get(self->policy, "replicas") != NULL)
+        pool_health__start(&self->health, job, send_patch);
+    else
+        send_patch(job, NULL);
 }
 
 /* --- Delete --- */

@@ -108,7 +108,8 @@ static void on_loaded(struct large__task *task)
         large__fail(task, SLUICE_INVALID, "the content type of a value over 64 MiB is limited to %u bytes",
                     SLUICE_LARGE_TYPE_BYTES_MAX);
     else if (large__place(task->base.client, self->put.key, self->put.key_size, place) != NULL ||
-             (record->until_ns == 0 && memcmp(place, task->upload.id, sizeof(place)) != 0))
+             (record->until_ns == 0 &&
+              !large__may_keep(task->base.client, self->put.key, self->put.key_size, task->upload.id)))
         large__fail(
             task, SLUICE_CONFLICT,
             "the kind, replicas or selector of the key's pool have changed since the upload began; start a new upload");

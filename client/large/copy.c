@@ -75,7 +75,7 @@ static void copy_large(struct large__task *task)
     const char *why = large__place(task->base.client, self->operation.key, self->operation.key_size, place);
     if (why != NULL)
         refuse(self, SLUICE_TOO_LARGE, "", why);
-    else if (memcmp(place, self->source.large->id, sizeof(place)) == 0)
+    else if (large__may_keep(task->base.client, self->operation.key, self->operation.key_size, self->source.large->id))
         derive__share(self);
     else if (self->write.idempotency_key != NULL)
         probe(self, on_probed_before_upload);

@@ -87,6 +87,20 @@ const char *large__place(const struct sluice_client *client, const char *key, si
     return NULL;
 }
 
+bool large__may_keep(const struct sluice_client *client, const char *key, size_t key_size, const char *id)
+{
+    char place[LARGE_PLACE_DIGITS], prefix[LARGE_POOL_BYTES];
+    if (large__place(client, key, key_size, place) != NULL)
+        return false;
+    if (memcmp(place, id, sizeof(place)) == 0)
+        return true;
+    (void)snprintf(prefix, sizeof(prefix), LARGE_POOL_PREFIX "%.8s", id);
+    const struct map_pool *own = map_pool_of(client->map, key, key_size);
+    const struct map_pool *chunks = map_pool_find(client->map, prefix, strlen(prefix));
+    return chunks != NULL && (own->former_replicas >> large_pool_replicas(prefix) & 1) != 0 &&
+           chunks->replicas >= own->replicas && strcmp(chunks->selector, own->selector) == 0;
+}
+
 static void on_pool(void *arg, const struct sluice_answer *answer)
 {
     if (answer->status == SLUICE_OK)

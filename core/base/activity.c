@@ -27,8 +27,9 @@ struct activity_entry {
 
 const char *activity_kind_name(enum activity_kind kind)
 {
-    static const char *const names[ACTIVITY_KINDS] = {"lambda",     "backfill", "timers", "retention", "expiry",
-                                                      "collection", "catch_up", "repair", "scrub"};
+    static const char *const names[ACTIVITY_KINDS] = {"lambda",      "backfill",   "timers",   "retention",
+                                                      "expiry",      "collection", "catch_up", "repair",
+                                                      "replacement", "shrink",     "scrub"};
     return names[kind];
 }
 

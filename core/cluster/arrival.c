@@ -65,7 +65,8 @@ void arrival__register(struct participant *self, uint64_t now)
         return;
     }
     const struct map_node *node = map_node_find(map, self->options.node);
-    if (node == NULL || node->state == MAP_NODE_GONE) {
+    const bool returns = node != NULL && node->absence == MAP_NODE_DEAD;
+    if (node == NULL || (node->state == MAP_NODE_GONE && !returns)) {
         self->register_at_ns = now + NS_PER_S; /* not a member yet, or not any more: only a new map can change that */
         return;
     }
@@ -74,7 +75,7 @@ void arrival__register(struct participant *self, uint64_t now)
         return;
     }
     const char *labels = self->options.labels == NULL ? "" : self->options.labels;
-    if (node->state != MAP_NODE_JOINING && node->incarnation == self->options.incarnation &&
+    if (!returns && node->state != MAP_NODE_JOINING && node->incarnation == self->options.incarnation &&
         node->level_max == MAP_LEVEL && (map->level < MAP_LEVEL_LABELS || strcmp(node->labels, labels) == 0)) {
         self->register_at_ns = UINT64_MAX; /* until another map says otherwise */
         return;
@@ -139,7 +140,7 @@ static void look_whether_settled(void *arg, const struct host_group_status *stat
                                                       (json_int_t)shard->epoch, "moving", moving, "members", members));
 }
 
-static bool anything_moves(const struct map *map)
+bool arrival__anything_moves(const struct map *map)
 {
     bool moves = map->group.moving != 0;
     for (size_t i = 0; !moves && i < map->shard_count; i++)
@@ -155,7 +156,7 @@ void arrival__settle(struct participant *self, const struct map *map, uint64_t n
     }
     struct settling settling = {.map = map, .shards = json_array()};
     self->settle_at_ns = UINT64_MAX;
-    if (!anything_moves(map)) {
+    if (!arrival__anything_moves(map)) {
         json_decref(settling.shards);
         return;
     }

@@ -7,6 +7,7 @@
 
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "core/cluster/healing/healing__.h"
 #include "core/cluster/quotas__.h"
 #include "protocol/map/mirror.h"
 #include "protocol/map/pool_patch.h"
@@ -85,6 +86,10 @@ static enum sluice_status dispatch(struct edit *edit)
         return membership__remove(edit);
     if (strcmp(name, "node_replace") == 0)
         return membership__replace(edit);
+    if (strcmp(name, "nodes_observed") == 0 && edit->next->level >= MAP_LEVEL_HEALING)
+        return healing__observed(edit);
+    if (strcmp(name, "replicas_replace") == 0 && edit->next->level >= MAP_LEVEL_HEALING)
+        return healing__replace(edit);
     if (strcmp(name, "cluster_recover") == 0)
         return change__recover(edit);
     if (strcmp(name, "shards_settled") == 0)

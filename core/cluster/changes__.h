@@ -85,8 +85,16 @@ enum sluice_status membership__remove(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__replace(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__settled(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status membership__admit(struct edit *edit) SLUICE_MUST_CHECK;
+/* Marks the draining and dead nodes that hold nothing as gone. */
+void membership__finish_drains(struct map *map);
 
 /* replicas.c: which nodes the map wants each shard on. */
+struct placement_shard;
+void replicas__take(const struct map_shard *shard, uint32_t wanted, struct placement_shard *out);
+/* False: more replicas would be on their way out than the map can name, and the shard is unchanged. */
+bool replicas__give(const struct map *map, const struct placement_shard *placement, struct map_shard *shard);
+/* Does the map group have a dead member, and a placement on nodes that are neither dead nor `silent`? */
+bool replicas__heal_group(const struct map *map, uint64_t silent, struct placement_shard *out);
 bool replicas__held(const struct map *map, uint16_t node);
 /* The nodes that replicas may be put on, as a mask. */
 uint64_t replicas__usable(const struct map *map);

@@ -170,6 +170,7 @@ static void on_greeting(struct participant *self, uint16_t from, const void *dat
         participant__fail(self, SLUICE_VERSION, words);
     }
     peer->greeted = true;
+    self->monitor.nodes[from].told = false;
     peer->level_max = greeting.level_max;
     peer->holds_map = greeting.holds_map != 0;
     peer->map_epoch = greeting.map_epoch;
@@ -232,6 +233,8 @@ bool participant_message(struct participant *self, uint16_t from, const void *da
         on_greeting(self, from, body, size);
     else if (header.kind == EXCHANGE_MAP)
         on_map(self, from, header.group, body, size);
+    else if (header.kind == EXCHANGE_HEALTH)
+        monitor__message(self, from, body, size);
     else if (header.kind == EXCHANGE_FULL)
         self->peers[from].full_until_ns = self->env.monotonic_ns(self->env.arg) + FULL_LASTS_NS;
     /* Another kind is of a later release, whose nodes use it among themselves. */

@@ -35,8 +35,11 @@ static void raise_level(struct map *map)
         if (map->nodes[i].state != MAP_NODE_GONE && map->nodes[i].state != MAP_NODE_JOINING &&
             map->nodes[i].level_max < level)
             level = map->nodes[i].level_max;
-    if (level > map->level && level <= UINT16_MAX)
-        map->level = level;
+    if (level <= map->level || level > UINT16_MAX)
+        return;
+    if (map->level == 1 && level >= MAP_LEVEL_HEALING)
+        map->heals_by_default = true;
+    map->level = level;
 }
 
 /* A node that does not say what it understands is of the first release. False: it does not understand the cluster. */
@@ -61,11 +64,15 @@ static bool level_understood(struct edit *edit, uint64_t node, uint16_t *low, ui
 /* ---- Gone ---- */
 
 /* A node that is to go and holds nothing any more has gone. It may have been the last one of an older release. */
-static void finish_drains(struct map *map)
+void membership__finish_drains(struct map *map)
 {
-    for (size_t i = 0; i < map->node_count; i++)
-        if (map->nodes[i].state == MAP_NODE_DRAINING && !replicas__held(map, map->nodes[i].id))
-            map->nodes[i].state = MAP_NODE_GONE;
+    for (size_t i = 0; i < map->node_count; i++) {
+        struct map_node *node = &map->nodes[i];
+        if (node->state == MAP_NODE_DRAINING)
+            node->absence = MAP_NODE_PRESENT; /* a node that an operator removes must not rejoin by itself */
+        if ((node->state == MAP_NODE_DRAINING || node->absence == MAP_NODE_DEAD) && !replicas__held(map, node->id))
+            node->state = MAP_NODE_GONE;
+    }
     raise_level(map);
 }
 
@@ -203,7 +210,8 @@ enum sluice_status membership__register(struct edit *edit)
         return SLUICE_OK;
     }
     struct map_node *node = node_of(map, id);
-    if (node == NULL || node->state == MAP_NODE_GONE) {
+    const bool returns = node != NULL && node->absence == MAP_NODE_DEAD;
+    if (node == NULL || (node->state == MAP_NODE_GONE && !returns)) {
         change__refuse(edit, SLUICE_NOT_FOUND,
                        node == NULL ? "node %llu is not a member of this cluster" : "node %llu was removed",
                        (unsigned long long)id);
@@ -217,7 +225,7 @@ enum sluice_status membership__register(struct edit *edit)
         return SLUICE_OK;
     bool arrives = node->state == MAP_NODE_JOINING, relabelled = take_labels(edit, node);
     const json_t *addresses = json_object_get(edit->document, "addresses");
-    if (!arrives && !relabelled && node->incarnation == incarnation && node->level_min == low &&
+    if (!arrives && !returns && !relabelled && node->incarnation == incarnation && node->level_min == low &&
         node->level_max == high && same_addresses(node, addresses)) {
         unchanged(edit);
         return SLUICE_OK;
@@ -225,7 +233,9 @@ enum sluice_status membership__register(struct edit *edit)
     node->incarnation = incarnation;
     node->level_min = low;
     node->level_max = high;
-    if (arrives)
+    if (returns)
+        node->absence = MAP_NODE_RETURNED;
+    if (arrives || returns)
         node->state = MAP_NODE_UP;
     raise_level(map);
     enum sluice_status status = set_addresses(node, addresses);
@@ -326,7 +336,8 @@ static struct map_node *declare(struct edit *edit, const char *field, enum sluic
     if (node->state == MAP_NODE_GONE) {
         node->state = MAP_NODE_JOINING;
         node->level_min = node->level_max = 1;
-        node->compute = false;
+        node->compute = node->low_space = false;
+        node->absence = MAP_NODE_PRESENT;
         node->labels[0] = '\0';
     }
     const json_t *addresses = json_object_get(edit->document, "addresses");
@@ -442,6 +453,11 @@ enum sluice_status membership__remove(struct edit *edit)
 {
     if (!level_reached(edit))
         return SLUICE_OK;
+    const struct map_node *replaced = gone(edit, "node");
+    if (replaced != NULL && replaced->absence == MAP_NODE_DEAD) {
+        node_of(edit->next, replaced->id)->absence = MAP_NODE_PRESENT;
+        return reply(edit, replaced, NULL);
+    }
     /* Whoever asks again, since the first answer was lost, hears of success as well. */
     if (gone(edit, "node") != NULL)
         return reply_unchanged(edit, gone(edit, "node"), NULL);
@@ -456,7 +472,7 @@ enum sluice_status membership__remove(struct edit *edit)
         for (uint64_t rest = nodes; rest != 0; rest &= rest - 1)
             node_of(edit->next, (uint64_t)__builtin_ctzll(rest))->state = MAP_NODE_DRAINING;
         status = node->compute && nodes == bit(node->id) ? SLUICE_OK : replicas__replan_without(edit, node->id, 0);
-        finish_drains(edit->next);
+        membership__finish_drains(edit->next);
     }
     return status != SLUICE_OK || edit->change->outcome != SLUICE_OK ? status : reply(edit, node, NULL);
 }
@@ -469,6 +485,8 @@ enum sluice_status membership__replace(struct edit *edit)
     uint64_t successor = 0;
     const struct map_node *before =
         change__number(json_object_get(edit->document, "new"), &successor) ? node_of(edit->next, successor) : NULL;
+    if (gone(edit, "old") != NULL && gone(edit, "old")->absence == MAP_NODE_DEAD)
+        node_of(edit->next, gone(edit, "old")->id)->state = MAP_NODE_DRAINING; /* the new node simply joins */
     if (gone(edit, "old") != NULL && before != NULL && before->state != MAP_NODE_GONE)
         return reply_unchanged(edit, before, gone(edit, "old"));
     const struct map_node *old = named(edit, "old");
@@ -498,7 +516,7 @@ enum sluice_status membership__replace(struct edit *edit)
         memcpy(new->labels, node_of(edit->next, old_id)->labels, sizeof(new->labels));
     node_of(edit->next, old_id)->state = MAP_NODE_DRAINING;
     status = had_places ? replicas__replan_without(edit, old_id, new_id) : SLUICE_OK;
-    finish_drains(edit->next);
+    membership__finish_drains(edit->next);
     if (status != SLUICE_OK || edit->change->outcome != SLUICE_OK)
         return status;
     return reply(edit, node_of(edit->next, new_id), node_of(edit->next, old_id));
@@ -521,6 +539,9 @@ static bool settle(struct map *map, const json_t *item)
         return false; /* something else is wanted by now */
     shard->moving = 0;
     shard->leaving_count = 0;
+    shard->shrinking = false;
+    for (size_t i = 0; i < shard->replica_count; i++)
+        shard->replicas[i].reserved_bytes = 0;
     return true;
 }
 
@@ -533,7 +554,7 @@ enum sluice_status membership__settled(struct edit *edit)
     {
         any = settle(edit->next, item) || any;
     }
-    finish_drains(edit->next);
+    membership__finish_drains(edit->next);
     if (!any)
         unchanged(edit);
     return SLUICE_OK;

@@ -149,8 +149,10 @@ void participant_tick(struct participant *self, bool leads, enum participant_dis
     if (disk == PARTICIPANT_DAMAGED && self->disk != disk)
         self->lead_at_ns = 0; /* somebody may be waiting for it */
     self->disk = disk;
-    if (now >= self->lead_at_ns && leads)
+    if (now >= self->lead_at_ns && leads) {
+        monitor__tick(self, map, now);
         arrival__offer_leads(self, map, now);
+    }
 }
 
 static uint64_t earlier(uint64_t a, uint64_t b)
@@ -221,7 +223,8 @@ const char *participant_unready(const struct participant *self, bool was_ready)
     if (found.lagging)
         return "a replica has not caught up yet";
     /* A node that was removed has nothing to wait for. */
-    if (own != NULL && own->state != MAP_NODE_GONE && own->incarnation != self->options.incarnation)
+    if (own != NULL && (own->state != MAP_NODE_GONE || own->absence == MAP_NODE_DEAD) &&
+        own->incarnation != self->options.incarnation)
         return "the cluster map does not name this process yet";
     return NULL;
 }

@@ -34,6 +34,8 @@ struct participant_env {
     /* May the log have lost something of the group, and: it says so no more. */
     bool (*lost)(void *arg, uint32_t group);
     enum sluice_status (*mend)(void *arg, uint32_t group, uint64_t epoch);
+    /* About how much disk space this node's replica of the shard takes. False: ask again later. */
+    bool (*stored_bytes)(void *arg, uint32_t group, uint64_t *bytes);
     /* Where others reach this node, borrowed; NULL beyond the last. */
     const char *(*address)(void *arg, unsigned index);
     /* The first change of a fresh cluster: heap text. */
@@ -60,6 +62,8 @@ struct participant_options {
     struct host *host;  /* outlives the participant */
     bool compute;       /* see struct map_node */
     const char *labels; /* canonical, and outlive the participant; NULL: none */
+    /* The absence after which a node is replaced; 0: the cluster's default; UINT64_MAX: never. */
+    uint64_t replace_after_ns;
 };
 
 enum sluice_status participant_create(const struct participant_options *options, const struct participant_env *env,

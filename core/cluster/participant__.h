@@ -5,12 +5,14 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/cluster/healing/monitor.h"
 #include "core/cluster/participant.h"
 #include "core/shard/replication/peer.h"
 
 #define PARTICIPANT_NODES PAIRS_NODES_MAX
 
 #define EXCHANGE_DIRECTORY (PEER_KIND_NODE + 16) /* directory.c */
+#define EXCHANGE_HEALTH    (PEER_KIND_NODE + 24) /* healing/monitor.c */
 
 /* Another node, as this one knows it. */
 struct participant__peer {
@@ -62,6 +64,7 @@ struct participant {
     uint64_t mark_at_ns, applied_at_mark;
     enum participant_disk disk;
     bool failed;
+    struct monitor monitor;
 };
 
 void participant__fail(struct participant *self, enum sluice_status status, const char *what);
@@ -85,6 +88,7 @@ void residence__erase_left(struct participant *self, const struct map *map, uint
 
 /* arrival.c: what this node tells the map, and whom it lets lead. */
 void arrival__register(struct participant *self, uint64_t now);
+bool arrival__anything_moves(const struct map *map);
 void arrival__settle(struct participant *self, const struct map *map, uint64_t now);
 void arrival__offer_leads(struct participant *self, const struct map *map, uint64_t now);
 

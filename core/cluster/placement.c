@@ -28,10 +28,15 @@ uint64_t placement_nodes(const struct placement_shard *shard)
     return mask_of(shard);
 }
 
-/* Is node `a` a worse place than `b` for a replica beside those on `others`: more crowded, or else more loaded? */
+/* Is node `a` a worse place than `b` for a replica beside those on `others`? */
 static bool worse(const struct loads *loads, uint64_t others, unsigned a, unsigned b)
 {
     unsigned at_a = topology_crowding(loads->topology, a, others), at_b = topology_crowding(loads->topology, b, others);
+    const uint64_t dead = loads->topology->dead, low = loads->topology->low_space;
+    if (in(dead, a) != in(dead, b))
+        return in(dead, a);
+    if (at_a == at_b && in(low, a) != in(low, b))
+        return in(low, a);
     return at_a != at_b ? at_a > at_b : loads->replicas[a] > loads->replicas[b];
 }
 
@@ -101,7 +106,7 @@ static bool separate(uint64_t usable, struct placement_shard *shard, struct load
             continue;
         uint64_t others = all & ~(UINT64_C(1) << node);
         unsigned best = least(usable, others, loads, turn);
-        if (topology_crowding(loads->topology, best, others) < crowding) {
+        if (!in(loads->topology->dead, best) && topology_crowding(loads->topology, best, others) < crowding) {
             from = node;
             to = best;
         }
@@ -129,7 +134,7 @@ static uint64_t destinations(const struct topology *topology, const struct place
                              uint64_t candidates)
 {
     uint64_t all = mask_of(shard), others = all & ~(UINT64_C(1) << from), found = 0;
-    if (all == others)
+    if (all == others || (all & topology->dead) != 0)
         return 0;
     unsigned crowding = topology_crowding(topology, from, others);
     for (uint64_t rest = candidates & ~all; rest != 0; rest &= rest - 1)
@@ -172,16 +177,17 @@ static bool shares_domains(const struct topology *topology, uint64_t usable)
 static bool even_out(uint64_t usable, struct movable *movable, struct loads *loads)
 {
     uint64_t barred[PLACEMENT_NODES_MAX] = {0}; /* for each node, those that can take none of its replicas */
+    const uint64_t avoided = loads->topology->dead | loads->topology->low_space;
     bool moved = false;
     for (uint64_t donors = usable; donors != 0;) {
         unsigned low, high, unused;
         extremes(donors, loads->replicas, &unused, &high);
-        extremes(usable & ~barred[high], loads->replicas, &low, &unused);
+        extremes(usable & ~avoided & ~barred[high], loads->replicas, &low, &unused);
         if (low == 0 || loads->replicas[high] <= loads->replicas[low] + 1) {
             donors &= ~(UINT64_C(1) << high);
         } else if (move_any(movable, high, low, loads)) {
             moved = true;
-        } else if (shares_domains(loads->topology, usable)) {
+        } else if (avoided != 0 || shares_domains(loads->topology, usable)) {
             barred[high] = usable;
             for (size_t i = 0; i < movable->count; i++)
                 barred[high] &= ~destinations(loads->topology, &movable->shards[i], high, barred[high]);
@@ -273,5 +279,5 @@ void placement_solve(const struct topology *topology, uint64_t usable, struct pl
     struct movable movable = {.shards = shards + first, .count = count - first};
     while (even_out(usable, &movable, &loads))
         continue;
-    spread_leaders(usable, shards, count, first, &loads);
+    spread_leaders(usable & ~topology->dead, shards, count, first, &loads);
 }

@@ -5,7 +5,10 @@
  * by reordering alone.
  *
  * Failure domains come before balance: a shard's replicas are spread as evenly as possible over zones, then over hosts,
- * and no move for balance makes that worse. */
+ * and no move for balance makes that worse.
+ *
+ * A dead node gets a replica only if no other node is left, and a node that is low on space only if the failure domains
+ * require it too. Both keep what they have: healing/ moves replicas off dead nodes. */
 #ifndef CLUSTER_PLACEMENT_H
 #define CLUSTER_PLACEMENT_H
 

@@ -7,6 +7,7 @@
 #include "core/base/text.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "core/cluster/healing/healing__.h"
 #include "core/cluster/quotas__.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
@@ -273,8 +274,15 @@ static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, c
     return set_lambda(pool, policy->delta_lambda);
 }
 
+/* A client that creates an internal pool cannot know that the pool has followed another one's count meanwhile. */
+static bool repeats_creation(const struct edit *edit, const struct map_pool *pool, const struct policy *policy)
+{
+    return edit->next->level >= MAP_LEVEL_HEALING && run_is_internal_pool(pool->prefix) &&
+           (pool->state == MAP_POOL_CREATING || policy->replicas == large_pool_replicas(pool->prefix));
+}
+
 /* What a pool is cannot be changed; how it is kept may. */
-static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, const struct policy *policy)
+static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, const struct policy *policy, bool patch)
 {
     const char *field = NULL;
     if (policy->has_kind && policy->kind != pool->kind)
@@ -283,26 +291,33 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
         field = "shards";
     else if (policy->has_affinity && (pool->affinity == NULL || strcmp(pool->affinity, policy->affinity) != 0))
         field = "affinity";
-    else if (policy->has_replicas && policy->replicas != pool->replicas)
-        field = "replicas";
     if (field != NULL) {
         change__refuse(edit, SLUICE_CONFLICT, "the pool's \"%s\" cannot be changed once it exists; make another pool",
                        field);
         return SLUICE_OK;
     }
+    const bool resizes =
+        policy->has_replicas && policy->replicas != pool->replicas && (patch || !repeats_creation(edit, pool, policy));
+    if (resizes && !patch) {
+        change__refuse(edit, SLUICE_CONFLICT,
+                       "the pool's \"replicas\" cannot be changed by a put; use sluice pool set --replicas, or PATCH");
+        return SLUICE_OK;
+    }
     bool moves = policy->has_selector && strcmp(policy->selector, pool->selector) != 0;
-    if (moves && !selector_suffices(edit, policy->selector, pool->replicas))
+    if (moves && !selector_suffices(edit, policy->selector, resizes ? policy->replicas : pool->replicas))
         return SLUICE_OK;
     bool internal = run_is_internal_pool(pool->prefix);
-    if (internal && !keeps_internal_policy(pool, policy)) {
+    if (internal && (resizes || !keeps_internal_policy(pool, policy))) {
         change__refuse(edit, SLUICE_FORBIDDEN, "of a pool below _sluice/, only the selector can be changed");
         return SLUICE_OK;
     }
     enum sluice_status status = internal ? SLUICE_OK : set_policy(edit, pool, policy);
-    if (status == SLUICE_OK && moves) {
+    if (moves)
         memcpy(pool->selector, policy->selector, sizeof(pool->selector));
+    if (resizes)
+        healing__resize(edit, pool, (uint32_t)policy->replicas);
+    if (status == SLUICE_OK && moves && edit->change->outcome == SLUICE_OK)
         status = replicas__replan(edit);
-    }
     return status != SLUICE_OK ? status : pool_reply(edit, pool, false);
 }
 
@@ -342,7 +357,7 @@ enum sluice_status change__pool_begin(struct edit *edit)
     if (!policy_fits(edit, &policy, pool != NULL ? pool->kind : policy.kind))
         return SLUICE_OK;
     if (pool != NULL)
-        return pool_again(edit, pool, &policy);
+        return pool_again(edit, pool, &policy, false);
     if (strncmp(prefix, "_sluice", 7) == 0 && !is_internal_pool(map, prefix, &policy) &&
         (prefix[7] == '/' || prefix[7] == '\0')) {
         change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are reserved for the store");
@@ -385,6 +400,8 @@ enum sluice_status change__pool_begin(struct edit *edit)
     if (pool->prefix == NULL || set_lambda(pool, policy.delta_lambda) != SLUICE_OK)
         return SLUICE_MEMORY;
     enum sluice_status status = change__add_shards(map, pool, at, (size_t)policy.shards);
+    if (status == SLUICE_OK && healing__raise_chunks(map, pool))
+        status = replicas__replan(edit);
     return status != SLUICE_OK ? status : pool_reply(edit, pool, true);
 }
 
@@ -449,7 +466,7 @@ enum sluice_status change__pool_patch(struct edit *edit)
     enum sluice_status status =
         json_object_update_recursive(merged, patch) == 0 && reset_nulls(merged) ? SLUICE_OK : SLUICE_MEMORY;
     if (status == SLUICE_OK && policy_read(edit, merged, &policy) && policy_fits(edit, &policy, pool->kind))
-        status = pool_again(edit, pool, &policy);
+        status = pool_again(edit, pool, &policy, true);
     json_decref(merged);
     return status;
 }
@@ -509,5 +526,7 @@ enum sluice_status change__pool_remove(struct edit *edit, bool abort_only)
     }
     enum sluice_status status = bench_is_pool(pool->prefix) ? SLUICE_OK : change__history_pool_removed(edit, pool);
     remove_pool(edit->next, pool);
+    if (edit->next->level >= MAP_LEVEL_HEALING)
+        membership__finish_drains(edit->next);
     return status;
 }

@@ -75,6 +75,8 @@ enum sluice_status change__recover(struct edit *edit)
             map->nodes[i].state = MAP_NODE_GONE;
         else if (map->nodes[i].state != MAP_NODE_GONE)
             map->nodes[i].state = MAP_NODE_UP;
+    for (size_t i = 0; i < map->node_count; i++)
+        map->nodes[i].absence = MAP_NODE_PRESENT;
     /* Only nodes that know this change take part in a recovery. */
     if (map->level < MAP_LEVEL_IDENTITY)
         map->level = MAP_LEVEL_IDENTITY;

@@ -42,10 +42,10 @@ bool replicas__labels_matter(const struct map *before, const struct map *map)
     struct topology old, new;
     topology_init(&old, before, replicas__usable(before));
     topology_init(&new, map, replicas__usable(map));
-    return memcmp(&old, &new, sizeof(old)) != 0;
+    return memcmp(&old, &new, offsetof(struct topology, dead)) != 0;
 }
 
-static void take_placement(const struct map_shard *shard, uint32_t wanted, struct placement_shard *out)
+void replicas__take(const struct map_shard *shard, uint32_t wanted, struct placement_shard *out)
 {
     *out = (struct placement_shard){.wanted = wanted, .count = (uint32_t)shard->replica_count};
     for (size_t i = 0; i < shard->replica_count; i++)
@@ -57,12 +57,11 @@ static struct placement_shard *placements_create(const struct map *map)
 {
     struct placement_shard *placements = calloc(map->shard_count + 1, sizeof(*placements));
     for (size_t i = 0; placements != NULL && i < map->shard_count; i++)
-        take_placement(&map->shards[i], map->pools[map->shards[i].pool].replicas, &placements[i]);
+        replicas__take(&map->shards[i], map->pools[map->shards[i].pool].replicas, &placements[i]);
     return placements;
 }
 
-/* False: more replicas would be on their way out than the map can name. */
-static bool give_placement(const struct map *map, const struct placement_shard *placement, struct map_shard *shard)
+bool replicas__give(const struct map *map, const struct placement_shard *placement, struct map_shard *shard)
 {
     struct map_shard before = *shard;
     shard->replica_count = placement->count;
@@ -77,8 +76,10 @@ static bool give_placement(const struct map *map, const struct placement_shard *
             i < before.replica_count ? &before.replicas[i] : &before.leaving[i - before.replica_count];
         if (map_replica_find(shard, old->node) != NULL)
             continue;
-        if (shard->leaving_count == MAP_REPLICAS_MAX)
+        if (shard->leaving_count == MAP_REPLICAS_MAX) {
+            *shard = before;
             return false;
+        }
         shard->leaving[shard->leaving_count++] = *old;
     }
     if (map_wanted(shard) != map_wanted(&before))
@@ -184,6 +185,8 @@ static void hand_over(struct placement_shard *placement, uint16_t old, uint16_t 
  */
 static void place_group(const struct topology *topology, uint64_t usable, struct placement_shard *group)
 {
+    if ((unsigned)__builtin_popcountll(usable & ~topology->dead) >= GROUP_FEW)
+        usable &= ~topology->dead;
     struct placement_shard many = *group;
     many.wanted = GROUP_MANY;
     placement_solve(topology, usable, &many, 1, 0);
@@ -193,14 +196,34 @@ static void place_group(const struct topology *topology, uint64_t usable, struct
         *group = many;
 }
 
+bool replicas__heal_group(const struct map *map, uint64_t silent, struct placement_shard *out)
+{
+    uint64_t dead = 0, running = 0;
+    for (size_t i = 0; i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if (node->absence == MAP_NODE_DEAD)
+            dead |= bit(node->id);
+        else if (node->state == MAP_NODE_UP && !node->compute)
+            running |= bit(node->id) & ~silent;
+    }
+    if ((map_wanted(&map->group) & dead) == 0 || (unsigned)__builtin_popcountll(running) < GROUP_FEW)
+        return false;
+    struct topology topology;
+    struct map_shard trial = map->group;
+    topology_init(&topology, map, running);
+    replicas__take(&map->group, GROUP_FEW, out);
+    place_group(&topology, running, out);
+    return replicas__give(map, out, &trial);
+}
+
 static void give_placements(struct edit *edit, const struct topology *topology, uint64_t usable,
                             struct placement_shard *placements)
 {
     struct map *map = edit->next;
-    bool good = give_placement(map, &placements[map->shard_count], &map->group);
+    bool good = replicas__give(map, &placements[map->shard_count], &map->group);
     for (size_t i = 0; good && i < map->shard_count; i++) {
         place_homeless(topology, usable, &placements[i]);
-        good = give_placement(map, &placements[i], &map->shards[i]);
+        good = replicas__give(map, &placements[i], &map->shards[i]);
     }
     if (!good)
         change__refuse(edit, SLUICE_CONFLICT,
@@ -216,7 +239,7 @@ enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uin
     if (placements == NULL)
         return SLUICE_MEMORY;
     struct placement_shard *group = &placements[map->shard_count];
-    take_placement(&map->group, GROUP_FEW, group);
+    replicas__take(&map->group, GROUP_FEW, group);
     for (size_t i = 0; new != 0 && i <= map->shard_count; i++)
         hand_over(&placements[i], old, new);
     struct topology topology;

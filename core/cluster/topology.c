@@ -28,6 +28,8 @@ void topology_init(struct topology *self, const struct map *map, uint64_t nodes)
             continue;
         labels_get(node->labels, LABEL_ZONE, locations[node->id].zone);
         labels_get(node->labels, LABEL_HOST, locations[node->id].host);
+        self->dead |= (uint64_t)(node->absence == MAP_NODE_DEAD) << node->id;
+        self->low_space |= (uint64_t)node->low_space << node->id;
     }
     for (unsigned a = 1; a < TOPOLOGY_NODES_MAX; a++)
         for (unsigned b = 1; b < TOPOLOGY_NODES_MAX; b++) {

@@ -11,6 +11,7 @@
 struct topology {
     uint64_t zone[TOPOLOGY_NODES_MAX];
     uint64_t host[TOPOLOGY_NODES_MAX];
+    uint64_t dead, low_space; /* masks of the nodes that new replicas should avoid */
 };
 
 /* Covers the nodes in the mask `nodes`. A node without a label shares that domain with no other. Below

@@ -242,6 +242,11 @@ const char *map_role_name(bool compute)
     return compute ? "compute" : "storage";
 }
 
+const char *map_absence_name(enum map_node_absence absence)
+{
+    return absence == MAP_NODE_DEAD ? "dead" : absence == MAP_NODE_RETURNED ? "returned" : NULL;
+}
+
 const char *map_node_state_name(enum map_node_state state)
 {
     static const char *const names[] = {"up", "joining", "draining", "gone"};

@@ -46,6 +46,8 @@ struct map_mirror; /* see mirror.h */
 #define MAP_LEVEL_EXPIRY MAP_LEVEL_IDENTITY
 /* Below this level a lambda that crashed a node is disabled without a word why. */
 #define MAP_LEVEL_CRASHED 3u
+/* From this level on dead nodes are replaced, placement knows of free space, and a pool's replica count can change. */
+#define MAP_LEVEL_HEALING 5u
 
 enum map_pool_kind { MAP_POOL_PERSISTENT, MAP_POOL_VOLATILE, MAP_POOL_TRIGGER };
 enum map_pool_state { MAP_POOL_LIVE, MAP_POOL_CREATING, MAP_POOL_DELETING };
@@ -53,6 +55,10 @@ enum map_pool_state { MAP_POOL_LIVE, MAP_POOL_CREATING, MAP_POOL_DELETING };
 /* Joining: declared, has not registered yet. Draining: its replicas move away. Gone: holds nothing, may be forgotten.
  */
 enum map_node_state { MAP_NODE_UP, MAP_NODE_JOINING, MAP_NODE_DRAINING, MAP_NODE_GONE };
+
+/* Dead: absent for so long that its replicas move away; it becomes MAP_NODE_GONE once it has none, but may register
+ * again. Returned: it has done so, and has not got its share of the replicas back yet. */
+enum map_node_absence { MAP_NODE_PRESENT, MAP_NODE_DEAD, MAP_NODE_RETURNED };
 
 struct map_node {
     uint16_t id;
@@ -63,6 +69,8 @@ struct map_node {
     size_t address_count;
     bool compute;              /* it never holds a replica, and counts toward no majority */
     char labels[LABELS_BYTES]; /* as its process gave them last */
+    bool low_space;            /* compared with the other nodes */
+    enum map_node_absence absence;
 };
 
 struct map_replica {
@@ -71,6 +79,7 @@ struct map_replica {
     /* 0: of those that the shard began with. Else the map's epoch that placed it here: it starts without members and is
      * taught. */
     uint64_t since;
+    uint64_t reserved_bytes; /* of its node's disk, until the move that fills it is complete */
 };
 
 struct map_shard {
@@ -84,6 +93,7 @@ struct map_shard {
     uint64_t founders; /* mask of the nodes that the shard, in this epoch, began with */
     uint64_t moving;   /* the epoch of the map that wants this, until the log's members are known to be it; then 0 */
     size_t pool;       /* index into pools */
+    bool shrinking;    /* the move reduces its copies, so the leader verifies its own first */
 };
 
 struct map_pool {
@@ -109,6 +119,8 @@ struct map_pool {
     uint64_t history;    /* not 0: its keys may have had versions in an enclosing pool before this time */
     uint64_t removed_ns; /* the last removal of a pool that held its keys before it did; 0: none */
     bool had_retention;  /* under an earlier policy */
+    /* 1 << N for each earlier replica count N under which it may have stored chunks; see large.h. */
+    uint32_t former_replicas;
 };
 
 struct map_watch {
@@ -209,6 +221,7 @@ struct map {
     size_t mirror_count;
     struct map_history history;
     struct map_recovery recovery;
+    bool heals_by_default; /* it was founded at MAP_LEVEL_HEALING or later */
 };
 
 /* Parses a document. INVALID with a sentence in `error` (256 bytes); VERSION where the format is newer. map_destroy
@@ -236,6 +249,8 @@ uint64_t map_loaders(const struct map *self, const char *selector);
 /* "storage" or "compute". */
 const char *map_role_name(bool compute);
 const char *map_node_state_name(enum map_node_state state);
+/* "dead", "returned", or NULL. */
+const char *map_absence_name(enum map_node_absence absence);
 bool map_pool_takes(const struct map_pool *pool, unsigned codec);
 /* {"codecs", "lambda", "chain"}, as users and the document write it; NULL where the pool says nothing of deltas, or
  * without memory. The caller's. */

@@ -54,6 +54,10 @@ static json_t *format_nodes(const struct map *self)
             good = set(item, "role", json_string(map_role_name(true)));
         if (item != NULL && good && node->labels[0] != '\0')
             good = set(item, "labels", json_string(node->labels));
+        if (item != NULL && good && node->absence != MAP_NODE_PRESENT)
+            good = set(item, "absence", json_string(map_absence_name(node->absence)));
+        if (item != NULL && good && node->low_space)
+            good = set(item, "low_space", json_true());
         good = add(array, item) && good;
     }
     if (good)
@@ -109,6 +113,8 @@ static json_t *format_pools(const struct map *self)
                                         "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool),
                                         "selector", pool->selector[0] == '\0' ? NULL : pool->selector));
         good = good && time_unit_write(json_array_get(array, i), pool->event_time_unit_ns);
+        if (good && pool->former_replicas != 0)
+            good = set(json_array_get(array, i), "former_replicas", json_integer(pool->former_replicas));
         json_decref(shards);
     }
     if (good)
@@ -126,6 +132,8 @@ static json_t *format_replicas(const struct map_replica *replicas, size_t count)
             json_pack("{s:i, s:o}", "node", (int)replicas[i].node, "incarnation", number_text(replicas[i].incarnation));
         if (item != NULL && replicas[i].since != 0)
             good = set(item, "since", number_text(replicas[i].since));
+        if (item != NULL && good && replicas[i].reserved_bytes != 0)
+            good = set(item, "reserved_bytes", number_text(replicas[i].reserved_bytes));
         good = add(array, item) && good;
     }
     if (good)
@@ -159,6 +167,8 @@ static json_t *format_shard(const struct map_shard *shard)
         good = set(item, "founders", format_mask(shard->founders));
     if (good && shard->moving != 0)
         good = set(item, "moving", small_number(shard->moving));
+    if (good && shard->shrinking)
+        good = set(item, "shrinking", json_true());
     if (good)
         return item;
     json_decref(item);
@@ -295,6 +305,8 @@ char *map_format(const struct map *self)
         good = set(document, "recovery",
                    json_pack("{s:I, s:o, s:I}", "generation", (json_int_t)self->recovery.generation, "survivors",
                              number_text(self->recovery.survivors), "shard", (json_int_t)self->recovery.shard));
+    if (good && self->heals_by_default)
+        good = set(document, "heals_by_default", json_true());
     good = good && map__write_history(self, document);
     good = good && map__write_quotas(self, document) && map__write_mirrors(self, document);
     char *text = good ? json_dumps(document, JSON_COMPACT) : NULL;

@@ -149,6 +149,11 @@ static enum sluice_status read_node_state(const struct map__reading *reading, co
         return map__refuse(reading, "cluster map: node %u needs \"levels\", the lowest and the highest one", node->id);
     node->level_min = (uint16_t)low;
     node->level_max = (uint16_t)high;
+    node->low_space = json_is_true(json_object_get(item, "low_space"));
+    const char *absence = json_string_value(json_object_get(item, "absence"));
+    for (enum map_node_absence each = MAP_NODE_DEAD; absence != NULL && each <= MAP_NODE_RETURNED; each++)
+        if (strcmp(absence, map_absence_name(each)) == 0)
+            node->absence = each;
     return SLUICE_OK;
 }
 
@@ -285,6 +290,7 @@ static enum sluice_status read_policy(const struct map__reading *reading, const 
                            pool->prefix);
     enum sluice_status status = map__number_of(reading, item, "a pool", "replicas", 1, MAP_REPLICAS_MAX, &replicas);
     pool->replicas = (uint32_t)replicas;
+    pool->former_replicas = (uint8_t)json_integer_value(json_object_get(item, "former_replicas"));
     if (status == SLUICE_OK && affinity != NULL && !json_is_null(affinity))
         status = map__text_of(reading, item, "a pool", "affinity", WIRE_KEY_BYTES_MAX, &pool->affinity);
     if (status == SLUICE_OK)
@@ -359,7 +365,8 @@ static enum sluice_status read_replica(const struct map__reading *reading, const
     if (map_replica_find(shard, (uint16_t)node) != NULL)
         return map__refuse(reading, "cluster map: shard %u has two replicas on node %u", shard->id, (unsigned)node);
     replica->node = (uint16_t)node;
-    return optional_number(reading, entry, "a replica", "since", &replica->since);
+    status = optional_number(reading, entry, "a replica", "reserved_bytes", &replica->reserved_bytes);
+    return status != SLUICE_OK ? status : optional_number(reading, entry, "a replica", "since", &replica->since);
 }
 
 static enum sluice_status read_founders(const struct map__reading *reading, const json_t *item, struct map_shard *shard)
@@ -402,6 +409,7 @@ static enum sluice_status read_replicas(const struct map__reading *reading, cons
     }
     if (status == SLUICE_OK)
         status = optional_number(reading, item, "a shard", "moving", &shard->moving);
+    shard->shrinking = json_is_true(json_object_get(item, "shrinking"));
     return status == SLUICE_OK ? read_founders(reading, item, shard) : status;
 }
 
@@ -540,6 +548,7 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
     if (status == SLUICE_OK)
         status = optional_number(reading, document, "it", "level", &level);
     reading->map->level = level == 0 ? 1 : level > UINT32_MAX ? UINT32_MAX : (uint32_t)level;
+    reading->map->heals_by_default = json_is_true(json_object_get(document, "heals_by_default"));
     if (status == SLUICE_OK)
         status = read_cluster(reading, document);
     if (status == SLUICE_OK)

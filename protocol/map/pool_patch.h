@@ -4,5 +4,7 @@
 
 #define POOL_PATCH_CHANGE "pool_patch"
 #define POOL_PATCH_LEVEL  5u
+/* As the body of WIRE_STATUS, this adds "stored_bytes" to each shard, once the node has measured it. */
+#define STATUS_WITH_SIZES "sizes"
 
 #endif

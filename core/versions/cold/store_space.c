@@ -8,6 +8,7 @@
 
 #include "core/base/log/log.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/footprint.h"
 #include "core/versions/space.h"
 #include "core/versions/versions__.h"
 
@@ -172,20 +173,27 @@ bool store__has_upkeep_room(const struct store *self)
                                            FLUSH_RESERVE_BYTES / 2;
 }
 
+uint64_t store_table_bytes(const struct store *self, uint32_t group)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < COLD_KINDS; i++) {
+        cold_key from, to;
+        const size_t size = cold__head(from, cold_kinds[i], group);
+        (void)cold__head(to, cold_kinds[i], group + 1);
+        const char *const first = (const char *)from, *const last = (const char *)to;
+        uint64_t part = 0;
+        char *failure = NULL;
+        rocksdb_approximate_sizes(self->cold.db, 1, &first, &size, &last, &size, &part, &failure);
+        rocksdb_free(failure);
+        bytes += part;
+    }
+    return bytes;
+}
+
 uint64_t store__live_table_bytes(const struct store *self)
 {
     uint64_t bytes = 0;
     for (uint32_t group = 0; store_next_group(self, group, &group) && group < UINT32_MAX; group++)
-        for (size_t i = 0; i < COLD_KINDS; i++) {
-            cold_key from, to;
-            const size_t size = cold__head(from, cold_kinds[i], group);
-            (void)cold__head(to, cold_kinds[i], group + 1);
-            const char *const first = (const char *)from, *const last = (const char *)to;
-            uint64_t part = 0;
-            char *failure = NULL;
-            rocksdb_approximate_sizes(self->cold.db, 1, &first, &size, &last, &size, &part, &failure);
-            rocksdb_free(failure);
-            bytes += part;
-        }
+        bytes += store_table_bytes(self, group);
     return bytes;
 }
