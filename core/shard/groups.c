@@ -338,6 +338,8 @@ void group__destroy(struct replica *self)
     if (host->scrub != NULL)
         scrub__forget(self);
     send__drop_late(self);
+    versions_fetch_release(self->lookahead);
+    versions_fetch_release(self->searching);
     if (self->bodies != NULL)
         bodies__destroy(self);
     retain__deinit(self);

@@ -238,6 +238,8 @@ void host_transfer_all(struct host *self);
 /* Groups that this node leads. */
 uint32_t host_leads(const struct host *self);
 struct versions *host_group_versions(const struct host *self, uint32_t group);
+/* As versions_revision_after, without waiting for the disk. AGAIN: ask again in a later round. */
+enum sluice_status host_revision_after(struct host *self, uint32_t group, uint64_t time, uint64_t *out);
 /* The ballot under which this node holds an entry in memory; 0: it does not. */
 uint64_t host_entry_ballot(struct host *self, uint32_t group, uint64_t index);
 struct host_closed {

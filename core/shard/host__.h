@@ -86,10 +86,12 @@ struct replica {
     struct machine *machine; /* NULL for the map group */
     struct host__queued *queued;
     uint32_t queued_count, queued_capacity;
-    struct host__patches *patches; /* patches, from their arrival to their answer; NULL: none yet */
-    struct delivered *delivered;   /* see delivered.h; NULL: no write in flight asks for an early response */
-    struct bodies *bodies;         /* see bodies.h */
-    uint64_t small_write_ns;       /* monotonic: when the last write below large_bytes arrived; 0: never */
+    struct versions_fetch *lookahead; /* what the next entries wait for; see lookahead.h */
+    struct versions_fetch *searching; /* see host_revision_after */
+    struct host__patches *patches;    /* patches, from their arrival to their answer; NULL: none yet */
+    struct delivered *delivered;      /* see delivered.h; NULL: no write in flight asks for an early response */
+    struct bodies *bodies;            /* see bodies.h */
+    uint64_t small_write_ns;          /* monotonic: when the last write below large_bytes arrived; 0: never */
     struct host__waiting *waiting, **waiting_tail;
     struct host__reader *readers;
     struct host__reader *feeds;      /* the readers that are live feeds */

@@ -3,7 +3,7 @@
  * `struct versions` is one shard's history. Its hot part holds, in memory, every entry that the cold part does not have
  * yet, and as a cache what was recently written or read. Volatile pools have the hot part alone. `struct store` is the
  * cold part: one RocksDB a node for all shards, filled by an index thread behind the log's own segments (wal.h), its
- * own log off. All calls on `versions` are the reactor's; a read may wait for the disk. */
+ * own log off. All calls on `versions` are the reactor's; outside a step (step.h), a read may wait for the disk. */
 #ifndef VERSIONS_VERSIONS_H
 #define VERSIONS_VERSIONS_H
 
@@ -154,15 +154,13 @@ enum sluice_status versions_by_version(struct versions *self, struct slice key, 
 /* Puts of these keys are about to be applied, as after a start: what they follow is looked up for many at once, by
  * threads that this waits for, which puts the keys in order. Without it, or where it fails, each looks for itself. */
 void versions_learn(struct versions *self, struct slice *keys, uint32_t count);
-/* How the reads that follow take a value that only the store has and that is long (a MiB or more); the rest they take
- * as ever. NULL: whole, and while the reactor waits for the disk. */
+/* How the reads of a step take a value that only the store has and that is long (a MiB or more). */
 struct versions_manner {
     uint64_t offset, size; /* so much of it is enough: VERSION_PART says that no more has come. Size 0: the whole */
 };
 extern const struct versions_manner versions_patient; /* whole values */
-/* With a manner a read may answer AGAIN, versions_entry too: a thread is reading the value. versions_awaited gives what
- * to wait for, to be released once the read was asked again; until then the value is held. store_fd rings when it is
- * done. */
+/* Begins a step (step.h), in which any read may answer AGAIN, or (NULL) ends it. versions_awaited gives what to wait
+ * for, to be released once the step has been repeated. */
 void versions_read_as(struct versions *self, const struct versions_manner *manner);
 struct versions_fetch;
 struct versions_fetch *versions_awaited(struct versions *self);
