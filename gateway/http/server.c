@@ -326,11 +326,17 @@ static bool take_chunks(struct request *request, const char *data, size_t size)
     return status == SLUICE_OK;
 }
 
+/* Is the capacity of the body's buffer its Content-Length? */
+static bool body_is_sized(const struct request *request)
+{
+    return request->body.value != NULL && request->headers.transfer_encoding == NULL;
+}
+
 /* With a Content-Length, the value has exactly the body's size, and never moves. */
 static void read_rest_ahead(struct request *request)
 {
     const struct collect *body = &request->body;
-    if (body->value != NULL && request->peer->pair == NULL && request->headers.transfer_encoding == NULL)
+    if (body_is_sized(request) && request->peer->pair == NULL)
         read_ahead_begin(&request->server->read_ahead, &request->read_ahead, request->peer->fd,
                          sluice_value_data(body->value), body->size, body->capacity);
 }
@@ -358,8 +364,8 @@ static bool take_body(struct request *request, const char *data, size_t size)
     uint64_t limit =
         request->endpoint->body == BODY_VALUE ? request->call.service->options->value_bytes_max : request->body_limit;
     /* No retry could make room for it. */
-    const bool sized = request->body.value != NULL && request->headers.transfer_encoding == NULL;
-    if ((sized ? request->body.capacity : request->body_bytes) > request->call.service->options->memory_max) {
+    if ((body_is_sized(request) ? request->body.capacity : request->body_bytes) >
+        request->call.service->options->memory_max) {
         request->body_limit = request->call.service->options->memory_max;
         refuse_body(request, SLUICE_TOO_LARGE, NULL);
         return true;

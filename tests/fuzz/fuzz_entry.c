@@ -70,10 +70,10 @@ static void try_piece(const uint8_t *data, size_t size, bool repair)
         memcpy(value + value_size - 4, &crc, 4);
     }
     if (cold__piece_read(data, key_size, value, value_size, &piece) == SLUICE_OK) {
-        ASSERT(piece.size > 0 && piece.size <= COLD_PIECE_BYTES);
+        ASSERT(piece.size > 0);
         ASSERT((const uint8_t *)piece.data + piece.size + 4 == value + value_size);
     } else {
-        ASSERT(!repair || value_size <= 4 || value_size > COLD_PIECE_BYTES + 4);
+        ASSERT(!repair || value_size <= 4);
     }
     free(value);
 }

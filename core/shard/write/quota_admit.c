@@ -151,6 +151,7 @@ static void reserve(const struct replica *replica, const struct quota__account *
 struct verdict {
     enum sluice_status status; /* OK, BUSY or STORAGE_FULL */
     uint64_t *refused;         /* the counter of the limit that is exceeded */
+    struct quota__account *exceeded;
     char text[400];
 };
 
@@ -176,6 +177,7 @@ static void check_limit(struct verdict *verdict, struct quota__account *account,
         return;
     }
     verdict->status = SLUICE_STORAGE_FULL;
+    verdict->exceeded = account;
     verdict->refused = bytes ? &account->refused_bytes : &account->refused_objects;
     (void)snprintf(verdict->text, sizeof(verdict->text),
                    "the quota of %s allows %llu %s; %llu are in use and this write needs %llu more; %s, or have the "
@@ -201,54 +203,45 @@ static void check_account(struct verdict *verdict, const struct replica *replica
         check_limit(verdict, account, QUOTA_OBJECTS, used.objects, in_flight.objects);
 }
 
-bool quota__has_room(struct replica *replica, const struct wire_command *command)
+static struct demand check_command(struct replica *replica, const struct wire_command *command, struct verdict *verdict)
 {
     struct demand demand = {.replica = replica};
-    struct verdict verdict = {.status = SLUICE_OK};
-    demand_command(&demand, command);
+    verdict->status = SLUICE_OK;
+    if (machine_makes_versions(command))
+        demand_command(&demand, command);
     for (struct quota__account *account = demand.touched; account != NULL; account = account->touched_next) {
         account->touched = false;
-        check_account(&verdict, replica, account);
+        check_account(verdict, replica, account);
     }
-    return verdict.status == SLUICE_OK;
+    return demand;
 }
 
 /* A key that would have to be read from the disk counts as new. Only if that decides against the write, it is read. */
-static void demand_write(struct demand *self, const struct wire_command *command)
+static struct demand judge(struct replica *replica, const struct wire_command *command, struct verdict *verdict)
 {
-    struct versions *versions = self->replica->versions;
     struct versions_fetch *fetch = NULL;
-    struct verdict verdict;
-    (void)versions_step_begin(versions, NULL);
-    demand_command(self, command);
-    if (versions_step_end(versions, &fetch))
-        return;
+    (void)versions_step_begin(replica->versions, NULL);
+    const struct demand demand = check_command(replica, command, verdict);
+    const bool complete = versions_step_end(replica->versions, &fetch);
     versions_fetch_release(fetch);
-    verdict.status = SLUICE_OK;
-    for (struct quota__account *account = self->touched; account != NULL; account = account->touched_next)
-        check_account(&verdict, self->replica, account);
-    if (verdict.status == SLUICE_OK)
-        return;
-    for (; self->touched != NULL; self->touched = self->touched->touched_next)
-        self->touched->touched = false;
-    demand_command(self, command);
+    return complete || verdict->status == SLUICE_OK ? demand : check_command(replica, command, verdict);
+}
+
+bool quota__has_room(struct replica *replica, const struct wire_command *command)
+{
+    struct verdict verdict;
+    (void)judge(replica, command, &verdict);
+    return verdict.status == SLUICE_OK;
 }
 
 bool quota__refuses(struct replica *replica, void *link, const struct wire_header *header,
                     const struct wire_command *command)
 {
-    struct demand demand = {.replica = replica};
     struct verdict verdict;
-    verdict.status = SLUICE_OK;
-    if (machine_makes_versions(command))
-        demand_write(&demand, command);
-    for (struct quota__account *account = demand.touched; account != NULL; account = account->touched_next) {
-        account->touched = false;
-        check_account(&verdict, replica, account);
-        if (verdict.status == SLUICE_STORAGE_FULL && verdict.refused == &account->refused_bytes &&
-            wire_run_of(command) != NULL)
-            account->lambda_refused_ns = host__turn(replica->host);
-    }
+    const struct demand demand = judge(replica, command, &verdict);
+    const bool exceeded = verdict.status == SLUICE_STORAGE_FULL;
+    if (exceeded && verdict.refused == &verdict.exceeded->refused_bytes && wire_run_of(command) != NULL)
+        verdict.exceeded->lambda_refused_ns = host__turn(replica->host);
     if (verdict.status == SLUICE_OK) {
         for (const struct quota__account *account = demand.touched; account != NULL; account = account->touched_next)
             if (!demand.chunk)
@@ -263,7 +256,6 @@ bool quota__refuses(struct replica *replica, void *link, const struct wire_heade
                     "this node has not seen the latest quotas yet; nothing was applied, try again");
         return true;
     }
-    const bool exceeded = verdict.status == SLUICE_STORAGE_FULL;
     if (exceeded)
         (*verdict.refused)++;
     host_reply(replica->host, link, header, verdict.status, exceeded ? WIRE_FLAG_QUOTA : 0, verdict.text,

@@ -169,7 +169,7 @@ enum sluice_status cold__piece_read(const void *key, size_t key_size, const void
                                     struct slice *out)
 {
     uint32_t crc;
-    if (value_size <= sizeof(crc) || value_size > COLD_PIECE_BYTES + sizeof(crc))
+    if (value_size <= sizeof(crc))
         return SLUICE_CORRUPT;
     *out = (struct slice){value, value_size - sizeof(crc)};
     memcpy(&crc, (const uint8_t *)value + out->size, sizeof(crc));

@@ -21,7 +21,8 @@ static enum sluice_status piece_read(const struct cold *self, uint32_t group, ui
         return SLUICE_NOT_FOUND;
     struct slice bytes;
     const char *value = rocksdb_pinnableslice_value(found, &found_size);
-    bool whole = cold__piece_read(key, key_size, value, found_size, &bytes) == SLUICE_OK && bytes.size >= from + size;
+    bool whole = cold__piece_read(key, key_size, value, found_size, &bytes) == SLUICE_OK && bytes.size >= from + size &&
+                 bytes.size <= COLD_PIECE_BYTES;
     if (whole)
         memcpy(out, (const uint8_t *)bytes.data + from, size);
     rocksdb_pinnableslice_destroy(found);

@@ -234,6 +234,11 @@ struct store {
     uint64_t name_seed;
 };
 
+static inline bool store__failed(const struct store *self)
+{
+    return atomic_load(&self->error) != SLUICE_OK;
+}
+
 /* store.c. Under the mutex. */
 void store__unlink_group(struct store_group **list, const struct store_group *group);
 /* store_item.c */

@@ -36,11 +36,6 @@ void store__fail(struct store *self, enum sluice_status status)
     store__ring_news(self);
 }
 
-static bool failed(struct store *self)
-{
-    return atomic_load(&self->error) != SLUICE_OK;
-}
-
 /* Under the mutex: hands the flush thread its work. What it covers is settled here, by the thread that writes: all that
  * is readable now is in RocksDB's memory before the flush begins. */
 static void flush_begin(struct store *self)
@@ -68,7 +63,7 @@ void store__count_written(struct store *self, uint64_t bytes)
 void store__flush_now(struct store *self)
 {
     char *failure = NULL;
-    if (failed(self))
+    if (store__failed(self))
         return;
     rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
     rocksdb_flushoptions_set_wait(options, 1);
@@ -143,15 +138,15 @@ static void erase_group(struct store *self, uint32_t group)
 
 static void control(struct store *self, struct store_item *item)
 {
-    if (item->type == ITEM_ERASE && !failed(self))
+    if (item->type == ITEM_ERASE && !store__failed(self))
         erase_group(self, item->group->group);
-    else if (item->type == ITEM_FINISH && !failed(self))
+    else if (item->type == ITEM_FINISH && !store__failed(self))
         store__run_finish(self, item);
-    else if (item->type == ITEM_DISCARD && !failed(self))
+    else if (item->type == ITEM_DISCARD && !store__failed(self))
         store__run_discard(self, item->group);
-    else if (item->type == ITEM_REPAIR && !failed(self))
+    else if (item->type == ITEM_REPAIR && !store__failed(self))
         store__run_repair(self, item);
-    else if (item->type == ITEM_TIDY && !failed(self))
+    else if (item->type == ITEM_TIDY && !store__failed(self))
         tidy_all(self);
     if (item->group != NULL) /* the caller wants the group brought up to date */
         atomic_store(&item->group->sweep_at_ns, 0);
@@ -165,7 +160,7 @@ static void control(struct store *self, struct store_item *item)
         group->written = group->written_time = group->marked = group->highest = group->compacted = 0;
         group->news = false;
     }
-    if (item->type == ITEM_FINISH && !failed(self)) {
+    if (item->type == ITEM_FINISH && !store__failed(self)) {
         struct store_group *group = item->group;
         atomic_store(&group->indexed, item->upto);
         group->durable = group->flushing = item->upto;
@@ -183,7 +178,7 @@ static void control(struct store *self, struct store_item *item)
 
 static void close_group(struct store *self, struct store_group *group)
 {
-    if (group->erases && !failed(self))
+    if (group->erases && !store__failed(self))
         erase_group(self, group->group);
     pthread_mutex_lock(&self->mutex);
     store__unlink_group(&self->closing, group);
@@ -201,7 +196,7 @@ static void sweep(struct store *self, const struct store_item *item)
         memcmp(&asked->retention, &item->group->schedule.retention, sizeof(asked->retention)) != 0 ||
         item->group->oldest_time <= MAX(retention__time(&asked->retention), asked->retention.purged_time))
         store__window_write(self, item->group);
-    if (!failed(self))
+    if (!store__failed(self))
         store__run_sweep(self, item);
 }
 
@@ -214,7 +209,7 @@ static void obey(struct store *self, struct store_item *item)
     if (type == ITEM_COMPACT) {
         item->group->compact_upto = item->upto;
         item->group->compact_gaps = item->gaps;
-        if (!failed(self))
+        if (!store__failed(self))
             store__run_compact(self, item->group);
     } else if (type == ITEM_SWEEP) {
         sweep(self, item);
@@ -249,7 +244,7 @@ static void make_room(struct store *self, uint64_t entries, uint64_t bytes)
 static uint64_t due_ns(struct store *self)
 {
     const uint64_t window_ns = self->touched != NULL ? self->window_ends_ns : UINT64_MAX;
-    if (failed(self) || !cold__packs(&self->cold) || atomic_load(&self->damaged))
+    if (store__failed(self) || !cold__packs(&self->cold) || atomic_load(&self->damaged))
         return window_ns;
     const uint64_t merge_ns = merge_due_ns(self->packer);
     return MIN(MIN(window_ns, self->deferred_ns), MIN(self->packer->tidy_ns, merge_ns));
@@ -307,7 +302,7 @@ static bool load_records(struct store *self)
 {
     struct store_load *load = store__load_create(&self->cold);
     bool goes_on = true;
-    while (goes_on && load != NULL && !failed(self) && store__load_piece(load))
+    while (goes_on && load != NULL && !store__failed(self) && store__load_piece(load))
         goes_on = drain(self);
     store__load_destroy(load);
     atomic_store(&self->loaded, true);
@@ -377,7 +372,7 @@ static bool await_room(struct store *self)
         uint64_t total, free_bytes = self->free_bytes(self->path, &total);
         uint64_t needed = store__property(self, "rocksdb.cur-size-all-mem-tables") + FLUSH_ROOM_BYTES;
         bool stop = store__stopping(self);
-        bool full = total != 0 && free_bytes < needed && !failed(self);
+        bool full = total != 0 && free_bytes < needed && !store__failed(self);
         if (full && stop)
             return false;
         if (full != atomic_exchange(&self->full, full))
@@ -411,7 +406,7 @@ void *store__flush_run(void *arg)
         self->flush_runs = false;
         if (!room)
             break;
-        for (struct store_group *group = self->groups; group != NULL && !failed(self); group = group->next)
+        for (struct store_group *group = self->groups; group != NULL && !store__failed(self); group = group->next)
             if (group->flushing > group->durable) {
                 group->durable = group->flushing;
                 group->news = true;

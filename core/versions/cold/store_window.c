@@ -17,11 +17,6 @@
 /* A packed entry and each of its versions count as so many bytes toward a flush, which bounds the time of a replay. */
 #define REPLAY_BYTES 160u
 
-static bool failed(const struct store *self)
-{
-    return atomic_load(&self->error) != SLUICE_OK;
-}
-
 static uint64_t versions_of(const struct store_item *item)
 {
     return MAX(item->made_count, 1);
@@ -57,7 +52,7 @@ static uint64_t retire(struct store *self, struct store_item **list)
     while (*list != NULL) {
         struct store_item *item = *list;
         *list = store__next(item, STORE_HEAD_BYTES);
-        if (!failed(self))
+        if (!store__failed(self))
             store__records_written(self, item);
         self->window_versions -= versions_of(item);
         bytes += item->cost;
@@ -87,7 +82,7 @@ static uint64_t write_records(struct store *self)
     }
     (void)rocksdb_writebatch_data(self->batch, &size);
     span_cache_toggle(self->cold.blocks);
-    if (!failed(self))
+    if (!store__failed(self))
         rocksdb_write(self->cold.db, self->write_options, self->batch, &failure);
     span_cache_toggle(self->cold.blocks);
     if (failure != NULL)
@@ -112,7 +107,8 @@ static void write_touched(struct store *self)
     key_filter_maintain(self->cold.filter, &self->cold);
 
     pthread_mutex_lock(&self->mutex);
-    for (struct store_group *group = self->touched; group != NULL && !failed(self); group = group->next_touched) {
+    for (struct store_group *group = self->touched; group != NULL && !store__failed(self);
+         group = group->next_touched) {
         atomic_store(&group->indexed, group->written);
         group->news = true;
     }
@@ -122,10 +118,10 @@ static void write_touched(struct store *self)
 
     for (; self->touched != NULL; self->touched = self->touched->next_touched) {
         self->touched->touched = false;
-        if (!failed(self))
+        if (!store__failed(self))
             store__run_compact(self, self->touched);
     }
-    if (self->packs && !failed(self))
+    if (self->packs && !store__failed(self))
         merge_after_window(self, before - self->window_versions);
 }
 

@@ -61,8 +61,7 @@ uint64_t store_applied(const struct store *self, uint32_t group, uint64_t epoch)
 
 static bool usable(struct store *store)
 {
-    return store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_VALUES &&
-           atomic_load(&store->error) == SLUICE_OK;
+    return store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_VALUES && !store__failed(store);
 }
 
 static struct value_set **held_sets(const struct store *store, size_t *count)
@@ -224,6 +223,6 @@ void values_publish(struct store *store)
 
 void values_indexed(const struct store_group *group, uint64_t revision)
 {
-    if (group->store->cold.values != NULL && atomic_load(&group->store->error) == SLUICE_OK)
+    if (group->store->cold.values != NULL && !store__failed(group->store))
         value_files_unpin(group->store->cold.values, group->group, group->epoch, revision);
 }

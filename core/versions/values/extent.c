@@ -131,27 +131,19 @@ static enum sluice_status read_whole(const struct cold *cold, uint32_t group, ui
     return status;
 }
 
-/* A layout ends with a chunk's checksum, but holds all the rest of its entry and so can be longer than any chunk. */
-static bool parse_layout(struct slice key, struct slice record, struct value_layout *out)
-{
-    if (record.size < sizeof(uint32_t))
-        return false;
-    const struct slice encoded = {record.data, record.size - sizeof(uint32_t)};
-    return word_at(record, encoded.size) == cold__piece_crc(encoded.data, encoded.size, key.data, key.size) &&
-           value_layout_parse(encoded, out);
-}
-
 enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out)
 {
     cold_key name;
     struct found found;
     struct value_layout layout;
+    struct slice encoded;
     const struct slice key = {name, cold__piece_key(name, group, revision, VALUE_LAYOUT_PIECE)};
     enum sluice_status status = get(cold, key, &found);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? read_whole(cold, group, revision, from, size, out) : status;
-    if (parse_layout(key, found.record, &layout))
+    if (cold__piece_read(key.data, key.size, found.record.data, found.record.size, &encoded) == SLUICE_OK &&
+        value_layout_parse(encoded, &layout))
         status = value_layout_read(&layout, cold->values, from, size, out);
     else
         status = corrupt(group, revision);
