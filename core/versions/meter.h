@@ -2,8 +2,8 @@
  * latest version is no tombstone.
  *
  * New versions are added as they are applied. Nothing reports what retention removes, because reads follow its rules
- * before any sweep does. So whenever the rules have changed, a scan in bounded steps counts again, and replaces the
- * result when it ends. A meter stores nothing, and must be closed before a snapshot is installed. */
+ * before any sweep does. So whenever the rules have changed, a scan in bounded steps counts those parts of the prefix
+ * again that can have lost a version. A meter stores nothing, and must be closed before a snapshot is installed. */
 #ifndef VERSIONS_METER_H
 #define VERSIONS_METER_H
 
@@ -31,8 +31,6 @@ void meter_close(struct meter *self);
 /* False: `out` has only what the first scan has found so far. */
 bool meter_read(const struct meter *self, struct meter_usage *out);
 bool meter_wants_scan(const struct meter *self);
-/* How many versions the last scan examined, if little has changed since, so that the next one can wait. Else 0. */
-uint64_t meter_unchanged(const struct meter *self);
 /* Have writes added work for the scan that it has not made up for? It could then go on for ever. */
 bool meter_falls_behind(const struct meter *self);
 /* Examines about `steps` versions. After an error, the next call goes on at the same place. */

@@ -18,11 +18,6 @@
 #define SCAN_CALLS_MAX    32u
 #define FIRST_PAUSE_TIMES 3u
 #define LATER_PAUSE_TIMES 19u
-/* A large prefix that has changed little and is far from its limit rests between scans, for each of its versions. */
-#define REST_NS           (500 * NS_PER_US)
-#define REST_NS_MAX       (600 * NS_PER_S)
-#define REST_VERSIONS_MIN 4096u
-#define NEARLY_SHARE      8u /* within this part of the limit, a count that is too high could soon refuse writes */
 
 struct quota__account *quota__account_of(const struct host__quotas *self, const char *prefix, size_t size)
 {
@@ -205,17 +200,6 @@ static void report_send(struct host *host, struct report *report)
     report->count = 0;
 }
 
-static bool scan_is_due(const struct host *host, const struct quota__account *account, const struct quota__part *part)
-{
-    if (part->meter == NULL || !meter_wants_scan(part->meter))
-        return false;
-    const uint64_t now = host__turn(host), versions = meter_unchanged(part->meter) * account->part_count;
-    /* A new map may have shortened retention, which takes full effect after the minimum history. */
-    return versions < REST_VERSIONS_MIN || account->nearly_used ||
-           now < host->quotas->eager_until_ns + 2 * host->options.retain_kept_ns ||
-           now >= part->scanned_ns + MIN(versions * REST_NS, REST_NS_MAX);
-}
-
 static void look_at(struct host *host, const struct quota__account *account, struct quota__part *part, bool refresh,
                     struct report *report)
 {
@@ -227,7 +211,7 @@ static void look_at(struct host *host, const struct quota__account *account, str
                                  part->counted ? &part->reported : NULL);
     if (part->meter == NULL)
         return;
-    if (host->quotas->scan_ns == UINT64_MAX && scan_is_due(host, account, part))
+    if (host->quotas->scan_ns == UINT64_MAX && meter_wants_scan(part->meter))
         host->quotas->scan_ns = 0;
     bool counted = meter_read(part->meter, &usage);
     if (!refresh && counted == part->counted && usage.bytes == part->reported.bytes &&
@@ -258,10 +242,6 @@ static void look(struct host *host, uint64_t now)
         self->refresh_ns = now + (now < self->eager_until_ns ? EAGER_EVERY_NS : REFRESH_EVERY_NS);
     for (size_t i = 0; i < self->count; i++) {
         struct quota__account *account = &self->accounts[i];
-        const uint64_t limit = account->quota.limits[QUOTA_BYTES];
-        struct meter_usage used;
-        (void)quota__sum(account, &used);
-        account->nearly_used = limit != QUOTA_UNLIMITED && used.bytes >= limit - limit / NEARLY_SHARE;
         for (size_t k = 0; k < account->part_count; k++)
             look_at(host, account, &account->parts[k], refresh, &report);
     }
@@ -303,7 +283,7 @@ static struct quota__part *next_to_scan(struct host *host)
         const struct quota__account *account = &self->accounts[self->scan_account];
         while (self->scan_part < account->part_count) {
             struct quota__part *part = &account->parts[self->scan_part++];
-            if (scan_is_due(host, account, part))
+            if (part->meter != NULL && meter_wants_scan(part->meter))
                 return part;
         }
         self->scan_account = (self->scan_account + 1) % self->count;
@@ -333,7 +313,7 @@ static void scan(struct host *host)
             times = 1;
         else if (!part->counted && times > FIRST_PAUSE_TIMES)
             times = FIRST_PAUSE_TIMES;
-        part->scanned_ns = now = host__now(host);
+        now = host__now(host);
         self->scan_ns = now + (now - began) * times + NS_PER_US;
     }
     self->applied = UINT64_MAX; /* the next look reports the result */

@@ -19,7 +19,6 @@ struct quota__part {
     uint64_t epoch;
     struct meter_usage reported; /* last, by this node or another */
     struct meter *meter;         /* while this node leads the shard */
-    uint64_t scanned_ns;         /* monotonic: its last step of a scan */
     /* Writes join `newer`, whose revision keeps rising under load. It becomes `older` when that is released. */
     struct quota__reserved older, newer;
 };
@@ -30,7 +29,6 @@ struct quota__account {
     size_t part_count;
     uint64_t refused_bytes, refused_objects;
     uint64_t lambda_refused_ns; /* monotonic: when a lambda's write last exceeded the bytes; 0: never */
-    bool nearly_used;           /* its bytes, as of the last look */
     /* Of the write that is being examined. */
     struct quota__account *touched_next;
     bool touched;

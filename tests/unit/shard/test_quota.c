@@ -211,3 +211,24 @@ Test(quota, a_malformed_report_changes_nothing)
     expect_everywhere(0, 0);
     small_close();
 }
+
+Test(quota, a_large_quiet_prefix_is_counted_again_as_soon_as_retention_removes_a_version)
+{
+    struct versions_retention retention = {0};
+    const uint64_t count = 4000;
+    open_cluster(1);
+    small.nodes[1].host->options.retain_kept_ns = SMALL_MS;
+    small.shard = 1;
+    for (uint64_t i = 0; i < count; i++) {
+        small_send_write(1, &link, "farm/a", value, sizeof(value), 0);
+        small_run(i % 50 == 49 ? SMALL_MS : 0);
+    }
+    set_quota(0, "farm", 2 * count * VERSION_BYTES, QUOTA_UNLIMITED);
+    small_run(1100 * SMALL_MS);
+    expect_everywhere(count * VERSION_BYTES, 1);
+    versions_retention_rule(&retention, host_time(small.nodes[1].host), 1);
+    versions_retain(small_replica(1)->versions, &retention);
+    cr_assert_eq(change(1, "elsewhere", WIRE_PUT), SLUICE_OK);
+    expect_everywhere(VERSION_BYTES, 1);
+    small_close();
+}

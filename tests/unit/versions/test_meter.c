@@ -156,29 +156,63 @@ TWIN_TEST(meter, a_scan_goes_on_when_retention_removes_the_history_that_it_pause
     meter_close(meter);
 }
 
-TWIN_TEST(meter, a_scan_can_wait_only_while_little_changes)
+static void expect_as_new(struct twin *twin, struct meter *meter)
 {
-    uint64_t version = 0;
-    struct meter *meter = meter_open(twin->versions, slice_of("farm"), NULL);
-    while (version < 200)
-        twin_put(twin, "farm/cow", ++version, "moo");
-    cr_assert_eq(meter_unchanged(meter), 0);
-    (void)scanned(meter);
-    twin_put(twin, "farm/cow", ++version, "moo");
-    twin_keep_newest(twin, 200);
-    cr_assert_eq(meter_unchanged(meter), 200);
-    while (version < 210)
-        twin_put(twin, "farm/cow", ++version, "moo");
-    cr_assert_eq(meter_unchanged(meter), 0);
+    struct meter *fresh = meter_open(twin->versions, slice_of("farm"), NULL);
+    const struct meter_usage wanted = scanned(fresh);
+    expect(scanned(meter), 0, wanted.bytes, wanted.objects);
+    meter_close(fresh);
+}
 
-    twin_keep_newest(twin, 100);
-    (void)scanned(meter);
-    cr_assert_eq(meter_unchanged(meter), 0, "retention is removing much");
-    twin_keep_newest(twin, 100);
-    (void)scanned(meter);
-    cr_assert_eq(meter_unchanged(meter), 100);
-    const struct floor_mark mark = {.number = version, .revision = version, .time = twin->time};
-    cr_assert_eq(floors_put(twin->versions, slice_of("farm/cow"), &mark), SLUICE_OK);
-    cr_assert_eq(meter_unchanged(meter), 0);
+TWIN_TEST(meter, follows_rules_tombstones_and_purges_that_change_during_its_scans)
+{
+    struct model model = {0};
+    struct versions_retention retention = {0};
+    random_seed(&model.random, test_seed("meter"));
+    struct meter *meter = meter_open(twin->versions, slice_of("farm"), NULL);
+    for (int i = 0; i < WRITES; i++)
+        write_one(twin, &model);
+    for (uint64_t round = 1; round <= 40; round++) {
+        for (uint64_t left = random_below(&model.random, 4); left > 0; left--) {
+            cr_assert_eq(meter_scan(meter, 1 + (uint32_t)random_below(&model.random, 60)), SLUICE_OK);
+            write_one(twin, &model);
+        }
+        versions_retention_rule(&retention, twin->time, round < 20 ? 16 : 20);
+        if (round > 10) {
+            retention.purged_time = round < 35 ? round * 20 : twin->time - (40 - round) * 50;
+            versions_retention_rule(&retention, retention.purged_time, 1);
+        }
+        versions_retain(twin->versions, &retention);
+        if (round == 30) {
+            const struct floor_mark mark = {.number = model.latest[3], .revision = model.versions, .time = twin->time};
+            cr_assert_eq(floors_put(twin->versions, slice_of("farm/3"), &mark), SLUICE_OK);
+        }
+        if (round % 2 == 0)
+            expect_as_new(twin, meter);
+    }
     meter_close(meter);
+}
+
+Test(meter, a_cutoff_costs_little_among_many_keys_and_in_a_long_history)
+{
+    char key[32];
+    struct twin twin;
+    uint32_t calls = 0;
+    twin_open(&twin, TWIN_MEMORY);
+    for (uint32_t i = 1; i <= 3000; i++) {
+        (void)snprintf(key, sizeof(key), "farm/%u", i);
+        twin_put(&twin, key, 1, "");
+        twin_put(&twin, "farm/cow", i, "");
+    }
+    twin_keep_newest(&twin, 3000);
+    struct meter *meter = meter_open(twin.versions, slice_of("farm"), NULL);
+    expect(scanned(meter), 6000, 0, 3001);
+    twin_put(&twin, "farm/cow", 3001, "moo");
+    twin_keep_newest(&twin, 3000);
+    for (; meter_wants_scan(meter); calls++)
+        cr_assert_eq(meter_scan(meter, 32), SLUICE_OK);
+    cr_assert_leq(calls, 5);
+    expect(scanned(meter), 6000, 3, 3001);
+    meter_close(meter);
+    twin_close(&twin);
 }
