@@ -198,10 +198,12 @@ struct store {
     _Atomic uint64_t dropped_bytes;  /* by sweeps, since space was given back last */
     _Atomic uint64_t borrowed_bytes; /* see STORE_BORROWED_BYTES */
     uint64_t (*free_bytes)(const char *path, uint64_t *total);
-    atomic_bool damaged; /* see store_damaged */
-    atomic_bool full;    /* the flush thread waits for room */
-    atomic_uint format;  /* the store's, for the index thread */
-    atomic_bool loaded;  /* the record cache has got what it will of the index that the start found */
+    atomic_bool damaged;     /* a table is corrupt, so a compaction could fail */
+    atomic_bool values_lost; /* a value file is missing or short */
+    atomic_bool rests;       /* see store_rest */
+    atomic_bool full;        /* the flush thread waits for room */
+    atomic_uint format;      /* the store's, for the index thread */
+    atomic_bool loaded;      /* the record cache has got what it will of the index that the start found */
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
     bool reclaim_asked;

@@ -127,16 +127,14 @@ enum sluice_status store__set_aside(const char *path, char *error, size_t error_
 
 bool store_damaged(const struct store *self)
 {
-    return atomic_load_explicit(&self->damaged, memory_order_relaxed);
+    return atomic_load_explicit(&self->damaged, memory_order_relaxed) ||
+           atomic_load_explicit(&self->values_lost, memory_order_relaxed);
 }
 
 void store_rest(struct store *self)
 {
-    static const char *const key[] = {"disable_auto_compactions"}, *const value[] = {"true"};
-    char *failure = NULL;
-    rocksdb_set_options(self->cold.db, 1, key, value, &failure);
-    if (failure != NULL)
-        (void)cold__error(&self->cold, "stopping compactions", failure);
+    atomic_store(&self->rests, true);
+    store__measure_space(self);
 }
 
 void store_condemn(struct store *self, enum store_verdict verdict)

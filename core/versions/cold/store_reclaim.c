@@ -26,7 +26,7 @@
 #define EARLY_BYTES_MIN  (1u << 20)
 #define EARLY_PAUSE      3u /* times the duration of the last attempt */
 
-enum attempt { ATTEMPT_DONE, ATTEMPT_NO_ROOM, ATTEMPT_FAILED };
+enum attempt { ATTEMPT_DONE, ATTEMPT_NO_ROOM, ATTEMPT_FAILED, ATTEMPT_SKIPPED };
 
 static void pending_path(const struct store *self, char path[PATH_MAX])
 {
@@ -146,6 +146,8 @@ static enum attempt collect_values(struct store *self)
 static enum attempt compact(struct store *self, bool *compacted)
 {
     uint64_t before = file_bytes(self);
+    if (atomic_load(&self->damaged)) /* RocksDB would refuse all writes after it has met the corrupt table */
+        return ATTEMPT_SKIPPED;
     if (!*compacted) {
         if (room_beside(self, store__property(self, "rocksdb.live-sst-files-size")) == 0 &&
             room_beside(self, store__live_table_bytes(self) / 8 * 9) == 0)
@@ -269,9 +271,9 @@ static void *reclaim_run(void *arg)
         collect_unasked(self, &job);
     for (;;) {
         store__measure_space(self);
-        if (job.pending && clock_monotonic_ns() >= job.retry_at_ns && !atomic_load(&self->damaged))
+        if (job.pending && clock_monotonic_ns() >= job.retry_at_ns)
             work(self, &job);
-        else if (values_collection_due(self) && !atomic_load(&self->damaged))
+        else if (values_collection_due(self))
             collect_unasked(self, &job);
         request_early(self, &job);
         struct timespec until;

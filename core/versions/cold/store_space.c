@@ -114,7 +114,10 @@ bool store__tables_fit(const struct store *self)
  */
 static void pause_compactions(struct store *self, bool pause)
 {
-    if (pause == self->compactions_paused || atomic_load(&self->damaged)) /* see store_rest */
+    const bool only_values = atomic_load(&self->values_lost) && !atomic_load(&self->damaged);
+    const bool rests = atomic_load(&self->rests) && !only_values;
+    pause = pause || rests;
+    if (pause == self->compactions_paused)
         return;
     const char *const key[] = {"disable_auto_compactions"}, *const value[] = {pause ? "true" : "false"};
     char *failure = NULL;
@@ -123,7 +126,9 @@ static void pause_compactions(struct store *self, bool pause)
         (void)cold__error(&self->cold, "pausing or resuming compactions", failure);
     self->compactions_paused = pause;
     LOG_WARN("store", "%s",
-             pause ? "compactions are paused: the tables are larger than the free space" : "compactions resume");
+             rests   ? "compactions are paused: a table is corrupt"
+             : pause ? "compactions are paused: the tables are larger than the free space"
+                     : "compactions resume");
 }
 
 static void report_errors(struct store *self, uint64_t free_bytes)

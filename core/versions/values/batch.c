@@ -16,8 +16,8 @@ static enum value_space space_for(void *arg, uint64_t bytes)
     const uint64_t room = store__room(store, &total), needed = atomic_load(&store->reserve_bytes) + bytes;
     if (room < needed)
         return VALUE_SPACE_NONE;
-    if (store_damaged(store))
-        return VALUE_SPACE_TIGHT; /* nothing is collected then */
+    if (atomic_load(&store->damaged))
+        return VALUE_SPACE_TIGHT; /* collections may fail then */
     return room - needed < total / 8 + AMPLE_BYTES ? VALUE_SPACE_TIGHT : VALUE_SPACE_AMPLE;
 }
 

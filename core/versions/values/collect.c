@@ -18,11 +18,11 @@
 static void report_file(struct store *store, uint32_t number, enum sluice_status status)
 {
     char path[PATH_MAX];
-    if (atomic_load(&store->damaged))
+    if (atomic_load(&store->values_lost))
         return;
     values_path(path, store->path, number);
     LOG_ERROR("store", "%s is %s, and values are lost with it", path, status == SLUICE_RANGE ? "too short" : "missing");
-    atomic_store(&store->damaged, true);
+    atomic_store(&store->values_lost, true);
     store__ring_news(store);
 }
 

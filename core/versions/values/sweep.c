@@ -127,6 +127,7 @@ enum sluice_status value_sweep_mark(struct value_files *self, struct value_span 
     enum sluice_status status = SLUICE_NOT_FOUND;
     pthread_mutex_lock(&self->mutex);
     struct value_file *file = value__file(self, span.place.file);
+    self->last_number = MAX(self->last_number, span.place.file); /* no new file may pass for a missing one */
     if (file != NULL) {
         add_users(self, file, users);
         status = value__keep(self, span) ? SLUICE_OK : SLUICE_RANGE;

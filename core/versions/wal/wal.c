@@ -134,6 +134,7 @@ enum sluice_status wal_open(const struct wal_options *options,
     self->slice_bytes = options->slice_bytes == 0 ? WAL_SLICE_BYTES : options->slice_bytes;
     self->damaged = options->damaged;
     self->known = options->known;
+    self->store_lost = options->lost;
     self->values = options->values;
     self->value_bytes_min = self->values == NULL ? UINT32_MAX : value_files_bytes_min(self->values);
     atomic_init(&self->format, release_formats_at(0)->log);

@@ -87,6 +87,7 @@ struct wal {
     uint32_t slice_bytes;
     struct value_files *values;
     uint32_t value_bytes_min;  /* UINT32_MAX without them */
+    bool store_lost;           /* wal_options.lost */
     uint64_t lost_value_bytes; /* that the replay has found */
     uint64_t log;              /* identity */
     atomic_uint format;        /* that batches are written in: the latest one found, until wal_use_format */

@@ -96,7 +96,8 @@ enum sluice_status wal__load_values(struct wal *self, const struct value_layout 
     const bool present = self->values != NULL && value_layout_reserve(layout, self->values);
     const bool has_peers = self->damaged != NULL;
     entry->lost = true;
-    if (!needed || (!present && has_peers))
+    /* A shard's only voter applies the entry even without its file, unless the whole store is lost. */
+    if (!needed || (!present && self->store_lost))
         return SLUICE_OK;
     if (self->values == NULL || self->lost_value_bytes > LOST_BYTES_MAX)
         return has_peers ? SLUICE_OK : SLUICE_CORRUPT;

@@ -1,5 +1,6 @@
 """A frame is written once, so the WAL depends on the value files."""
 
+import json
 import random
 import signal
 
@@ -24,10 +25,10 @@ def frame(number):
     return random.Random(number).randbytes(FRAME)
 
 
-def prepare(cluster):
+def prepare(cluster, **settings):
     wait_for(lambda: all(f"works at level {LEVEL}" in node.log.read_text() for node in cluster.nodes.values()), 30, "the level stays")
     for pool in ("camera", "archive"):
-        assert cluster.http().call("PUT", f"/v1/pools/{pool}", '{"shards": 1}', Content_Type="application/json").status == 200
+        assert cluster.http().call("PUT", f"/v1/pools/{pool}", json.dumps({"shards": 1, **settings}), Content_Type="application/json").status == 200
 
 
 def put_frames(cluster):
@@ -140,3 +141,52 @@ def test_a_forced_recovery_revives_a_shard_whose_survivor_has_lost_a_frame():
             wait_for(lambda: cluster.http().put("camera/other", b"x").status < 300, 30, "the shard takes no writes")
             cluster.nodes[survivor].kill()
             cluster.nodes[survivor].start()
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.long_variants("1")
+def test_a_missing_file_costs_the_only_replica_its_values_alone(nodes):
+    with Cluster(nodes=nodes) as cluster:
+        prepare(cluster, replicas=1)
+        put_frames(cluster)
+        holder = cluster.leader_of("camera/raw")
+        node = cluster.nodes[holder]
+        node.kill()
+        copies(cluster, holder, 1)[0][0].unlink()
+        for number in COUNT + 1, COUNT + 2:  # first only the WAL knows the lost values, then the index
+            node.start()
+            wait_for(lambda number=number: cluster.http().put("camera/raw", frame(number), Idempotency_Key=f"k{number}").status == 200, 30, "the shard takes no writes")
+            assert b"version 3 of camera/raw is corrupt" in cluster.http().get("camera/raw", "?version=3", Sluice_Timeout="25s").body
+            node.kill(signal.SIGTERM)
+        node.start()
+        await_frames(cluster, "camera/raw", [COUNT + 1, COUNT + 2])
+        assert "is missing, and values are lost" in node.log.read_text()
+        cluster.cli("pool", "rm", "camera", "--force")
+        wait_for(lambda: not list(cluster.directory.glob(f"node{holder}/store/*.values")), 30, "the node frees no space")
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_each_user_of_a_corrupt_extent_is_reported_or_repaired(nodes):
+    with Cluster(nodes=nodes) as cluster:
+        prepare(cluster)
+        install_lambda(cluster, "stages", STAGES)
+        put_frames(cluster)
+        await_frames(cluster, "archive/copy")
+        cluster.wait_for_preferred_leaders()
+        keys = ["camera/raw", "camera/copy", "archive/copy"]
+        leaders = {key: cluster.leader_of(key) for key in keys}
+        for number in set(leaders.values()):
+            cluster.nodes[number].kill(signal.SIGTERM)
+            [place] = copies(cluster, number, 3)
+            flip(*place)
+            cluster.nodes[number].start()
+        for key, leader in leaders.items():
+            wait_for(lambda key=key, leader=leader: cluster.leader_of(key) == leader, 60, "the node does not lead again")
+            await_frames(cluster, key, [2, 4])
+            body = cluster.http().get(key, "?version=3", Sluice_Timeout="25s").body
+            if nodes == 1:
+                assert f"version 3 of {key} is corrupt".encode() in body
+            else:
+                assert body == frame(3) and len(copies(cluster, leader, 3)) == 1
