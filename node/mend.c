@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "core/versions/space.h"
 #include "node/node__.h"
 
 /* Others lead by then what this node led, and may have met damage of their own. */
@@ -215,9 +216,14 @@ void mend__end(struct node *self)
 
 bool mend__unusable(struct node *self, enum sluice_status status)
 {
-    if (status != SLUICE_CORRUPT || members__alone(self) || self->store == NULL || !store_damaged(self->store))
+    if (status != SLUICE_CORRUPT || self->store == NULL || !store_damaged(self->store))
         return false;
-    store_condemn(self->store, STORE_UNUSABLE);
+    /* Where no peer can rebuild it, a store without compactions still serves all that is readable. */
+    const bool usable = store_rest_after_restart(self->store);
+    if (!members__alone(self))
+        store_condemn(self->store, usable ? STORE_CONDEMNED : STORE_UNUSABLE);
+    else if (!usable)
+        return false;
     atomic_store(&self->anew, true);
     return true;
 }

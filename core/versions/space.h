@@ -18,6 +18,8 @@ struct store_space {
 struct store_space store_space(const struct store *self);
 /* While space is wanted, the store frees dropped history without waiting for more to accumulate. */
 void store_want_space(struct store *self, bool wanted);
+/* If a corrupt table has stopped the store, has the next store_open run no compactions. False: that would not help. */
+bool store_rest_after_restart(struct store *self);
 /* Is this entry only in the cache, because the storage engine has already freed it? */
 bool versions_entry_freed(const struct versions *self, uint64_t revision);
 /* Do the shard's stored versions take about this much, or more? The cost is in proportion to `bytes`. */

@@ -48,17 +48,21 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
     bool condemned = !options->memory && store_verdict(options->path) != STORE_SOUND;
     enum sluice_status status = SLUICE_CORRUPT;
     self->compactions_paused = !options->memory && !store__tables_fit(self);
+    self->began_resting = !options->memory && !condemned && store__take_rest_mark(options->path);
     if (condemned)
         snprintf(error, error_size, "the database in %s was found corrupt while in use; move it away", options->path);
     else
-        status = cold_open(&self->cold, options, self->compactions_paused, error, error_size);
+        status = cold_open(&self->cold, options, self->compactions_paused || self->began_resting, error, error_size);
     if (status == SLUICE_CORRUPT && may_set_aside) {
         LOG_ERROR("store", "%s", error);
         status = store__set_aside(options->path, error, error_size);
         if (status == SLUICE_OK)
             status = cold_open(&self->cold, options, self->compactions_paused, error, error_size);
         before = true;
+        self->began_resting = false;
     }
+    atomic_store(&self->damaged, self->began_resting);
+    atomic_store(&self->rests, self->began_resting);
     self->cold.damaged = &self->damaged;
     self->cold.current_format = &self->format;
     if (may_set_aside)

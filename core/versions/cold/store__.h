@@ -207,7 +207,8 @@ struct store {
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
     bool reclaim_asked;
-    bool replaying; /* the WAL has yet to pin its values, so the reclaim thread waits */
+    bool began_resting; /* see store_rest_after_restart */
+    bool replaying;     /* the WAL has yet to pin its values, so the reclaim thread waits */
     pthread_cond_t reclaim_wanted;
     pthread_mutex_t
         space_mutex;         /* one measurement at a time, and the file of a pending reclaim; taken before `mutex` */
@@ -329,6 +330,7 @@ bool store__load_piece(struct store_load *self);
 /* NULL is fine. */
 void store__load_destroy(struct store_load *self);
 /* store_aside.c */
+bool store__take_rest_mark(const char *path);
 bool store__was_set_aside(const char *path);
 enum sluice_status store__set_aside(const char *path, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* store_index.c */

@@ -12,10 +12,12 @@
 #include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/space.h"
 
 #define MARK_ASIDE     "SET_ASIDE" /* in a new store: the one before it was set aside */
 #define MARK_CONDEMNED "CONDEMNED" /* in a store: it was found damaged while it was used */
 #define MARK_UNUSABLE  "UNUSABLE"  /* in a store: and that ended the process */
+#define MARK_REST      "REST"      /* in a store: a compaction met a corrupt table, so the next process runs none */
 #define ASIDE          ".damaged-" /* behind the store's name, and a time behind it */
 #define PATH_BYTES     4096
 #define ROOM_PART      10 /* of the disk that must stay free, so that the node goes on taking writes */
@@ -135,6 +137,19 @@ void store_rest(struct store *self)
 {
     atomic_store(&self->rests, true);
     store__measure_space(self);
+}
+
+bool store_rest_after_restart(struct store *self)
+{
+    return atomic_load(&self->error) == SLUICE_CORRUPT && atomic_load(&self->damaged) && !self->began_resting &&
+           make_mark(self->path, "/" MARK_REST);
+}
+
+/* A read error may pass, so the start after this one tries compactions again. */
+bool store__take_rest_mark(const char *path)
+{
+    char file[PATH_BYTES];
+    return join(file, path, "/" MARK_REST) && unlink(file) == 0;
 }
 
 void store_condemn(struct store *self, enum store_verdict verdict)
