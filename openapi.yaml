@@ -1981,6 +1981,7 @@ paths:
                           description: The node's pending background work, with stalled activities first and at most 32 of each kind.
                           type: array
                           items: {$ref: "#/components/schemas/Activity"}
+                        scrub: {$ref: "#/components/schemas/NodeScrub"}
                         not_ready: {description: Why the node is not ready; absent if it is., type: string}
                         clock:
                           type: object
@@ -2146,6 +2147,41 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/cluster/scrub:
+    post:
+      tags: [operation]
+      operationId: startScrub
+      summary: Starts a scrub on all nodes, and does not wait for it.
+      description: A node that is running a requested pass continues it. A pass has ended once `last.number` reaches this response's `running.number`.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200": {description: The report of each storage node., content: {application/json: {schema: {$ref: "#/components/schemas/ScrubReport"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    get:
+      tags: [operation]
+      operationId: getScrub
+      summary: Returns each node's running and last scrub.
+      description: It names keys of all pools, so it needs the admin role.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200": {description: The report of each storage node., content: {application/json: {schema: {$ref: "#/components/schemas/ScrubReport"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -2480,12 +2516,58 @@ components:
       type: object
       required: [kind, no_progress_ms, waits_for, stalled]
       properties:
-        kind: {description: "`lambda`, `backfill`, `timers`, `retention`, `expiry`, `collection`, `catch_up`, `repair` or `mirror`. Later releases may add kinds.", type: string}
+        kind: {description: "`lambda`, `backfill`, `timers`, `retention`, `expiry`, `collection`, `catch_up`, `repair`, `scrub` or `mirror`. Later releases may add kinds.", type: string}
         lambda: {type: string}
         shard: {type: integer, minimum: 0}
         no_progress_ms: {description: The time since it last advanced or got work., type: integer, minimum: 0}
         waits_for: {description: A description for people., type: string}
         stalled: {type: boolean}
+    ScrubReport:
+      type: object
+      required: [nodes]
+      properties:
+        nodes: {type: array, items: {$ref: "#/components/schemas/NodeScrub"}}
+    NodeScrub:
+      description: The cluster's status omits `id`, `state` and the findings.
+      type: object
+      properties:
+        id: {$ref: "#/components/schemas/NodeId"}
+        state: {description: "`unsupported`: the node runs an earlier release.", type: string, enum: [up, unreachable, unsupported]}
+        interval_ms: {description: 0 if the node scrubs only on request., type: integer}
+        shards: {description: The number of replicas on the node., type: integer}
+        corrupt_shards: {description: Shards with a known corrupt value on this node., type: array, items: {type: integer}}
+        running: {$ref: "#/components/schemas/ScrubPass"}
+        last: {$ref: "#/components/schemas/ScrubPass"}
+    ScrubPass:
+      type: object
+      required: [number]
+      properties:
+        number: {type: integer}
+        requested: {description: False for a scheduled pass., type: boolean}
+        started_ns: {type: string}
+        ended_ns: {description: 0 while it runs., type: string}
+        bytes: {description: Bytes verified., type: integer}
+        versions: {description: Versions checked in the index., type: integer}
+        shards_done: {type: integer}
+        repaired_entries: {type: integer}
+        rebuilt_replicas: {type: integer}
+        corrupt_versions: {description: Versions that could not be repaired., type: integer}
+        divergent_versions: {description: Versions that are missing or different on another replica., type: integer}
+        incomplete_shards: {description: Shards of which not all replicas could be checked., type: integer}
+        database_corrupt: {description: The pass ended early because the index is corrupt., type: boolean}
+        findings:
+          description: About the first 1,000 problems, with at most 100 incomplete shards.
+          type: array
+          items:
+            type: object
+            required: [kind, shard, nodes]
+            properties:
+              kind: {type: string, enum: [corrupt, divergent, incomplete]}
+              shard: {type: integer}
+              nodes: {description: "The nodes whose copy is corrupt, different or unchecked.", type: array, items: {type: integer}}
+              key: {type: string}
+              version: {type: integer}
+              chunk_of: {description: The key under which the large object with this chunk was uploaded., type: string}
     NodeAddresses:
       description: The node's addresses. A node reports them itself when it joins.
       type: array

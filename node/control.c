@@ -208,6 +208,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     json_object_set_new(document, "version", json_string(SLUICE_RELEASE));
     json_object_set_new(document, "activities", node_activities_json(self));
+    json_object_set_new(document, "scrub", scrub_status(self->host, false));
     json_object_set_new(document, "clock", clock_json(self));
     json_object_set_new(document, "devices", lambda_resources__devices(self));
     char *text = document == NULL ? NULL : json_dumps(document, JSON_COMPACT);
@@ -215,6 +216,24 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
         host_reply(self->host, link, header, SLUICE_OK, 0, text, strlen(text));
     else
         host_reply(self->host, link, header, SLUICE_MEMORY, 0, NULL, 0);
+    free(text);
+    json_decref(document);
+}
+
+static void reply_scrub(struct node *self, struct fabric_link *link, const struct wire_header *header, const void *body)
+{
+    uint64_t start = 0;
+    if (header->body_size != sizeof(start)) {
+        host_reply(self->host, link, header, SLUICE_INVALID, 0, NULL, 0);
+        return;
+    }
+    memcpy(&start, body, sizeof(start));
+    if (start != 0)
+        scrub_request(self->host);
+    json_t *document = scrub_status(self->host, true);
+    char *text = json_dumps(document, JSON_COMPACT);
+    host_reply(self->host, link, header, text != NULL ? SLUICE_OK : SLUICE_MEMORY, 0, text,
+               text != NULL ? strlen(text) : 0);
     free(text);
     json_decref(document);
 }
@@ -291,6 +310,9 @@ void control__request(void *arg, void *link, const struct wire_header *header, c
         break;
     case WIRE_TRANSFER:
         transfer(self, link, header, body);
+        break;
+    case WIRE_SCRUB:
+        reply_scrub(self, link, header, body);
         break;
     case WIRE_RECOVER:
         rebuild__recover(self, link, header, body);

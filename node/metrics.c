@@ -45,6 +45,9 @@ void node_metrics_publish(struct node *node, uint64_t now_ns)
         .disk_total_bytes = node->total_bytes,
         .disk_min_free_bytes = share > reserve ? share : reserve,
         .clock_offset_ns = steady_skew_ns(steady),
+        .scrub = *scrub_running(node->host),
+        .last_scrub = *scrub_last(node->host),
+        .time_ns = host_clock(node->host)->last,
         .level = node->level_seen,
         .disk_full = node->storage_full,
         .damaged = node->damaged,
@@ -162,6 +165,7 @@ static void write_disk(struct prometheus *page, const struct node_metrics_snapsh
                       "1 while the node refuses writes for lack of disk space.");
     prometheus_single(page, "sluiced_disk_damaged", snapshot->damaged,
                       "1 while the storage engine has unreadable data.");
+    prometheus_single(page, "sluiced_repairs_total", snapshot->host.repairs, "Corrupt entries that were repaired.");
     prometheus_single(page, "sluiced_failed_repairs_total", snapshot->host.repairs_failed,
                       "Times that no replica had a good copy of a corrupt entry.");
     prometheus_single(page, "sluiced_wal_written_bytes_total", snapshot->log.bytes_written,
@@ -172,6 +176,27 @@ static void write_disk(struct prometheus *page, const struct node_metrics_snapsh
     seconds(page, "sluiced_fsync_running_seconds",
             began != 0 && began < snapshot->taken_ns ? (double)(snapshot->taken_ns - began) : 0,
             "Time that the current write to the WAL has taken so far.");
+}
+
+static void write_scrub(struct prometheus *page, const struct node *node, const struct node_metrics_snapshot *snapshot)
+{
+    const struct scrub_pass *last = &snapshot->last_scrub;
+    const uint64_t age_ns = snapshot->time_ns > last->ended_ns ? snapshot->time_ns - last->ended_ns : 0;
+    prometheus_single(page, "sluiced_scrub_passes_total", last->number, "Finished scrubs of the data directory.");
+    prometheus_single(page, "sluiced_scrub_running_bytes", snapshot->scrub.bytes,
+                      "Bytes that the running scrub has verified.");
+    seconds(page, "sluiced_scrub_age_seconds",
+            (double)(last->number != 0 ? age_ns : snapshot->taken_ns - node->metrics.created_ns),
+            "Time since the last scrub ended, or else since the node started.");
+    seconds(page, "sluiced_scrub_interval_seconds", (double)(node->options.scrub_interval_ms * NS_PER_MS),
+            "Time between scrubs; 0 if they run only on request.");
+    prometheus_single(page, "sluiced_scrub_verified_bytes", last->bytes, "Bytes that the last scrub verified.");
+    prometheus_single(page, "sluiced_scrub_corrupt_versions", last->corrupt_versions,
+                      "Versions that the last scrub could not repair.");
+    prometheus_single(page, "sluiced_scrub_divergent_versions", last->divergent_versions,
+                      "Versions that the last scrub found missing or different on another replica.");
+    prometheus_single(page, "sluiced_scrub_incomplete_shards", last->incomplete_shards,
+                      "Shards of which the last scrub could not check all replicas.");
 }
 
 static void write_memory(struct prometheus *page, const struct node_metrics_snapshot *snapshot)
@@ -221,6 +246,7 @@ enum sluice_status node_metrics_write(struct node *node, struct bytes *out)
     write_peers(&page, &snapshot);
     write_requests(&page, &snapshot.host);
     write_disk(&page, &snapshot);
+    write_scrub(&page, node, &snapshot);
     write_memory(&page, &snapshot);
     write_activities(&page, &snapshot);
     seconds(&page, "sluiced_clock_offset_seconds", (double)snapshot.clock_offset_ns,

@@ -8,6 +8,7 @@
 #include "core/base/activity.h"
 #include "core/base/memory/buf.h"
 #include "core/shard/refill/refill.h"
+#include "core/shard/scrub/scrub.h"
 #include "core/shard/survey.h"
 
 struct node;
@@ -19,7 +20,9 @@ struct node_metrics_snapshot {
     struct host_figures host;
     struct wal_figures log;
     struct survey_budget index;
-    uint64_t peers; /* a mask of the cluster's other nodes */
+    struct scrub_pass scrub, last_scrub;
+    uint64_t time_ns; /* cluster time */
+    uint64_t peers;   /* a mask of the cluster's other nodes */
     uint64_t disk_free_bytes, disk_total_bytes, disk_min_free_bytes;
     int64_t clock_offset_ns;
     uint32_t level;

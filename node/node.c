@@ -472,6 +472,15 @@ out:
     return status;
 }
 
+static enum sluice_status open_scrub(struct node *self)
+{
+    const struct scrub_options options = {.store = self->store,
+                                          .interval_ns = self->options.scrub_interval_ms * NS_PER_MS,
+                                          .start_ns = 2 * NS_PER_S,
+                                          .bytes_per_second = self->options.scrub_rate};
+    return scrub_file_open(&self->scrub_file, self->options.data_path, self->host, &options);
+}
+
 static enum sluice_status open_fabric(struct node *self, char *error, size_t error_size)
 {
     struct fabric_identity identity = {.role = FABRIC_ROLE_NODE,
@@ -516,6 +525,8 @@ enum sluice_status node_create(const struct node_options *options, struct node *
         status = open_disk(self, error, error_size);
     if (status == SLUICE_OK)
         status = clock_file_open(&self->clock_file, self->options.data_path, self->host);
+    if (status == SLUICE_OK)
+        status = open_scrub(self);
     if (status == SLUICE_OK)
         status = open_fabric(self, error, error_size);
     if (status == SLUICE_OK)
@@ -593,6 +604,7 @@ void node__round(struct node *self)
     node__measure_disk(self, now);
     host_tick(self->host);
     clock_file_tick(&self->clock_file, self->host, now);
+    scrub_file_tick(&self->scrub_file, self->host, now);
     bool damaged = store_damaged(self->store);
     self->damaged = damaged || host_unsound(self->host);
     if (damaged && !self->mending_tried)
@@ -769,6 +781,7 @@ void node_destroy(struct node *self)
     if (self->wal != NULL)
         wal_close(self->wal);
     clock_file_close(&self->clock_file, self->host);
+    scrub_file_close(&self->scrub_file, self->host);
     host_destroy(self->host);
     participant_destroy(self->participant);
     footprint_destroy(self->footprint);

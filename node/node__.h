@@ -20,6 +20,7 @@
 #include "node/clock_file.h"
 #include "node/metrics.h"
 #include "node/node.h"
+#include "node/scrub_file.h"
 
 #define NODE_MEMBERS_MAX   63 /* nodes of a cluster */
 #define NODE_FOUNDERS_MAX  7  /* of them, those that the first start may name: they begin the map group */
@@ -106,6 +107,7 @@ struct node {
     struct host *host;
     struct participant *participant;
     struct clock_file clock_file;
+    struct scrub_file scrub_file;
     struct queue *tasks; /* of struct node__task * */
     struct node__subscriber *subscribers;
     struct fabric_link *closing[64]; /* links to be closed at the end of the round */

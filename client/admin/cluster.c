@@ -175,8 +175,9 @@ static json_t *activities_json(const struct job *job, const json_t *all)
 
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
-    static const char *const kept[] = {"uptime_ms",  "storage",   "peers", "figures", "log",     "generation",
-                                       "rebuilding", "not_ready", "clock", "devices", "version", "replace_after_ms"};
+    static const char *const kept[] = {"uptime_ms",  "storage",    "peers",           "figures", "log",
+                                       "generation", "rebuilding", "not_ready",       "clock",   "devices",
+                                       "version",    "scrub",      "replace_after_ms"};
     json_t *addresses = json_array();
     const struct witness *witness = node->id < NODES_MAX ? self->by_node[node->id] : NULL;
     const json_t *told = witness == NULL ? NULL : witness->told->json;

@@ -333,7 +333,7 @@ static void rebuild_outdated(struct participant *self, const struct map *map)
     const struct map_shard *shard = disk_take_outdated(self->host, &group) ? map_shard_find(map, group) : NULL;
     if (shard == NULL || map->epoch != self->map_epoch_seen || predates(self, map, group))
         return;
-    LOG_WARN("cluster", "group=%u the disk is full of outdated data; erasing this replica to rebuild it", group);
+    LOG_WARN("cluster", "group=%u its data is outdated; erasing this replica to rebuild it", group);
     host_group_remove(self->host, group, true);
     follow_shard(self, map, shard);
 }

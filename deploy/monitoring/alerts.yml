@@ -124,6 +124,22 @@ groups:
           summary: One in a hundred writes to the disk of node {{ $labels.node }} takes {{ $value | humanizeDuration }}.
           description: Check the disk, and what else uses it.
 
+      - alert: SluiceScrubFailed
+        expr: sluiced_scrub_corrupt_versions + sluiced_scrub_divergent_versions > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The last scrub of node {{ $labels.node }} left corrupt or divergent versions.
+          description: Run sluice cluster scrub --status to list the keys.
+
+      - alert: SluiceScrubOverdue
+        expr: sluiced_scrub_age_seconds > 2 * (sluiced_scrub_interval_seconds > 0) + 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} has finished no scrub for two intervals.
+          description: Raise --scrub-rate or --scrub-interval-ms.
+
       - alert: SluiceDiskDamaged
         expr: sluiced_disk_damaged == 1
         for: 1m

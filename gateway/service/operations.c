@@ -8,6 +8,7 @@
 #include "api/sluice_reservation.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/admin/quotas.h"
+#include "gateway/service/admin/scrub.h"
 
 #define NODE_MAX 63u
 
@@ -277,6 +278,10 @@ const struct operation operation_table[] = {
      .parameters = TAKES({MEMBER("shard", NUMBER), RANGE(0, UINT32_MAX)},
                          {MEMBER("from", NUMBER), RANGE(1, NODE_MAX), .field = "from_node"},
                          {MEMBER("to", NUMBER), RANGE(1, NODE_MAX), .field = "to_node"})},
+    {"startScrub", "POST", "/v1/cluster/scrub", "/sluice.v1.Cluster/StartScrub",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = scrubs__start},
+    {"getScrub", "GET", "/v1/cluster/scrub", "/sluice.v1.Cluster/GetScrub",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = scrubs__get},
     {"getCluster", "GET", "/v1/cluster", "/sluice.v1.Cluster/Status",
      .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = status__cluster},
 

@@ -6,6 +6,7 @@
 #include "core/shard/bodies/bodies.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
+#include "core/shard/scrub/scrub.h"
 #include "core/shard/write/quota.h"
 
 static void persist_ceiling(struct host *self, const struct pairs_effect *effect)
@@ -246,6 +247,8 @@ static void receive_for_group(struct host *self, uint16_t from, const struct pee
         repair__message(replica, from, header->kind, body, size, payload);
     else if (header->kind == PEER_BODY)
         bodies__message(replica, from, body, size, payload);
+    else if (header->kind == PEER_SCRUB)
+        scrub__message(replica, from, body, size);
     else if (header->kind == PEER_SNAPSHOT)
         install__message(replica, from, body, size);
     else if (peer_snapshot_ack_read(body, size, &ack) == SLUICE_OK)
@@ -307,7 +310,8 @@ static void receive(struct host *self, uint16_t from, const void *data, size_t s
         relay__message(self, from, header.group, bytes, size, payload);
     else if (header.kind == PEER_PAIRS)
         receive_pairs(self, from, &header, bytes, size);
-    else if ((header.kind >= PEER_SNAPSHOT && header.kind <= PEER_REPAIR) || header.kind == PEER_BODY)
+    else if ((header.kind >= PEER_SNAPSHOT && header.kind <= PEER_REPAIR) || header.kind == PEER_BODY ||
+             header.kind == PEER_SCRUB)
         receive_for_group(self, from, &header, bytes, size, payload);
     else if (header.kind == PEER_MEMORY)
         budget__heard(self, from, bytes, size);

@@ -6,7 +6,7 @@ import { badge, card, table } from '../base/parts.js';
 const SHOWN_AFTER_MS = 3000; // shorter waits would only make the page jump
 const TITLES = {
   lambda: 'Lambda', backfill: 'The backfill of', timers: 'A timer or window of', mirror: 'Mirror', retention: 'Retention', expiry: 'Expiry',
-  collection: 'The collection of large objects', catch_up: 'Replica catch-up', repair: 'Repair',
+  collection: 'The collection of large objects', catch_up: 'Replica catch-up', repair: 'Repair', scrub: 'The scrub',
 };
 
 const title = ({ kind, name }) => [TITLES[kind] ?? kind, name].filter(Boolean).join(' ');

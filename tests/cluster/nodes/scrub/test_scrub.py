@@ -1,0 +1,188 @@
+"""The scrub finds corruption that no client reads, repairs it, and names what it cannot repair."""
+
+import json
+import random
+import signal
+
+import pytest
+from harness import BUILD, Busy, Cluster
+from mixed import LEVEL, Mixed
+from waiting import wait_for
+
+
+def noise(seed, size):
+    return random.Random(seed).randbytes(size)
+
+
+def put_all(cluster, values):
+    client = cluster.http()
+    for key, value in values.items():
+        assert client.put(key, value).status in (200, 201)
+
+
+def flip(cluster, node, value):
+    """Flips a bit of a stored value under the running node."""
+    sample = value[-300:-268]
+
+    def flipped():
+        for path in (cluster.directory / f"node{node}" / "store").iterdir():
+            if path.suffix in (".blob", ".values") and (at := path.read_bytes().find(sample)) >= 0:
+                with path.open("r+b") as file:
+                    file.seek(at)
+                    return file.write(bytes([sample[0] ^ 1]))
+        return False
+    wait_for(flipped, 60, "the value is in none of the node's files")
+
+
+def restart(cluster, *nodes):
+    for node in nodes:
+        cluster.nodes[node].kill(signal.SIGTERM)
+        cluster.nodes[node].start()
+    cluster.wait_ready(60)
+    wait_for(lambda: all(node["reachable"] for node in cluster.status()["nodes"]), 60, "a node does not return")
+
+
+def scrub(cluster, status=0):
+    """Each node's pass."""
+    report = json.loads(cluster.cli("cluster", "scrub", "--json", status=status).stdout)
+    return {node["id"]: node.get("last") for node in report["nodes"]}
+
+
+def counts(passes, name):
+    return [each[name] for each in passes.values()]
+
+
+def state(cluster, node):
+    return cluster.http().call("GET", "/v1/cluster/scrub").json["nodes"][node - 1]
+
+
+def test_a_pass_repairs_each_kind_of_value_and_names_those_without_a_good_copy():
+    values = {f"cam/{size}": noise(size, size) for size in (10_000, 100_000, 1_500_000)}
+    small = {f"cam/small{number}": noise(number, 3000) for number in range(40)}
+    with Cluster(sluiced_options=("--root-shards", 1)) as cluster:
+        put_all(cluster, values | small | {"cam/lost": noise("lost", 50_000)})
+        first = scrub(cluster)
+        assert min(counts(first, "bytes")) > 1_700_000
+        assert counts(first, "repaired_entries") == [0, 0, 0]
+
+        # Node 1 needs its peers. Node 2 has everything in its caches, which must not hide the disk.
+        restart(cluster, 1)
+        for node in (1, 2):
+            for value in (*values.values(), small["cam/small20"]):
+                flip(cluster, node, value)
+        assert counts(scrub(cluster), "repaired_entries")[1:] == [4, 0]
+        assert "every node finished a scrub" in cluster.cli("doctor", status=None).stdout
+
+        restart(cluster, 1, 2, 3)
+        for node in cluster.nodes:
+            flip(cluster, node, noise("lost", 50_000))
+        done = cluster.cli("cluster", "scrub", status=1)
+        assert done.stdout.count("version 1 of cam/lost is corrupt and could not be repaired") == 3
+        assert "scrubbing: " in done.stderr
+        for node in cluster.status()["nodes"]:
+            assert (node["scrub"]["last"]["repaired_entries"], node["scrub"]["corrupt_shards"]) == (0, [1])
+        assert "the last scrub left 1 corrupt" in cluster.cli("doctor", status=1).stdout
+        assert all(cluster.http().get(key).body == value for key, value in (values | small).items())
+
+
+def test_a_paced_pass_resumes_after_a_restart():
+    with Cluster(nodes=1, sluiced_options=("--root-shards", 1, "--scrub-rate", "64K")) as cluster:
+        put_all(cluster, {f"cam/{number}": noise(number, 40_000) for number in range(100)})
+        started = cluster.http().call("POST", "/v1/cluster/scrub").json["nodes"][0]["running"]
+        wait_for(lambda: state(cluster, 1)["running"]["bytes"] > 150_000, 60, "the pass does not advance")
+        # Only a pass that started over would meet the first value again.
+        flip(cluster, 1, noise(0, 40_000))
+        flip(cluster, 1, noise(99, 40_000))
+        cluster.nodes[1].command[-1] = "1G"
+        restart(cluster, 1)
+        wait_for(lambda: "last" in state(cluster, 1), 60, "the pass does not end")
+        last = state(cluster, 1)["last"]
+        assert last["started_ns"] == started["started_ns"]
+        assert [finding["key"] for finding in last["findings"]] == ["cam/99"]
+        assert "cam/99" in cluster.cli("cluster", "scrub", "--status", status=1).stdout
+
+
+@pytest.mark.deep
+def test_a_corrupt_table_is_rebuilt_and_a_missing_node_is_reported():
+    with Cluster(sluiced_options=("--root-shards", 1)) as cluster:
+        put_all(cluster, {f"sensor/{number}": noise(number, 40) for number in range(50)})
+        restart(cluster, 3)
+        scrub(cluster)
+        with max((cluster.directory / "node3" / "store").glob("*.sst"), key=lambda path: path.stat().st_size).open("r+b") as table:
+            table.write(b"\xff" * 8)
+        scrub(cluster, status=None)
+        wait_for(lambda: any(cluster.directory.glob("node3/store.damaged-*")), 60, "the database is not rebuilt")
+        wait_for(lambda: cluster.status()["nodes"][2].get("storage", {}).get("whole"), 60, "node 3 is not refilled")
+        assert min(counts(scrub(cluster), "versions")) > 50
+
+        cluster.nodes[3].kill()
+        output = cluster.cli("cluster", "scrub", status=1).stdout
+        assert "unreachable" in output
+        assert "node 1, shard 1: could not check the replica on node 3" in output
+
+
+@pytest.mark.deep
+def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
+    pools = {"aged": {"retention": {"age": "1s"}}, "counted": {"retention": {"count": 2}}, "expired": {"retention": {"ttl": "1s"}},
+             "memory": {"kind": "volatile", "retention": {"count": 2}}}
+    with Cluster(sluiced_options=("--root-shards", 1, "--history-ms-min", 100, "--scrub-interval-ms", 1000)) as cluster:
+        def churn(pool):
+            client, rng = cluster.http(), random.Random(pool)
+            while not busy.stopping.wait(0.03):
+                key = f"{pool}/{rng.randrange(12)}"
+                if rng.random() < 0.8:
+                    client.put(key, rng.randbytes(rng.choice((20, 2000, 9000, 40_000))))
+                else:
+                    client.call("DELETE", f"/v1/objects/{key}{rng.choice(('', '?purge=true'))}")
+
+        for pool, policy in pools.items():
+            body = json.dumps({"kind": "persistent", "shards": 1} | policy)
+            assert cluster.http().call("PUT", f"/v1/pools/{pool}", body, Content_Type="application/json").status == 201
+        busy = Busy(churn, pools)
+        with busy:
+            wait_for(lambda: all(state(cluster, node).get("last", {}).get("number", 0) >= 4 for node in cluster.nodes), 120, "no passes")
+            scrub(cluster)
+        logs = "".join(node.log.read_text() for node in cluster.nodes.values())
+        assert "corrupt" not in logs
+        assert "differ" not in logs
+
+
+def test_a_replica_that_the_first_release_let_diverge_is_rebuilt(released):
+    with Mixed(released, released, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 100)) as cluster:
+        client = cluster.http()
+        policy = json.dumps({"kind": "persistent", "shards": 1, "retention": {"age": "1s"}})
+        assert client.call("PUT", "/v1/pools/cam", policy, Content_Type="application/json").status == 201
+        put_all(cluster, {"cam/kept": b"kept", "cam/deleted": b"deleted", "cam/other": b"x"})
+        # The preferred leader misses the delete, so that clients see its contents afterward.
+        [stale] = [shard["replicas"][0]["node"] for shard in cluster.status()["shards"] if shard["pool"] == "cam"]
+        wait_for(lambda: all(each.get("lag") == 0 for shard in cluster.status()["shards"] for each in shard["replicas"]), 60, "a replica lags")
+        put_all(cluster, {"cam/other": b"y"})
+        cluster.nodes[stale].kill(signal.SIGTERM)
+        assert client.call("DELETE", "/v1/objects/cam/deleted").status == 200
+
+        def tombstone_is_gone():
+            client.put("cam/other", bytes(1 << 20))
+            return client.get("cam/deleted").code == "not_found"
+        wait_for(tombstone_is_gone, 60, "the tombstone stays")
+        for _ in range(2):
+            version = client.put("cam/other", bytes(17 << 20)).json["version"]
+            put_all(cluster, {"cam/other": b"z"})
+            wait_for(lambda gone=version: client.call("HEAD", f"/v1/objects/cam/other?version={gone}").status == 410, 60, "history stays")
+        cluster.nodes[stale].start()
+        wait_for(lambda: client.get("cam/deleted").status == 200, 60, "the replica has not diverged")
+
+        cluster.gateway.kill(signal.SIGTERM)
+        cluster.gateway.command[0] = str(BUILD / "sluice-gateway")
+        cluster.gateway.start()
+        cluster.replace(stale, BUILD / "sluiced", LEVEL)
+        assert cluster.cli("cluster", "scrub", status=1).stdout.count("needs an upgrade") == 2
+        for node in cluster.nodes.keys() - {stale}:
+            cluster.replace(node, BUILD / "sluiced", LEVEL)
+        cluster.wait_level(LEVEL)
+
+        assert counts(scrub(cluster), "rebuilt_replicas") == [node == stale for node in cluster.nodes]
+        assert "version 1 of cam/deleted is missing or different on 2 other replicas" in cluster.log(stale)
+        cluster.wait_for_preferred_leaders()
+        assert (cluster.http().get("cam/deleted").status, cluster.http().get("cam/kept").body) == (404, b"kept")
+        # The rebuilt replica has the new stored formats, and the others have the old ones.
+        assert counts(scrub(cluster), "rebuilt_replicas") == [0, 0, 0]
