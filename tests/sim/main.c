@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "tests/sim/delivered.h"
+#include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/zones.h"
 
@@ -96,6 +97,7 @@ int main(int argc, char **argv)
         sim_check_end();
         sim_check_users();
         sim_check_sensors();
+        sim_scrub_check_end();
         add(&totals, &sim.totals);
         if (seeds == 1) {
             printf("seed %llu: ", COUNT(seed));
@@ -106,6 +108,7 @@ int main(int argc, char **argv)
             fflush(stdout);
         }
         sim_clear();
+        sim_scrub_free();
     }
     printf("seeds %llu to %llu: ", COUNT(seed), COUNT(seed + done - 1));
     print(&totals);

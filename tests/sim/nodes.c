@@ -5,6 +5,7 @@
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/frames.h"
+#include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
 
 static uint64_t env_client_pending(void *arg, void *link)
@@ -228,6 +229,7 @@ void sim_node_round(struct sim_node *node)
     look_for_admitted(node);
     sim_check_node(node);
     sim_map_check(node);
+    sim_scrub_check(node);
     uint64_t now = sim_monotonic(node), next = host_next_ns(node->host), part = participant_next_ns(node->participant);
     if (part < next)
         next = part;
@@ -339,6 +341,7 @@ void sim_node_start(struct sim_node *node)
     sim_clocks_restore(node);
     host_set_level(node->host, node->level_kept);
     host_start(node->host);
+    sim_scrub_start(node);
     for (uint32_t id = 1; id <= sim.node_count; id++) {
         host_peer_add(node->host, (uint16_t)id);
         host_peer_up(node->host, (uint16_t)id, sim.relays);
@@ -374,6 +377,7 @@ void sim_node_crash(struct sim_node *node)
     participant_destroy(node->participant);
     node->participant = NULL;
     sim_clocks_crash(node);
+    sim_scrub_crash(node);
     sim_frames_destroy_host(node);
     node->host = NULL;
     node->map_seen = 0;
