@@ -21,6 +21,7 @@ import machine
 import pipeline
 import rates
 import refill
+import scrubbing
 import servers
 import storage
 import tail
@@ -29,7 +30,7 @@ from servers import ROOT
 from table import HEADER, MANUAL_HEADER, Line, Options, Row
 
 MAIN_ROWS: dict[str, Row] = {**pipeline.ROWS, **rates.ROWS, **tail.ROWS, **storage.ROWS, **background.ROWS, **machine.ROWS}
-ROWS: dict[str, Row] = {**MAIN_ROWS, **rates.ACKNOWLEDGED_ROWS, **costs.ROWS, **edge.ROWS, **refill.ROWS}
+ROWS: dict[str, Row] = {**MAIN_ROWS, **rates.ACKNOWLEDGED_ROWS, **costs.ROWS, **edge.ROWS, **scrubbing.ROWS, **refill.ROWS}
 ROWS |= {"keys": costs.new_keys, "random-keys": functools.partial(costs.new_keys, scatter=True)}
 
 
