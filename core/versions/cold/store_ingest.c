@@ -21,7 +21,7 @@ bool store__call(struct store_group *group, void (*call)(void *arg), void *arg)
         return false;
     item->type = ITEM_CALL;
     item->group = group;
-    *(struct item_call *)(void *)item->made = (struct item_call){call, arg};
+    memcpy(item->made, &(struct item_call){call, arg}, sizeof(struct item_call));
     const bool pushed = store__queue_now(group->store, item);
     if (!pushed)
         store__item_destroy(item);
