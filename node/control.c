@@ -6,6 +6,7 @@
 
 #include "api/sluice_version.h"
 #include "core/cluster/healing/monitor.h"
+#include "core/shard/refill/refill.h"
 #include "core/versions/footprint.h"
 #include "core/versions/space.h"
 #include "node/activities.h"
@@ -103,6 +104,22 @@ static json_t *peers_json(struct node *self)
                                                    (int)host_peer_version(self->host, member->id)));
     }
     return peers;
+}
+
+static json_t *refills_json(const struct node *self)
+{
+    json_t *refills = json_array();
+    for (uint16_t node = 1; node < PAIRS_NODES_MAX; node++) {
+        const struct refill_report report = host_refill(self->host, node);
+        if (report.shards == 0)
+            continue;
+        json_t *seconds = report.seconds_left == REFILL_UNKNOWN ? NULL : json_integer((json_int_t)report.seconds_left);
+        json_array_append_new(refills, json_pack("{s:i, s:i, s:I, s:I, s:I, s:o*}", "node", (int)node, "shards",
+                                                 (int)report.shards, "sent_bytes", (json_int_t)report.sent_bytes,
+                                                 "left_bytes", (json_int_t)report.left_bytes, "bytes_per_second",
+                                                 (json_int_t)report.rate, "seconds_left", seconds));
+    }
+    return refills;
 }
 
 static void look_for_vote(void *arg, const struct host_group_status *status)
@@ -205,6 +222,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
                         after_ns == REPLACE_NEVER ? json_null() : json_integer((json_int_t)(after_ns / NS_PER_MS)));
     json_object_set_new(document, "generation", json_integer((json_int_t)generation_of(self->identity.incarnation)));
     json_object_set_new(document, "rebuilding", json_boolean(participant_rebuilding(self->participant)));
+    json_object_set_new(document, "refills", refills_json(self));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     json_object_set_new(document, "version", json_string(SLUICE_RELEASE));
     json_object_set_new(document, "activities", node_activities_json(self));

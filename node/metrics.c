@@ -55,6 +55,8 @@ void node_metrics_publish(struct node *node, uint64_t now_ns)
     survey_take(node->host, &next.survey);
     node_activities_sample(node, now_ns);
     memcpy(next.stalled, self->activities.stalled, sizeof(next.stalled));
+    for (uint16_t peer = 1; peer < PAIRS_NODES_MAX; peer++)
+        next.refills[peer] = host_refill(node->host, peer);
     host_figures(node->host, &next.host);
     wal_figures(node->wal, &next.log);
     next.peers = expected_nodes(node) & ~paxos_mask(node->options.id);
@@ -117,6 +119,18 @@ static void write_peers(struct prometheus *page, const struct node_metrics_snaps
     for (uint64_t rest = snapshot->peers; rest != 0; rest &= rest - 1)
         prometheus_real(page, PROMETHEUS_LABELS({"peer", .number = __builtin_ctzll(rest)}),
                         (double)snapshot->survey.peer_lag[__builtin_ctzll(rest)]);
+    prometheus_begin(page, "sluiced_peer_refill_left_bytes",
+                     "Estimated bytes that the peer lacks, in the shards led here.");
+    for (uint64_t rest = snapshot->peers; rest != 0; rest &= rest - 1)
+        prometheus_real(page, PROMETHEUS_LABELS({"peer", .number = __builtin_ctzll(rest)}),
+                        (double)snapshot->refills[__builtin_ctzll(rest)].left_bytes);
+    prometheus_begin(page, "sluiced_peer_refill_left_seconds",
+                     "Estimated time until the peer has them; -1 while it does not gain on the writes.");
+    for (uint64_t rest = snapshot->peers; rest != 0; rest &= rest - 1) {
+        const uint64_t left = snapshot->refills[__builtin_ctzll(rest)].seconds_left;
+        prometheus_real(page, PROMETHEUS_LABELS({"peer", .number = __builtin_ctzll(rest)}),
+                        left == REFILL_UNKNOWN ? -1 : (double)left);
+    }
 }
 
 static void write_replication(struct prometheus *page, const struct survey_report *survey)

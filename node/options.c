@@ -200,7 +200,7 @@ const struct option_row node_option_table[] = {
      .help = "Size of a write-ahead log segment (default: 64M)"},
     {.name = "catch-up-rate", .kind = OPTION_SIZE, .argument = "SIZE", MEMBER(options.catch_up_rate), .low = MIB / 16,
      .high = TIB,
-     .help = "Bytes per second sent to lagging replicas while clients are active (default: 8M per CPU)"},
+     .help = "Bytes per second sent to lagging replicas while clients are active (default: adapts to the load)"},
     {.name = "relay", .kind = OPTION_SWITCH, .parse = parse_relay,
      .help = "With four or more replicas, let followers forward large values to each other (default: yes)"},
     {.name = "free-percent", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.free_percent_min), .low = 1,

@@ -306,6 +306,25 @@ static void show_clocks(const json_t *nodes)
         printf("\nThe store's timestamps are %s %s the nodes' clocks.\n", span, lead_ms > 0 ? "ahead of" : "behind");
 }
 
+static void show_refill(const json_t *node)
+{
+    char id[CLI_NUMBER_BYTES], done[CLI_NUMBER_BYTES], all[CLI_NUMBER_BYTES], rate[CLI_NUMBER_BYTES],
+        span[CLI_NUMBER_BYTES];
+    const json_t *refill = json_object_get(node, "refill"), *seconds = json_object_get(refill, "seconds_left");
+    const uint64_t sent = (uint64_t)json_integer_value(json_object_get(refill, "sent_bytes"));
+    const uint64_t total = sent + (uint64_t)json_integer_value(json_object_get(refill, "left_bytes"));
+    const long long shards = json_integer_value(json_object_get(refill, "shards"));
+    if (total == 0)
+        return;
+    cli_size_text(sent, done);
+    cli_size_text(total, all);
+    cli_size_text((uint64_t)json_integer_value(json_object_get(refill, "bytes_per_second")), rate);
+    duration_text(json_integer_value(seconds), span);
+    printf("\nNode %s is refilling %lld shard%s: %s of about %s (%u%%) at %s/s, %s left.\n", cli_member(node, "id", id),
+           shards, shards == 1 ? "" : "s", done, all, (unsigned)(100 * sent / total), rate,
+           seconds != NULL ? span : "an unknown time");
+}
+
 static int cluster_show(int argc, char **argv)
 {
     static const struct argp argp = {
@@ -331,6 +350,8 @@ static int cluster_show(int argc, char **argv)
         show_nodes(json_object_get(json, "nodes"));
         show_devices(json_object_get(json, "nodes"));
         show_unready(json_object_get(json, "nodes"));
+        for (size_t i = 0; i < json_array_size(json_object_get(json, "nodes")); i++)
+            show_refill(json_array_get(json_object_get(json, "nodes"), i));
         show_outage(json);
         show_rollout(json);
         show_clocks(json_object_get(json, "nodes"));

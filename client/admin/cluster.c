@@ -173,6 +173,33 @@ static json_t *activities_json(const struct job *job, const json_t *all)
     return shown;
 }
 
+/* Each leader reports its own part of a node's refill. They send side by side, so the slowest one gives the time. */
+static void add_refill(json_t *document, const struct cluster_job *self, uint16_t node)
+{
+    static const char *const sums[] = {"shards", "sent_bytes", "left_bytes", "bytes_per_second"};
+    json_t *refill = json_object();
+    uint64_t seconds = 0;
+    for (size_t i = 0; i < self->count; i++) {
+        const json_t *parts = json_object_get(self->witnesses[i].told->json, "refills");
+        for (size_t k = 0; k < json_array_size(parts); k++) {
+            const json_t *part = json_array_get(parts, k);
+            if (number_of(part, "node") != node)
+                continue;
+            for (size_t n = 0; n < sizeof(sums) / sizeof(sums[0]); n++)
+                json_object_set_new(refill, sums[n],
+                                    json_integer((json_int_t)(number_of(refill, sums[n]) + number_of(part, sums[n]))));
+            const uint64_t left =
+                json_object_get(part, "seconds_left") == NULL ? UINT64_MAX : number_of(part, "seconds_left");
+            seconds = left > seconds ? left : seconds;
+        }
+    }
+    if (number_of(refill, "shards") > 0)
+        json_object_set(document, "refill", refill);
+    if (seconds != UINT64_MAX)
+        json_object_set_new(refill, "seconds_left", json_integer((json_int_t)seconds));
+    json_decref(refill);
+}
+
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
     static const char *const kept[] = {"uptime_ms",  "storage",    "peers",           "figures", "log",
@@ -207,6 +234,7 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
     const json_t *activities = json_object_get(told, "activities");
     if (activities != NULL)
         json_object_set_new(document, "activities", activities_json(&self->job, activities));
+    add_refill(document, self, node->id);
     if (told == NULL)
         explain_absence(document, link__peer(self->job.client, node->id));
     return document;
