@@ -108,6 +108,16 @@ void versions__ingest_drop(struct versions *self)
     versions__see(self);
 }
 
+static enum sluice_status discard(struct versions *self)
+{
+    const enum sluice_status status = store__discard(self->stored);
+    if (status == SLUICE_OK) {
+        self->held = 0;
+        versions__ingest_drop(self);
+    }
+    return status;
+}
+
 /* After a forced recovery, the log can give a snapshot's revisions to other entries. Their times show that. */
 enum sluice_status versions__ingest_check(struct versions *self, const struct entry *entry)
 {
@@ -122,11 +132,18 @@ enum sluice_status versions__ingest_check(struct versions *self, const struct en
         return SLUICE_OK;
     LOG_WARN("versions", "group=%u discarding an unfinished snapshot: the log differs from it at revision %llu",
              self->group, (unsigned long long)entry->index);
-    const enum sluice_status status = store__discard(self->stored);
-    if (status == SLUICE_OK) {
-        self->held = 0;
-        versions__ingest_drop(self);
-    }
+    return discard(self);
+}
+
+enum sluice_status versions_ingest_generation(struct versions *self, uint32_t generation)
+{
+    if (self->stored == NULL || store__generation(self->stored) == generation)
+        return SLUICE_OK;
+    if (self->held != 0)
+        LOG_WARN("versions", "group=%u discarding an unfinished snapshot from before a forced recovery", self->group);
+    const enum sluice_status status = self->held != 0 ? discard(self) : SLUICE_OK;
+    if (status == SLUICE_OK)
+        store__set_generation(self->stored, generation);
     return status;
 }
 

@@ -13,6 +13,7 @@
 #include "core/versions/corruption/placeholder.h"
 #include "core/versions/dedup.h"
 #include "core/versions/survivors.h"
+#include "protocol/map/generation.h"
 
 #define COMPARE_KEYS  512u /* of one page of survivors, in one round */
 #define PREPARE_STEPS 64u  /* versions that are copied between two looks at the clock */
@@ -65,7 +66,10 @@ static enum sluice_status begin(struct replica *self, uint64_t alone)
 {
     uint64_t position = 0;
     bool anew = alone != 0 && alone != self->install.alone;
-    enum sluice_status status = prepare(self, anew);
+    enum sluice_status status =
+        versions_ingest_generation(self->versions, (uint32_t)generation_of(self->host->options.pairs.incarnation));
+    if (status == SLUICE_OK)
+        status = prepare(self, anew);
     if (status == SLUICE_AGAIN) {
         self->install.begun = false;
         self->install.alone = alone;
@@ -386,7 +390,8 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
     uint64_t applied = versions_applied(self->versions, NULL);
     bool over = snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto <= applied;
     if (snapshot.type != PEER_SNAPSHOT_BEGIN && !self->install.begun && !over)
-        return;             /* a former process of this node was asked whether what it held counts */
+        return; /* a former process of this node was asked whether what it held counts */
+    const bool owed = self->install.owed != 0;
     self->install.owed = 0; /* the answer to this message stands for it */
     self->installing = snapshot.end > applied ? snapshot.end : 0;
     self->installing_ns = host__now(self->host);
@@ -432,7 +437,8 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
                  from, (unsigned long long)snapshot.first, (unsigned long long)snapshot.upto,
                  sluice_status_text(status));
     /* Without the acknowledgement the sender pauses, and the reactor need not wait for the store. */
-    if (status == SLUICE_OK && snapshot.type == PEER_SNAPSHOT_ENTRIES && versions_ingest_crowded(self->versions)) {
+    if (status == SLUICE_OK && (snapshot.type == PEER_SNAPSHOT_ENTRIES || owed) &&
+        snapshot.type != PEER_SNAPSHOT_FINISH && versions_ingest_crowded(self->versions)) {
         self->install.owed = from;
         host__busy(self);
         return;

@@ -8,6 +8,7 @@
 
 #include "core/shard/machine/machine__.h"
 #include "core/shard/replication/replication__.h"
+#include "protocol/map/generation.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/stalls.h"
 
@@ -267,6 +268,33 @@ Test(snapshot, a_receiver_that_dies_in_the_midst_goes_on_from_what_it_held)
     cr_assert(small_until(caught_up, 2000 * SMALL_MS));
     same_state(id);
     cr_assert_eq(small.nodes[id].host->figures.snapshots_installed, 0);
+    end_stored();
+}
+
+/* The follower holds 50 entries that the leader of the new generation never had. */
+Test(snapshot, what_came_before_a_forced_recovery_is_not_resumed)
+{
+    uint16_t id = start_stored();
+    struct replica *replica = small_replica(id);
+    struct entry lost;
+    cr_assert_eq(versions_entry(small_replica(small_leader())->versions, replica->install.position, &lost), SLUICE_OK);
+    for (int i = 0; i < 50; i++) {
+        lost.index++;
+        cr_assert_eq(versions_ingest_entry(replica->versions, &lost, NULL, 0), SLUICE_OK);
+    }
+    buf_unref(lost.body);
+    small_stop(id);
+    small.nodes[id].incarnation = generation_floor(1);
+    entries_seen = 0;
+    small_start(id);
+    for (int i = 0; i < 2000 && entries_seen < 250; i++)
+        small_run(SMALL_MS);
+    small_stop(id);
+    entries_seen = 0;
+    small_start(id);
+    cr_assert(small_until(caught_up, 20000 * SMALL_MS));
+    same_state(id);
+    cr_assert_lt(entries_seen, 500, "within one generation it resumes");
     end_stored();
 }
 
