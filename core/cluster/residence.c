@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "core/shard/replication/shrink.h"
 #include "core/shard/retention/disk.h"
 #include "core/shard/write/mirrored.h"
 #include "core/shard/write/quota.h"
@@ -182,6 +183,7 @@ static void want(struct participant *self, const struct map *map, const struct m
         nodes[i] = (struct host_wanted){.node = shard->replicas[i].node, .since = shard->replicas[i].since};
     host_group_want(self->host, shard->id, nodes, (uint32_t)shard->replica_count, told ? map->epoch : 0,
                     told ? shard->moving : 0);
+    host_group_shrinking(self->host, shard->id, shard->shrinking);
     tell_lost(self, map, shard->id);
 }
 

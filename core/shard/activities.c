@@ -38,6 +38,7 @@ void host_sample_activities(struct host *self, struct activities *out)
             sample_followers(replica, now, out);
         retain__sample(replica, out);
         repair__sample(replica, out);
+        shrink__sample(replica, out);
     }
     if (self->scrub != NULL)
         scrub__sample(self, out);

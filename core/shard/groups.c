@@ -340,6 +340,7 @@ void group__destroy(struct replica *self)
     send__drop_late(self);
     versions_fetch_release(self->lookahead);
     versions_fetch_release(self->searching);
+    versions_fetch_release(self->shrink.fetch);
     if (self->bodies != NULL)
         bodies__destroy(self);
     retain__deinit(self);

@@ -401,6 +401,8 @@ void host_flush(struct host *self)
             patch__pump(replica);
         if (replica->queued_count > 0)
             replica__propose(replica);
+        if (replica->shrink.running)
+            shrink__pump(replica, now);
         if (replica->stepped)
             replica__propose_members(replica);
         if (replica->delivered != NULL)
@@ -431,8 +433,8 @@ void host_flush(struct host *self)
                         replica->dirty || replica->ticket_count > 0 || replica->sendings != NULL ||
                         replica->repairs != NULL || replica->gifts != NULL || replica->late != NULL ||
                         replica->install.asker != 0 || replica->install.owed != 0 || patch__waiting(replica) ||
-                        replica->delivered != NULL || (replica->bodies != NULL && bodies__busy(replica)) ||
-                        retain__next_ns(replica) != UINT64_MAX;
+                        replica->delivered != NULL || replica->shrink.running ||
+                        (replica->bodies != NULL && bodies__busy(replica)) || retain__next_ns(replica) != UINT64_MAX;
         if (replica->busy)
             at = &replica->busy_next;
         else
@@ -464,6 +466,8 @@ uint64_t host_next_ns(const struct host *self)
             next = repair__next_ns(replica);
         if (replica->bodies != NULL && bodies__next_ns(replica) < next)
             next = bodies__next_ns(replica);
+        if (replica->shrink.running && shrink__next_ns(replica) < next)
+            next = shrink__next_ns(replica);
         if (watch < next)
             next = watch;
         /* What waits is looked at again whenever something happens; this bounds how late a deadline is noticed. */

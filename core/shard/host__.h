@@ -12,6 +12,7 @@
 #include "core/shard/host.h"
 #include "core/shard/refill/refill__.h"
 #include "core/shard/replication/peer.h"
+#include "core/shard/replication/shrink.h"
 #include "core/shard/retention/backlog.h"
 #include "core/shard/retention/disk.h"
 #include "core/shard/retention/orphans.h"
@@ -149,6 +150,7 @@ struct replica {
     bool order_said;             /* leader, with ahead_said: its log tracks the order of object times */
     uint64_t lateness_said;      /* where this replica leads: what its log says at its end */
     struct host__surveyed surveyed;
+    struct shrink shrink;
 };
 
 /* What the segments held of a group that was not added yet. */

@@ -567,6 +567,8 @@ void replica__propose_members(struct replica *self)
             return;
         voters = self->paxos.members.voters;
     }
+    if (!shrink__permits(self, voters))
+        return;
     const struct entry_members change = {.voters = voters, .instance = instance, .map_epoch = self->wanted_map};
     uint32_t size = self->wanted_map == 0 ? ENTRY_MEMBERS_BYTES_MIN : sizeof(change);
     struct buf *body = buf_dup(&change, size);

@@ -57,6 +57,27 @@ static void count_members(void *arg, const struct host_group_status *status)
 
 TestSuite(members, .fini = small_close);
 
+static uint16_t dropped;
+
+static bool another_leads(void)
+{
+    for (uint16_t id = 1; id <= small.count; id++)
+        if (id != dropped && small_replica(id)->leading)
+            return true;
+    return false;
+}
+
+Test(members, a_running_node_that_has_dropped_its_replica_is_no_longer_followed)
+{
+    start(3, 0);
+    small_put("key", "value", 5);
+    small_run(300 * SMALL_MS);
+    dropped = small_wait_leader();
+    host_group_leave(small.nodes[dropped].host, 1);
+    want((const uint16_t[]){(uint16_t)(dropped % 3 + 1), (uint16_t)((dropped + 1) % 3 + 1)}, 2);
+    cr_assert(small_until(another_leads, 3000 * SMALL_MS));
+}
+
 Test(members, a_node_is_replaced_by_another_and_no_write_is_lost)
 {
     char value[16] = "";

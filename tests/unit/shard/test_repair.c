@@ -191,6 +191,28 @@ Test(repair, it_is_reported_as_stalled_until_a_peer_returns)
     cr_assert_eq(repairs(), 1);
 }
 
+static bool without_repairs_from_node_1(struct small_frame *frame)
+{
+    return frame->from != 1 || ((const struct peer_header *)(void *)frame->data)->kind != PEER_REPAIR;
+}
+
+Test(repair, a_shrinking_shard_keeps_a_silent_voter_that_may_have_the_only_good_copy)
+{
+    host_group_transfer(small.nodes[small_wait_leader()].host, 1, 2);
+    small_run(300 * SMALL_MS);
+    small.filter = without_repairs_from_node_1;
+    small_cut_off(3);
+    host_group_shrinking(small.nodes[2].host, 1, true);
+    host_group_want(small.nodes[2].host, 1, &(struct host_wanted){.node = 2}, 1, 5, 5);
+    small_run(1000 * SMALL_MS);
+    cr_assert(small_stalls(2, ACTIVITY_SHRINK, "node 3, which may have the only good copy"));
+    cr_assert_eq(host_group_members(small.nodes[2].host, 1), 0xe);
+    memset(small.cut, 0, sizeof(small.cut));
+    small_run(3000 * SMALL_MS);
+    cr_assert_eq(repairs(), 1);
+    cr_assert_eq(host_group_members(small.nodes[2].host, 1), 0x4);
+}
+
 Test(repair, where_nobody_can_help_the_read_says_so_and_nothing_wrong_is_served)
 {
     struct small_link link = {0};
