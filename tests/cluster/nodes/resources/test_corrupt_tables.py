@@ -1,0 +1,67 @@
+"""A single node with a flipped bit in a table goes on serving all that is readable."""
+
+import random
+import signal
+import statistics
+
+import pytest
+from harness import Cluster
+from mixed import LEVEL
+from waiting import wait_for
+
+pytestmark = pytest.mark.deep
+
+COUNT = 600
+
+
+def value(number):
+    return random.Random(number).randbytes(100)
+
+
+def put(client, number, **headers):
+    return client.put(f"farm/{number}", value(number), Idempotency_Key=f"put-{number}", **headers)
+
+
+@pytest.fixture
+def cluster():
+    with Cluster(nodes=1) as started:
+        wait_for(lambda: f"works at level {LEVEL}" in started.nodes[1].log.read_text(), 30, "the level stays")
+        for pool in "farm", "junk":
+            started.cli("pool", "put", pool, "--shards", 1)
+        yield started
+
+
+def restart_flipped(cluster, samples):
+    """Flips a bit in one sample and returns its index. It takes the median place, since compression can hide a few."""
+    cluster.nodes[1].kill(signal.SIGTERM)
+    table = max(cluster.directory.glob("node1/store/*.sst"), key=lambda path: path.stat().st_size)
+    data = bytearray(table.read_bytes())
+    at, index = statistics.median_low((data.rfind(sample), index) for index, sample in enumerate(samples) if sample in data)
+    data[at] ^= 1
+    table.write_bytes(data)
+    cluster.nodes[1].start()
+    cluster.wait_ready(60)
+    return index
+
+
+def test_a_block_of_small_versions_costs_its_values_also_after_a_compaction_has_met_it(cluster):
+    client = cluster.http()
+    assert all(put(client, number).status == 201 for number in range(COUNT))
+    restart_flipped(cluster, [value(300)[40:56]])
+    cluster.cli("pool", "rm", "junk", "--force")
+    wait_for(lambda: client.put("farm/probe", b"x") and "a table is corrupt" in cluster.nodes[1].log.read_text(), 30, "the node does not restart")
+    cluster.wait_ready(60)
+    lost = {number: body for number in range(COUNT) if (body := client.get(f"farm/{number}").body) != value(number)}
+    assert 0 < len(lost) <= 256 and all(f"of farm/{number} is corrupt".encode() in body for number, body in lost.items())
+    assert client.put("farm/300", b"again").status == 200
+    assert cluster.status()["nodes"][0]["storage"]["state"] == "damaged"
+
+
+def test_an_idempotency_record_costs_the_retries_of_its_neighbors(cluster):
+    client = cluster.http()
+    times = [int(put(client, number).json["time_ns"]) for number in range(COUNT)]
+    number = 400 + restart_flipped(cluster, [time.to_bytes(8, "little")[:3] for time in times[400:420]])
+    assert put(client, number, Sluice_Timeout="1s").json["code"] == "outcome_unknown"
+    assert cluster.nodes[1].running()
+    assert int(put(client, number + 120).json["time_ns"]) == times[number + 120]
+    assert client.put("farm/other", b"x").status == 201
