@@ -192,7 +192,9 @@ static void work(struct store *self, struct job *job)
     /* The value files come first, since freeing their blocks takes next to no room. */
     const enum attempt values = job->collected ? ATTEMPT_DONE : collect_values(self);
     job->collected = values == ATTEMPT_DONE;
-    const enum attempt tables = compact(self, &job->compacted), result = tables != ATTEMPT_DONE ? tables : values;
+    const enum attempt tables = compact(self, &job->compacted);
+    const bool values_decide = tables == ATTEMPT_DONE || (tables == ATTEMPT_SKIPPED && values != ATTEMPT_DONE);
+    const enum attempt result = values_decide ? values : tables;
     job->pending = result != ATTEMPT_DONE;
     if (job->collected && job->compacted) {
         self->borrowed_bytes -= job->repays_bytes;

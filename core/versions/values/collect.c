@@ -34,7 +34,7 @@ static enum sluice_status mark_record(struct store *store, const rocksdb_iterato
     key.data = rocksdb_iter_key(iterator, &key.size);
     record.data = rocksdb_iter_value(iterator, &record.size);
     const size_t count = values_extent_count(key, record);
-    if (count == 0 || key.size != COLD_HEAD_BYTES + sizeof(user.first) || !cold__group_at(iterator, 'L', &user.group))
+    if (count == 0 || key.size < COLD_HEAD_BYTES + sizeof(user.first) || !cold__group_at(iterator, 'L', &user.group))
         return SLUICE_CORRUPT;
     memcpy(&user.first, (const uint8_t *)key.data + COLD_HEAD_BYTES, sizeof(user.first));
     user.last = user.first = __builtin_bswap64(user.first);

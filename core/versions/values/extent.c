@@ -1,7 +1,7 @@
 /* RocksDB's records that point into value files. Frozen.
  *
  * A layout can be long enough for a blob file, where corruption is repaired like that of any chunk. Collections
- * therefore read a short record of their own. */
+ * therefore read records of their own, in parts that stay in the tables. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -10,12 +10,21 @@
 #include "core/versions/cold/store__.h"
 #include "core/versions/values/layout.h"
 
-#define SPANS_AT offsetof(struct value_extent, place)
+#define SPANS_AT   offsetof(struct value_extent, place)
+#define PART_SPANS ((COLD_TABLE_BYTES_MAX - SPANS_AT) / sizeof(struct value_span))
+#define PARTS_MAX  howmany(WIRE_OPERATIONS_MAX, PART_SPANS)
 
 struct spans {
     uint32_t crc, zero;
-    struct value_span items[WIRE_OPERATIONS_MAX];
+    struct value_span items[PART_SPANS];
 };
+
+static struct slice part_key(cold_key out, uint32_t group, uint64_t revision, size_t part)
+{
+    const size_t size = cold__extent_key(out, group, revision);
+    out[size] = (uint8_t)part;
+    return (struct slice){out, size + (part > 0)};
+}
 
 static size_t whole_record_size(uint64_t body_size)
 {
@@ -91,10 +100,11 @@ static enum sluice_status corrupt(uint32_t group, uint64_t revision)
     return SLUICE_CORRUPT;
 }
 
-static enum sluice_status get_extent(const struct cold *cold, uint32_t group, uint64_t revision, struct found *out)
+static enum sluice_status get_extent(const struct cold *cold, uint32_t group, uint64_t revision, size_t part,
+                                     struct found *out)
 {
     cold_key name;
-    const struct slice key = {name, cold__extent_key(name, group, revision)};
+    const struct slice key = part_key(name, group, revision, part);
     const enum sluice_status status = get(cold, key, out);
     if (status != SLUICE_OK)
         return status;
@@ -106,7 +116,7 @@ enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, u
                                       struct value_extent *out)
 {
     struct found found;
-    const enum sluice_status status = get_extent(cold, group, revision, &found);
+    const enum sluice_status status = get_extent(cold, group, revision, 0, &found);
     if (found.count > 0) {
         const struct value_span span = values_extent_span(found.record, 0);
         out->size = span.size;
@@ -116,11 +126,27 @@ enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, u
     return status;
 }
 
+bool values_extent_covers(const struct cold *cold, uint32_t group, uint64_t revision, struct value_span bytes)
+{
+    struct found found = {.count = PART_SPANS};
+    bool covered = false;
+    for (size_t part = 0; !covered && found.count == PART_SPANS; part++) {
+        (void)get_extent(cold, group, revision, part, &found);
+        for (size_t i = 0; i < found.count && !covered; i++) {
+            const struct value_span span = values_extent_span(found.record, i);
+            covered = span.place.file == bytes.place.file && span.place.offset <= bytes.place.offset &&
+                      (uint64_t)bytes.place.offset + bytes.size <= (uint64_t)span.place.offset + span.size;
+        }
+        found_release(&found);
+    }
+    return covered;
+}
+
 static enum sluice_status read_whole(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out)
 {
     struct found found;
-    enum sluice_status status = get_extent(cold, group, revision, &found);
+    enum sluice_status status = get_extent(cold, group, revision, 0, &found);
     if (found.count > 0 && whole_size(found.record) == 0)
         status = SLUICE_NOT_FOUND;
     else if (found.count > 0)
@@ -154,10 +180,10 @@ enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, ui
 /* ---- Writing ---- */
 
 /* Fills in the checksum, with which the record begins. */
-static void put_extent(struct store *store, uint32_t group, uint64_t revision, void *record, size_t size)
+static void put_extent(struct store *store, uint32_t group, uint64_t revision, size_t part, void *record, size_t size)
 {
     cold_key name;
-    const struct slice key = {name, cold__extent_key(name, group, revision)};
+    const struct slice key = part_key(name, group, revision, part);
     const uint32_t crc = record_crc(key, (struct slice){record, size});
     memcpy(record, &crc, sizeof(crc));
     rocksdb_writebatch_put(store->batch, key.data, key.size, record, size);
@@ -167,25 +193,30 @@ static void put_whole(struct store *store, uint32_t group, uint64_t revision, co
 {
     struct value_extent extent = {.size = part->span.size, .place = part->span.place};
     memcpy(extent.piece_crcs, part->crcs, sizeof(uint32_t) * howmany(extent.size, VALUE_PIECE_BYTES));
-    put_extent(store, group, revision, &extent, whole_record_size(extent.size));
+    put_extent(store, group, revision, 0, &extent, whole_record_size(extent.size));
 }
 
 /* Neighbors become one span, which keeps the record of a large batch short. */
 static void put_spans(struct store *store, uint32_t group, uint64_t revision, const struct value_set *set)
 {
     struct spans record;
-    size_t count = 0;
+    size_t count = 0, part = 0;
     record.zero = 0;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct value_span span = set->parts[i].span;
         struct value_span *last = count == 0 ? NULL : &record.items[count - 1];
         if (last != NULL && span.place.file == last->place.file &&
-            span.place.offset == last->place.offset + roundup(last->size, VALUE_BLOCK_BYTES))
+            span.place.offset == last->place.offset + roundup(last->size, VALUE_BLOCK_BYTES)) {
             last->size = span.place.offset - last->place.offset + span.size;
-        else if (span.place.file != 0)
+        } else if (span.place.file != 0) {
+            if (count == PART_SPANS) {
+                put_extent(store, group, revision, part++, &record, sizeof(record));
+                count = 0;
+            }
             record.items[count++] = span;
+        }
     }
-    put_extent(store, group, revision, &record, SPANS_AT + count * sizeof(record.items[0]));
+    put_extent(store, group, revision, part, &record, SPANS_AT + count * sizeof(record.items[0]));
 }
 
 static bool put_layout(struct store *store, uint32_t group, uint64_t revision, const struct value_set *set)
@@ -214,19 +245,30 @@ static void delete_records(struct store *store, uint32_t group, uint64_t revisio
         rocksdb_writebatch_delete(store->batch, (const char *)key, size);
 }
 
-/* Blocks that find no memory here are freed at the next start. */
-void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
+/* True: another part may follow. Blocks that find no memory here are freed at the next start. */
+static bool drop_part(struct store *store, uint32_t group, uint64_t revision, size_t part)
 {
+    cold_key name;
     struct found found;
-    if (get_extent(&store->cold, group, revision, &found) == SLUICE_NOT_FOUND)
-        return;
-    delete_records(store, group, revision);
+    if (get_extent(&store->cold, group, revision, part, &found) == SLUICE_NOT_FOUND)
+        return false;
+    if (part == 0)
+        delete_records(store, group, revision);
+    else
+        rocksdb_writebatch_delete(store->batch, (const char *)name, part_key(name, group, revision, part).size);
     for (size_t i = 0; i < MAX(found.count, 1); i++) {
         const struct value_span span = found.count > 0 ? values_extent_span(found.record, i) : (struct value_span){0};
         if (bytes_append(&store->values.dropped, &span, sizeof(span)) != SLUICE_OK)
             break;
     }
     found_release(&found);
+    return found.count == 0 || found.count == PART_SPANS;
+}
+
+void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
+{
+    for (size_t part = 0; part < PARTS_MAX && drop_part(store, group, revision, part);)
+        part++;
 }
 
 /* A repair or an interrupted snapshot may have written the entry before, even in this batch. */

@@ -64,26 +64,6 @@ void hints_put(struct store *store, const struct entry *entry, const struct valu
     }
 }
 
-/* Once the entry is gone, a start may give its file's number to another file, whose bytes need not be durable yet. */
-static bool still_recorded(const struct store *store, const struct record *record, uint32_t size)
-{
-    cold_key name;
-    char *failure = NULL;
-    const struct slice key = {name, cold__extent_key(name, record->group, record->revision)};
-    struct slice extent = {0};
-    char *stored = rocksdb_get(store->cold.db, store->cold.point, key.data, key.size, &extent.size, &failure);
-    bool covered = false;
-    extent.data = stored;
-    for (size_t i = stored == NULL ? 0 : values_extent_count(key, extent); i > 0 && !covered; i--) {
-        const struct value_span span = values_extent_span(extent, i - 1);
-        covered = span.place.file == record->place.file && span.place.offset <= record->place.offset &&
-                  (uint64_t)record->place.offset + size <= (uint64_t)span.place.offset + span.size;
-    }
-    rocksdb_free(stored);
-    rocksdb_free(failure);
-    return covered;
-}
-
 bool hints_find(void *store, struct value_hint *hint)
 {
     const struct store *self = store;
@@ -97,5 +77,7 @@ bool hints_find(void *store, struct value_hint *hint)
     memcpy(&record, stored, sizeof(record));
     hint->span.place = record.place;
     hint->derived = record.derived != 0;
-    return still_recorded(self, &record, hint->span.size);
+    /* Once the entry is gone, a start may give its file's number to another file, whose bytes need not be durable yet.
+     */
+    return values_extent_covers(&self->cold, record.group, record.revision, hint->span);
 }

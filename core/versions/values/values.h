@@ -15,7 +15,8 @@ struct store;
 struct store_group;
 
 /* A record of kind 'L' keeps blocks from being freed. In format 4 it is this struct, covers an entry's whole body, and
- * has as many checksums as that has pieces. From VALUE_FORMAT_LAYOUTS on, `size` is 0 and value_spans follow it. */
+ * has as many checksums as that has pieces. From VALUE_FORMAT_LAYOUTS on, `size` is 0 and value_spans follow it.
+ * Those that do not fit in a table go to further records, whose keys end with a byte that counts from 1. */
 struct value_extent {
     uint32_t crc; /* CRC32C of what follows, and of the record's key */
     uint32_t size;
@@ -33,6 +34,8 @@ struct value_span values_extent_span(struct slice record, size_t which);
 /* The record's first span. NOT_FOUND: the entry is not in a value file. */
 enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, uint64_t revision,
                                       struct value_extent *out) SLUICE_MUST_CHECK;
+/* Do the entry's records keep these bytes? */
+bool values_extent_covers(const struct cold *cold, uint32_t group, uint64_t revision, struct value_span bytes);
 /* Verifies and copies a range of the entry's body. NOT_FOUND likewise. */
 enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
