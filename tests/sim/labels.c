@@ -33,7 +33,8 @@ static uint64_t storage_nodes(const struct map *map)
 void sim_check_designation(const struct map *before, const struct map *after)
 {
     uint64_t storage = storage_nodes(after), matching = storage & map_selected(after, after->pools[0].selector);
-    bool removal = before->epoch + 1 != after->epoch || (storage_nodes(before) & ~storage) != 0;
+    bool removal = before->epoch + 1 != after->epoch || (storage_nodes(before) & ~storage) != 0 ||
+                   after->pools[0].replicas < before->pools[0].replicas;
     for (uint32_t group = 0; group <= sim.group_count; group++) {
         const struct map_shard *shard = group == MAP_GROUP ? &after->group : map_shard_find(after, group);
         for (size_t i = 0; i < after->node_count; i++)

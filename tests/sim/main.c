@@ -1,6 +1,6 @@
 /* The simulator's command line: one seed, or many.
  *
- * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES] [--verbose] */
+ * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES | --healing] [--verbose] */
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "tests/sim/delivered.h"
+#include "tests/sim/healing.h"
 #include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/zones.h"
@@ -50,16 +51,15 @@ static void aborted(int number)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
-                                            {"seeds", required_argument, NULL, 'n'},
-                                            {"minutes", required_argument, NULL, 'm'},
-                                            {"steps", required_argument, NULL, 't'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {"zones", required_argument, NULL, 'z'},
-                                            {0}};
+    static const struct option options[] = {
+        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
+        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},       {"zones", required_argument, NULL, 'z'},
+        {"healing", no_argument, NULL, 'h'},       {0}};
     uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
+    bool healing = false;
     int option;
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
         if (option == 's')
@@ -72,6 +72,8 @@ int main(int argc, char **argv)
             steps = strtoull(optarg, NULL, 10);
         else if (option == 'z')
             zoned_nodes = strtoull(optarg, NULL, 10);
+        else if (option == 'h')
+            healing = true;
         else if (option == 'v')
             sim.verbose = true;
         else
@@ -88,7 +90,9 @@ int main(int argc, char **argv)
     signal(SIGSEGV, aborted);
     for (; done < seeds && (minutes <= 0 || seconds() - begin < 60 * minutes); done++) {
         sim.zoned_nodes = (uint32_t)zoned_nodes;
-        if (zoned_nodes != 0)
+        if (healing)
+            sim_healing_run(seed + done);
+        else if (zoned_nodes != 0)
             sim_zones_run(seed + done);
         else
             sim_run_seed(seed + done, steps);

@@ -136,9 +136,9 @@ static void adopt(const struct sim_node *node, const struct map *map, const char
         sim.totals.placements += shard->moving != 0;
         sim_say("group %u: wanted on %llx, members %llx%s", group, (unsigned long long)sim_wanted(group),
                 (unsigned long long)sim.placement[group].members, shard->moving == 0 ? ", arrived" : "");
-        if (shard->moving != 0)
+        if (shard->moving != 0 && !sim.healing_run)
             sim_store_scrub(group);
-        else if (sim.placement[group].members != sim_wanted(group))
+        if (shard->moving == 0 && sim.placement[group].members != sim_wanted(group))
             sim_fail("group %u has arrived, by the map, and its log says that its members are %llx", group,
                      (unsigned long long)sim.placement[group].members);
     }

@@ -5,6 +5,7 @@
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/frames.h"
+#include "tests/sim/healing.h"
 #include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
 
@@ -168,6 +169,7 @@ static void open_participant(struct sim_node *node)
         .versions = env_versions,
         .lost = sim_disk_lost,
         .mend = sim_disk_mend,
+        .stored_bytes = sim_stored_bytes,
         .address = env_address,
         .bootstrap = env_bootstrap,
         .map_comes = env_map_comes,
@@ -180,6 +182,7 @@ static void open_participant(struct sim_node *node)
     options.life = node->life;
     options.compute = node->compute;
     options.labels = node->labels;
+    options.replace_after_ns = sim_replace_after_ns();
     options.founders = node->empty ? node->founders : sim.placement[MAP_GROUP].founders;
     if (participant_create(&options, &env, &node->participant) != SLUICE_OK ||
         participant_open(node->participant, error, sizeof(error)) != SLUICE_OK)
@@ -219,6 +222,7 @@ void sim_node_round(struct sim_node *node)
     const bool full = sim.now < node->full_until && !sim.healing;
     disk_report(node->host, full ? (enum disk_pressure)(1 + node->full_until % DISK_NO_DELETES) : DISK_FREE, 0);
     host_tick(node->host);
+    sim_report_space(node);
     participant_tick(node->participant, true,
                      host_unsound(node->host) ? PARTICIPANT_DAMAGED
                      : full                   ? PARTICIPANT_FULL

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/healing.h"
 #include "tests/sim/sim.h"
 
 /* What an operator has asked for may be chosen a while later. */
@@ -104,7 +105,7 @@ void sim_ask_in(const struct sim_node *node)
 void sim_operate(void)
 {
     struct sim_node *node = any_node();
-    char change[128] = "";
+    char change[SIM_CHANGE_BYTES] = "";
     uint32_t in = any_in(MAP_NODE_GONE), out = any_in(MAP_NODE_UP), back = any_in(MAP_NODE_DRAINING);
     /* Mostly one change is done before the next. */
     if (node == NULL || sim_rollback_unnoticed() || (anything_moves() && random_below(&sim.random, 8) != 0))
@@ -117,7 +118,9 @@ void sim_operate(void)
         return;
     }
     uint64_t kind = random_below(&sim.random, 8);
-    if (in != 0 && kind < 2)
+    if (sim_heals() && random_below(&sim.random, 3) != 0)
+        sim_healing_change(change);
+    else if (in != 0 && kind < 2)
         snprintf(change, sizeof(change), "{\"change\":\"node_add\",\"node\":%u}", in);
     else if (in != 0 && !sim_returns_as_compute(in) && out != 0 && kind < 4)
         snprintf(change, sizeof(change), "{\"change\":\"node_replace\",\"old\":%u,\"new\":%u}", out, in);

@@ -17,7 +17,9 @@ void sim_fail(const char *format, ...)
     va_start(arguments, format);
     vfprintf(stderr, format, arguments);
     va_end(arguments);
-    if (sim.zoned_nodes != 0)
+    if (sim.healing_run)
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--healing\n", (unsigned long long)sim.seed);
+    else if (sim.zoned_nodes != 0)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--zones=%u\n", (unsigned long long)sim.seed,
                 sim.zoned_nodes);
     else

@@ -56,8 +56,7 @@ static void tick(struct sim_event *event)
     sim_after(TICK_NS, tick, NULL);
 }
 
-/* Runs until `done`. `request`, unless it is NULL, is called at the start and then as a retry. */
-static void await(const char *what, bool (*done)(void), void (*request)(void))
+void sim_await(const char *what, bool (*done)(void), void (*request)(void))
 {
     for (uint64_t waited = 0; !done(); waited += TICK_NS) {
         if (waited > PATIENCE_NS)
@@ -70,7 +69,7 @@ static void await(const char *what, bool (*done)(void), void (*request)(void))
     sim_say("zones: %s, after %llu events", what, (unsigned long long)sim.events_run);
 }
 
-static void submit(uint32_t id, const char *change)
+void sim_submit(uint32_t id, const char *change)
 {
     host_begin(sim.nodes[id].host);
     participant_change(sim.nodes[id].participant, change, strlen(change));
@@ -89,7 +88,7 @@ static void admit_all(void)
     for (uint32_t id = sim.node_count + 1; id <= sim.zoned_nodes; id++) {
         char change[64];
         (void)snprintf(change, sizeof(change), "{\"change\":\"node_add\",\"node\":%u}", id);
-        submit(1, change);
+        sim_submit(1, change);
     }
 }
 
@@ -134,7 +133,7 @@ static bool served(void)
 }
 
 /* The users' keys lie in only a few of the shards, so each shard gets one more write. */
-static void await_writes(const char *what)
+void sim_await_writes(const char *what)
 {
     struct sim_user *user = &sim.users[0];
     run.probes_pending = sim.group_count;
@@ -152,7 +151,7 @@ static void await_writes(const char *what)
         group++;
     }
     sim_user_turn(user);
-    await(what, served, NULL);
+    sim_await(what, served, NULL);
 }
 
 /* ---- The outage ---- */
@@ -173,7 +172,7 @@ static void request_replacement(void)
     char change[80];
     (void)snprintf(change, sizeof(change), "{\"change\":\"node_replace\",\"old\":%u,\"new\":%u}", run.replaced,
                    sim.zoned_nodes + 1);
-    submit((uint32_t)__builtin_ctzll(run.nodes[(run.lost_zone + 1) % ZONES]), change);
+    sim_submit((uint32_t)__builtin_ctzll(run.nodes[(run.lost_zone + 1) % ZONES]), change);
 }
 
 static bool replaced(void)
@@ -187,10 +186,10 @@ static void replace_a_lost_node(void)
     run.replaced = (uint32_t)__builtin_ctzll(sim_wanted(sim_group_of_key(0)) & run.nodes[run.lost_zone]);
     locate(sim.zoned_nodes + 1, run.lost_zone);
     successor->labels = run.labels[run.replaced];
-    await("a node of the lost zone is replaced", replaced, request_replacement);
+    sim_await("a node of the lost zone is replaced", replaced, request_replacement);
 }
 
-static void restore_zone(void)
+void sim_restore_nodes(void)
 {
     memset(sim.cut, 0, sizeof(sim.cut));
     for (uint32_t id = 1; id <= sim.node_count; id++)
@@ -201,6 +200,24 @@ static void restore_zone(void)
 static bool at_rest(void)
 {
     return sim.now >= sim.quiet_until && sim_at_rest();
+}
+
+void sim_script_begin(void)
+{
+    sim_map_make();
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        sim_node_start(&sim.nodes[id]);
+    sim_after(TICK_NS, tick, NULL);
+    sim_await("the cluster is founded", founded, NULL);
+    sim_users_start();
+    sim_await_writes("the founders take writes");
+}
+
+void sim_script_end(void)
+{
+    sim.healing = sim.ending = true;
+    sim.quiet_until = sim.now + NS_PER_S;
+    sim_await("all replicas have caught up", at_rest, NULL);
 }
 
 /* Eight consecutive seeds cover all combinations of the order of joining, the kind of outage and the replica count. */
@@ -219,25 +236,17 @@ void sim_zones_run(uint64_t seed)
     run.lost_zone = draw(ZONES);
     for (uint32_t id = 1; id <= sim.zoned_nodes; id++)
         locate(id, zone_by_zone ? (id - 1) * ZONES / sim.zoned_nodes : id % ZONES);
-    sim_map_make();
-    for (uint32_t id = 1; id <= FOUNDERS; id++)
-        sim_node_start(&sim.nodes[id]);
-    sim_after(TICK_NS, tick, NULL);
-    await("the cluster is founded", founded, NULL);
-    sim_users_start();
-    await_writes("the founders take writes");
-    await("all nodes have joined", converged, admit_all);
+    sim_script_begin();
+    sim_await("all nodes have joined", converged, admit_all);
     check_spread();
 
     lose_zone(crash);
-    await_writes("every shard takes writes without the zone");
+    sim_await_writes("every shard takes writes without the zone");
     replace_a_lost_node();
 
-    restore_zone();
-    await("the zone has returned", converged, NULL);
-    await_writes("every shard takes writes again");
+    sim_restore_nodes();
+    sim_await("the zone has returned", converged, NULL);
+    sim_await_writes("every shard takes writes again");
     check_spread();
-    sim.healing = sim.ending = true;
-    sim.quiet_until = sim.now + NS_PER_S;
-    await("all replicas have caught up", at_rest, NULL);
+    sim_script_end();
 }

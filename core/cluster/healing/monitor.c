@@ -164,7 +164,7 @@ static uint64_t low_on_space(const struct participant *self, const struct map *m
     for (uint64_t rest = known; rest != 0; rest &= rest - 1)
         rooms[count++] = targets.space[healing__first(rest)].room_bytes;
     qsort(rooms, count, sizeof(rooms[0]), by_size);
-    uint64_t low = before & ~known;
+    uint64_t low = before & ~known & expected_nodes(map);
     for (uint64_t rest = known; rest != 0; rest &= rest - 1) {
         const struct node_space space = targets.space[healing__first(rest)];
         const uint64_t normal = MAX(rooms[count / 2], MIN(rooms[count - 1], space.total_bytes / 4));
@@ -202,9 +202,9 @@ static void decide(struct participant *self, const struct map *map, uint64_t now
         if (calm && node->returned_ns >= (after_ns == REPLACE_NEVER ? DEFAULT_AFTER_NS : after_ns))
             recovered |= healing__bit(id);
     }
-    const uint64_t low =
-        now < self->monitor.space_due_ns ? topology.low_space : low_on_space(self, map, topology.low_space);
-    if (dead == 0 && recovered == 0 && low == topology.low_space && !replicas__heal_group(map, silent, &group))
+    const uint64_t low = low_on_space(self, map, topology.low_space);
+    const bool space_news = low != topology.low_space && now >= self->monitor.space_due_ns;
+    if (dead == 0 && recovered == 0 && !space_news && !replicas__heal_group(map, silent, &group))
         return;
     self->monitor.space_due_ns = now + SPACE_EVERY_NS;
     monitor__propose(self, json_pack("{s:s, s:o, s:o, s:o, s:o, s:o}", "change", "nodes_observed", "epoch",

@@ -36,16 +36,16 @@ def set_replicas(cluster, pool, count):
 
 
 def copies_on_disk(cluster, node, values):
-    """The file and offset of a sample of each of these random values."""
+    """Those of these random values that the node has, each with the file and offset of a sample."""
     for path in (cluster.directory / f"node{node}/store").glob("*.values"):
         content = path.read_bytes()
-        yield from ((path, at) for value in values if (at := content.find(value[-500:-468])) >= 0)
+        yield from ((value, path, at) for value in values if (at := content.find(value[-500:-468])) >= 0)
 
 
 def rot(cluster, node, values):
     """Flips a bit in the node's copy of each value that it has, and returns their number."""
     copies = list(copies_on_disk(cluster, node, values))
-    for path, at in copies:
+    for _, path, at in copies:
         with path.open("r+b") as file:
             file.seek(at)
             flipped = file.read(1)[0] ^ 1
