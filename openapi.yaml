@@ -1019,6 +1019,8 @@ paths:
       description: >-
         The body is a JSON merge patch (RFC 7396) of a `Policy`: `retention` and `deltas` are merged member by member, and
         null returns a member to its default. Concurrent patches do not undo each other. Needs cluster level 5.
+        Only a patch changes `replicas`. The copies move after the response, which is 409 if too few nodes have room for
+        them, or if a shard could lose its quorum or its only good copy.
       requestBody:
         required: true
         content:
@@ -1972,6 +1974,9 @@ paths:
                         last_seen_ms: {description: "Only if the node did not respond: the time since its last message to this gateway.", type: integer}
                         version: {description: The node's release. Older releases do not report it., type: string}
                         membership: {enum: [joining, up, draining, gone]}
+                        absence: {description: "`dead`: absent for so long that its replicas move away. `returned`: back, and waiting for its share of them.", enum: [dead, returned]}
+                        low_space: {description: Present if new replicas avoid the node., type: boolean}
+                        replace_after_ms: {description: "The absence after which a node counts as dead, as this node knows it; null: never.", type: [integer, "null"]}
                         role: {description: A compute node holds no replicas., enum: [storage, compute]}
                         labels: {type: object, additionalProperties: {type: string}, examples: [{gpu: a100, site: barn}]}
                         levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
@@ -2006,6 +2011,7 @@ paths:
                           type: object
                           properties:
                             state: {description: "`full`: the node refuses writes until it has free space. `damaged`: it has corrupt data, redirects the affected reads, and rebuilds once all other nodes are healthy.", enum: [ok, full, damaged]}
+                            room_bytes: {description: What the node can store until it refuses writes., type: string}
                             min_free_bytes: {description: "The free disk space below which the node refuses writes, from its `--free-percent`.", type: string}
                             whole: {description: "The node is healthy: its replicas hold all the data that they should.", type: boolean}
                   shards: {type: array, items: {$ref: "#/components/schemas/ShardState"}}
@@ -2516,7 +2522,7 @@ components:
       type: object
       required: [kind, no_progress_ms, waits_for, stalled]
       properties:
-        kind: {description: "`lambda`, `backfill`, `timers`, `retention`, `expiry`, `collection`, `catch_up`, `repair`, `scrub` or `mirror`. Later releases may add kinds.", type: string}
+        kind: {description: "`lambda`, `backfill`, `timers`, `retention`, `expiry`, `collection`, `replacement`, `shrink`, `catch_up`, `repair`, `scrub` or `mirror`. Later releases may add kinds.", type: string}
         lambda: {type: string}
         shard: {type: integer, minimum: 0}
         no_progress_ms: {description: The time since it last advanced or got work., type: integer, minimum: 0}

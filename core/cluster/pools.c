@@ -447,7 +447,8 @@ static bool reset_nulls(json_t *policy)
         if (json_is_null(json_object_get(policy, texts[i])) &&
             json_object_set_new(policy, texts[i], json_string("")) != 0)
             return false;
-    return true;
+    return !json_is_null(json_object_get(policy, "replicas")) ||
+           json_object_set_new(policy, "replicas", json_integer(CLUSTER_REPLICAS)) == 0;
 }
 
 enum sluice_status change__pool_patch(struct edit *edit)

@@ -47,6 +47,8 @@ x-environment: &environment
   # How long a node waits for a silent leader. It starts at the first value, and delays raise it up to the second.
   SLUICE_PEER_TIMEOUT_MS: ${SLUICE_PEER_TIMEOUT_MS:-} # default: 60
   SLUICE_PEER_TIMEOUT_MAX_MS: ${SLUICE_PEER_TIMEOUT_MAX_MS:-} # default: 3000
+  # The absence after which a node's replicas move to a spare node, or never.
+  SLUICE_REPLACE_AFTER: ${SLUICE_REPLACE_AFTER:-} # default: 15m, but never in a cluster founded below level 5
   SLUICE_LOG_FORMAT: ${SLUICE_LOG_FORMAT:-} # text (default) or json
   SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source
   SLUICE_ALLOW_INPROCESS: "yes" # whoever may upload a lambda is trusted; "no": lambdas run in processes of their own

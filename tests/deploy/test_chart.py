@@ -226,6 +226,11 @@ def test_a_core_node_gets_its_host_and_zone_as_labels(default, tmp_path, given, 
     run(BUILD / "sluiced", "--check-config", "--id=1", "--listen=shm:unused", option, output)
 
 
+def test_an_upgrade_leaves_the_replacement_of_dead_nodes_to_the_cluster_unless_it_is_set():
+    assert "SLUICE_REPLACE_AFTER" not in variables(workload(manifests(), "StatefulSet"))
+    assert variables(workload(manifests("--set", "core.replaceAfter=1h"), "StatefulSet"))["SLUICE_REPLACE_AFTER"] == "1h"
+
+
 def test_the_topology_can_be_turned_off_and_the_root_shards_chosen():
     core = workload(manifests("--set", "core.topology.enabled=false,core.labels.disk=ssd,core.rootShards=64"), "StatefulSet")
     assert "initContainers" not in core["spec"]["template"]["spec"] and "args" not in container(core)

@@ -35,6 +35,9 @@ core:
   replicas: 3
   # The root pool's shard count, 1 to 256. It cannot change after the installation.
   rootShards: 8
+  # The absence after which a node's replicas move to other nodes, such as 1h, or never.
+  # Default: 15m, but never in a cluster that was founded below level 5.
+  replaceAfter: ""
   # Allows replicas to fall. A hook still refuses unless the nodes that would stop were removed with `sluice cluster remove`.
   allowScaleDown: false
   # auto: the initial members found the cluster, and a Job then forbids founding another one.

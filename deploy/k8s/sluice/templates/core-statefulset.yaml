@@ -83,6 +83,10 @@ spec:
               value: {{ include "sluice.clusterName" $root | quote }}
             - name: SLUICE_ROOT_SHARDS
               value: {{ .rootShards | default 8 | quote }}
+            {{- with .replaceAfter }}
+            - name: SLUICE_REPLACE_AFTER
+              value: {{ . | quote }}
+            {{- end }}
             - name: SLUICE_BOOTSTRAP
               {{- if eq (toString .bootstrap) "never" }}
               value: never
@@ -96,6 +100,7 @@ spec:
               value: {{ int64 .volatileBytes | toString | quote }}
             {{- include "sluice.nodeEnv" (dict "root" $root "node" (ternary (omit . "labels") . $topology)) | trim | nindent 12 }}
             {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_ROOT_SHARDS SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- if .replaceAfter }}{{ $own = append $own "SLUICE_REPLACE_AFTER" }}{{ end }}
             {{- if or .labels $topology }}{{ $own = append $own "SLUICE_LABELS" }}{{ end }}
             {{- if eq ($root.Values.logFormat | default "text") "json" }}{{ $own = append $own "SLUICE_LOG_FORMAT" }}{{ end }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" "core.extraEnv") | nindent 12 }}
