@@ -27,12 +27,12 @@ enum sluice_status lambda_backfill__plan(struct node *node, const struct node__f
     const struct map_shard *shard = map_shard_find(map, feed->group);
     struct versions *versions = host_group_versions(node->host, feed->group);
     *out = (struct lambda_backfill){0};
-    enum sluice_status status = versions_revision_after(versions, entry->registered_ns, &out->end);
+    enum sluice_status status = host_revision_after(node->host, feed->group, entry->registered_ns, &out->end);
     out->first = out->end;
     if (status != SLUICE_OK || shard == NULL || feed->triggers ||
         !is_watched(map, &map->pools[shard->pool], feed->lambda))
         return status;
-    status = versions_revision_after(versions, map_lambda_after(entry), &out->first);
+    status = host_revision_after(node->host, feed->group, map_lambda_after(entry), &out->first);
     uint64_t whole_from = versions_whole_from(versions);
     if (entry->from_ns <= versions_whole_after(versions) && next < whole_from && next <= out->end)
         out->gap = "retention has dropped some of the versions since that time";

@@ -226,7 +226,7 @@ static enum sluice_status first_revision(struct node *node, struct node__feed *f
     uint64_t registered = 1;
     if (entry == NULL || versions == NULL)
         return SLUICE_NOT_FOUND;
-    enum sluice_status status = versions_revision_after(versions, entry->registered_ns, &registered);
+    enum sluice_status status = host_revision_after(node->host, feed->group, entry->registered_ns, &registered);
     if (status != SLUICE_OK)
         return status;
     if (!feed->everywhere)
@@ -351,6 +351,10 @@ fail_after_ref:
     versions_unref(feed);
 fail:
     free(feed);
+    if (status == SLUICE_AGAIN) { /* its start is being read from the disk */
+        atomic_store(&self->changed, true);
+        return;
+    }
     LOG_WARN("node", "lambda %s cannot subscribe to shard %u: %s", lambda_name(lambda), group,
              sluice_status_text(status));
 }

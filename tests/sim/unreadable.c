@@ -1,7 +1,8 @@
-/* Reads that take a while, and are to be asked again, and reads that fail at run time: an entry that the store held
+/* Reads that fail at run time: an entry that the store held
  * whole is damaged when somebody comes to read it, on one replica. Linked in front of core/versions' reads; what the
  * simulator itself looks at is read past it. */
 #include "tests/sim/sim.h"
+#include "tests/sim/slow_reads.h"
 
 enum sluice_status __real_versions_entry(struct versions *self, uint64_t revision, struct entry *out);
 enum sluice_status __real_versions_latest(struct versions *self, struct slice key, bool value, struct version *out);
@@ -18,10 +19,6 @@ enum sluice_status __wrap_versions_by_version(struct versions *self, struct slic
 enum sluice_status __wrap_versions_by_time(struct versions *self, struct slice key, uint64_t time, bool value,
                                            struct version *out);
 enum sluice_status __wrap_versions_repair(struct versions *self, const struct entry *entry);
-
-void __wrap_versions_read_as(struct versions *self, const struct versions_manner *manner);
-
-static const struct versions *patient; /* the reads that follow may be answered later */
 
 static struct sim_bad *find(const struct versions *versions, uint64_t revision)
 {
@@ -131,21 +128,6 @@ bool sim_store_rings(const struct versions *versions, uint64_t delay_ns)
     return false;
 }
 
-/* Whoever can wait for a value is told, now and then, that a thread is reading it. That one is done by the time that it
- * is asked for: then the node has a round. */
-static bool late(const struct versions *self)
-{
-    if (patient != self || !sim.slow_reads || sim.looking || random_below(&sim.reads, 8) != 0)
-        return false;
-    sim.totals.slow_reads++;
-    return sim_store_rings(self, random_below(&sim.reads, 20 * NS_PER_MS));
-}
-
-void __wrap_versions_read_as(struct versions *self, const struct versions_manner *manner)
-{
-    patient = manner == NULL ? NULL : self;
-}
-
 enum sluice_status __wrap_versions_entry(struct versions *self, uint64_t revision, struct entry *out)
 {
     if (damaged(self, revision)) {
@@ -156,13 +138,14 @@ enum sluice_status __wrap_versions_entry(struct versions *self, uint64_t revisio
         buf_unref(whole.body);
         return SLUICE_CORRUPT;
     }
-    return late(self) ? SLUICE_AGAIN : __real_versions_entry(self, revision, out);
+    return sim_read_deferred(self) ? SLUICE_AGAIN : __real_versions_entry(self, revision, out);
 }
 
 static enum sluice_status seen(struct versions *self, enum sluice_status status, bool value, struct version *out)
 {
-    if (status == SLUICE_OK && value && !damaged(self, out->revision) && late(self)) {
-        version_release(out);
+    if (sim_read_deferred(self)) {
+        if (status == SLUICE_OK)
+            version_release(out);
         return SLUICE_AGAIN;
     }
     if (status != SLUICE_OK || !value || !damaged(self, out->revision))

@@ -37,6 +37,8 @@ const struct wire_reference *refer__of(const struct replica *self, const struct 
 
 /* Takes in a PEER_PAXOS that did not come by the direct path, now or when the bytes that it names have arrived. */
 void defer__receive(struct replica *self, uint16_t from, const uint8_t *data, size_t size, struct buf *payload);
+/* Must the message be held like one with a missing source, because applying its entries would wait for the disk? */
+bool defer__awaits_disk(struct replica *self, const struct paxos_message *message, const struct entry *entries);
 /* Keeps the first `count` entries of an ACCEPT, and asks its sender for the next one in full. */
 void defer__cut_short(struct replica *self, struct paxos_message *message, uint32_t count);
 

@@ -1,9 +1,11 @@
 /* A reference is small, and can overtake the bytes that it names. The follower then holds the ACCEPT, and those behind
- * it, until the bytes arrive. If they do not, it cuts the message short and asks for the full entry. */
+ * it, until the bytes arrive. If they do not, it cuts the message short and asks for the full entry. An ACCEPT
+ * also waits here for the reads of lookahead.h. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/shard/bodies/bodies__.h"
+#include "core/shard/replication/lookahead.h"
 
 #define SOURCE_BYTE_NS 10U /* how long a follower waits for each byte of another shard's entry */
 #define LANE_SHARE     5U  /* it waits for the direct path for this share of host_options.resend_ns */
@@ -52,6 +54,8 @@ static bool waits(const struct replica *self, const struct defer__message *messa
     const uint64_t now = host__turn(self->host);
     if (message->ballot != self->paxos.promised || !replica__follows(self, now))
         return false;
+    if (self->lookahead != NULL && message->awaited.magic == 0)
+        return !versions_fetch_done(self->lookahead);
     if (message->awaited.magic == 0)
         return now < due_ns(self, message) && is_early(self, message->data, message->size);
     if (message->awaited.index == 0)
@@ -106,6 +110,16 @@ static bool deliver(struct replica *self, const struct defer__message *message, 
                              manner);
 }
 
+bool defer__awaits_disk(struct replica *self, const struct paxos_message *message, const struct entry *entries)
+{
+    if (message->type != PAXOS_ACCEPT || message->ballot != self->paxos.ballot ||
+        message->ballot != self->paxos.promised || !replica__follows(self, host__turn(self->host)) ||
+        lookahead__received(self, entries, message->entry_count) || bodies__of(self) == NULL)
+        return false;
+    self->bodies->lacking = (struct wire_reference){0};
+    return true;
+}
+
 void defer__receive(struct replica *self, uint16_t from, const uint8_t *data, size_t size, struct buf *payload)
 {
     const bool behind = self->bodies != NULL && (self->bodies->deferred != NULL || is_early(self, data, size)) &&
@@ -141,14 +155,15 @@ void defer__pump(struct replica *self)
     while ((first = self->bodies->deferred) != NULL && !waits(self, first)) {
         if (!deliver(self, first, PEERS__WHOLE)) {
             first->awaited = self->bodies->lacking;
-            if (waits(self, first))
+            if (first->awaited.magic == 0 || waits(self, first))
                 break;
             (void)deliver(self, first, PEERS__PARTLY);
         }
         drop_first(self);
     }
     /* The response travels behind the body, so it tells a lost body from a slow link. */
-    if (first != NULL && first->awaited.index == 0 && host__turn(self->host) >= due_ns(self, first)) {
+    if (first != NULL && first->awaited.magic != 0 && first->awaited.index == 0 &&
+        host__turn(self->host) >= due_ns(self, first)) {
         first->asked_ns = host__turn(self->host);
         bodies__tell(self, paxos_ballot_node(first->ballot), PEER_BODY_ASK, first->awaited.time);
     }
@@ -159,7 +174,9 @@ uint64_t defer__next_ns(const struct replica *self)
     const struct defer__message *first = self->bodies->deferred;
     if (first == NULL)
         return UINT64_MAX;
-    return waits(self, first) ? due_ns(self, first) : 0;
+    if (!waits(self, first))
+        return 0;
+    return self->lookahead != NULL && first->awaited.magic == 0 ? UINT64_MAX : due_ns(self, first);
 }
 
 void defer__destroy(struct replica *self)

@@ -153,6 +153,8 @@ bool peers__take_paxos(struct replica *replica, uint16_t from, const uint8_t *bo
         defer__cut_short(replica, &self->message, count);
         status = SLUICE_OK;
     }
+    if (status == SLUICE_OK && manner == PEERS__WHOLE && defer__awaits_disk(replica, &self->message, self->received))
+        status = SLUICE_NOT_FOUND;
     if (direct && status == SLUICE_OK && self->message.type != PAXOS_ACCEPT) {
         /* Nothing else comes that way: what might end the path can't come by it. */
         LOG_WARN("shard", "group=%u node %u sent a message of type %u, which the direct path does not allow",

@@ -5,6 +5,7 @@
 #include "core/shard/bodies/bodies.h"
 #include "core/shard/machine/machine_prefetch.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/replication/lookahead.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/write/quota.h"
@@ -535,10 +536,12 @@ void replica__propose(struct replica *self)
     uint32_t done = 0;
     while (done < self->queued_count) {
         uint32_t room = self->paxos.role == PAXOS_LEADER ? paxos_room(&self->paxos) : PAXOS_MESSAGE_ENTRIES_MAX;
+        if (room > 0)
+            room = lookahead__queued(self, done, room < PAXOS_MESSAGE_ENTRIES_MAX ? room : PAXOS_MESSAGE_ENTRIES_MAX);
         if (room == 0)
             break;
         clock__before_proposing(self, done);
-        done += propose_batch(self, done, room < PAXOS_MESSAGE_ENTRIES_MAX ? room : PAXOS_MESSAGE_ENTRIES_MAX);
+        done += propose_batch(self, done, room);
     }
     self->queued_count -= done;
     memmove(self->queued, self->queued + done, self->queued_count * sizeof(*self->queued));

@@ -1,5 +1,5 @@
 /* What consensus says to other nodes, with the values that it speaks of. Those come from memory, or from the store:
- * what lies there and is long is read by a thread, and the message waits for it. */
+ * what no cache has is read by a thread, and the message waits for it. */
 #include <stdlib.h>
 
 #include "core/shard/bodies/bodies.h"
@@ -14,7 +14,7 @@ static bool apart(const struct replica *self, uint32_t size, uint32_t gathered, 
     return chosen ? gathered == 0 && size >= 2 * large : gathered + 1 == message->entry_count && size >= large;
 }
 
-/* A page of the log whose first value is being read from the disk. */
+/* A page of the log of which a value is being read from the disk. */
 struct host__late {
     struct host__late *next;
     struct versions_fetch *fetch;
@@ -112,16 +112,18 @@ static void send_one(struct replica *self, const struct paxos_effect *effect, co
     uint32_t gathered = 0;
     uint64_t bytes = 0, began = 0;
     bool chosen = message->entry_count > 0 && message->first <= self->paxos.stable;
-    if (chosen)
+    if (chosen) {
         began = host__now(self->host);
+        versions_read_as(self->versions, &versions_patient);
+    }
     for (; gathered < message->entry_count && payload == NULL; gathered++) {
         struct entry *entry = &entries[gathered];
-        if (chosen)
-            versions_read_as(self->versions, &versions_patient);
         enum sluice_status status = replica__entry(self, message->first + gathered, entry);
-        if (chosen)
+        /* Each page costs a round trip and a sync, so a short one waits for the disk. */
+        if (status == SLUICE_AGAIN && bytes < PAXOS_MESSAGE_BYTES_MAX / 2) {
+            while (gathered > 0)
+                buf_unref(entries[--gathered].body);
             versions_read_as(self->versions, NULL);
-        if (status == SLUICE_AGAIN && gathered == 0) {
             late_put(self, effect, message);
             return;
         }
@@ -167,6 +169,8 @@ static void send_one(struct replica *self, const struct paxos_effect *effect, co
             count = add_body(parts, count, entry->body);
         }
     }
+    if (chosen)
+        versions_read_as(self->versions, NULL);
     transmit(self, effect, message, parts, count, gathered, payload);
     if (chosen || gathered < message->entry_count)
         paxos_fed(&self->paxos, node, message->first, gathered, bytes);

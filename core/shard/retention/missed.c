@@ -11,6 +11,7 @@
 
 #include "core/shard/read/read__.h"
 #include "core/shard/retention/retention__.h"
+#include "core/versions/step.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
 #include "protocol/map/map.h"
@@ -147,16 +148,8 @@ static uint64_t events_of(const struct replica *self, const struct subscriber *l
 static enum sluice_status next_entry(const struct replica *self, struct missed__tally *tally, struct entry *out)
 {
     uint64_t next = 0;
-    if (!versions_fetch_done(tally->fetch))
-        return SLUICE_AGAIN;
-    if (versions_next(self->versions, tally->upto + 1, &next) != SLUICE_OK)
-        return SLUICE_NOT_FOUND;
-    versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status = versions_entry(self->versions, next, out);
-    versions_read_as(self->versions, NULL);
-    if (status == SLUICE_AGAIN || tally->fetch != NULL)
-        versions_await(self->versions, &tally->fetch, status != SLUICE_AGAIN);
-    return status;
+    const enum sluice_status status = versions_next(self->versions, tally->upto + 1, &next);
+    return status != SLUICE_OK ? status : versions_entry(self->versions, next, out);
 }
 
 static void add_span(struct missed__tally *self, uint64_t events)
@@ -177,16 +170,21 @@ static bool count_until(struct replica *self, struct missed__tally *tally, struc
     bool done = false;
     for (uint32_t read = 1; !done && read <= ENTRIES_PER_ROUND; read++) {
         struct entry entry;
-        enum sluice_status status = next_entry(self, tally, &entry);
-        if (status != SLUICE_OK) {
-            done = status != SLUICE_AGAIN;
+        uint64_t its = 0;
+        if (!versions_step_begin(self->versions, tally->fetch))
             break;
-        }
-        done = entry.time > time || !compile(lambda);
-        if (!done)
-            events += events_of(self, lambda, &entry, entry.index == tally->from ? tally->operation : 0);
-        tally->upto = done ? entry.index - 1 : entry.index;
-        buf_unref(entry.body);
+        const bool found = next_entry(self, tally, &entry) == SLUICE_OK;
+        const bool counts = found && entry.time <= time && compile(lambda);
+        if (counts)
+            its = events_of(self, lambda, &entry, entry.index == tally->from ? tally->operation : 0);
+        if (found)
+            buf_unref(entry.body);
+        if (!versions_step_end(self->versions, &tally->fetch))
+            break;
+        done = !counts;
+        events += its;
+        if (found)
+            tally->upto = done ? entry.index - 1 : entry.index;
         if (read % ENTRIES_PER_LOOK == 0 && host__now(self->host) > until_ns)
             break;
     }
@@ -282,8 +280,10 @@ bool missed__prepare(struct replica *self, uint64_t time)
                                     .revision = host_cursor(host, self->group, name) + 1,
                                     .entry = entry};
         uint64_t first = 0;
-        if (versions_revision_after(self->versions, lambda.registered_ns, &first) == SLUICE_OK &&
-            first > lambda.revision)
+        const enum sluice_status status = host_revision_after(host, self->group, lambda.registered_ns, &first);
+        if (status == SLUICE_AGAIN)
+            return false;
+        if (status == SLUICE_OK && first > lambda.revision)
             lambda.revision = first;
         done = prepare_for(self, &lambda, time, until_ns) && done;
     }

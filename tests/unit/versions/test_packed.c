@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -13,6 +14,7 @@
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/space.h"
+#include "core/versions/step.h"
 #include "core/versions/versions__.h"
 #include "tests/sim/value_disk.h"
 #include "twin.h"
@@ -240,6 +242,12 @@ static void crash(void)
 
 /* ---- Comparing ---- */
 
+/* The digests after each version of the expected response. A read that is deferred must have visited only those. */
+static struct {
+    enum { TRAIL_OFF, TRAIL_WRITES, TRAIL_CHECKS } mode;
+    uint32_t digests[ENTRIES_MAX], count, at;
+} trail;
+
 static bool digest_version(void *arg, const struct version *version)
 {
     uint32_t *digest = arg;
@@ -250,6 +258,10 @@ static bool digest_version(void *arg, const struct version *version)
     *digest = crc32c_extend(*digest, version->content_type, version->content_type_size);
     if (version->value != NULL)
         *digest = crc32c_extend(*digest, version->value, version->value_size);
+    if (trail.mode == TRAIL_WRITES)
+        trail.digests[trail.count++] = *digest;
+    if (trail.mode == TRAIL_CHECKS)
+        CHECK(trail.at < trail.count && trail.digests[trail.at++] == *digest);
     return true;
 }
 
@@ -611,6 +623,63 @@ Test(packed, another_thread_waits_for_the_disk)
         twin_drain(&world.stored);
     cr_assert(read_entry(7) == SLUICE_OK && reads_that_waited == 0);
     versions_fetch_release(fetch);
+    end();
+}
+
+static uint64_t miss_factor; /* chooses the blocks; 0: none */
+
+/* Replaces the C library's, so that the kernel's cache lacks a quarter of the blocks. */
+ssize_t preadv2(int fp, const struct iovec *iovec, int count, off_t offset, int flags)
+{
+    (void)flags;
+    if (((uint64_t)offset + 1) * miss_factor >> 62 != 1)
+        return preadv(fp, iovec, count, offset);
+    errno = EAGAIN;
+    return -1;
+}
+
+/* Returns how often the read was deferred. */
+static uint32_t compare_in_steps(enum question question)
+{
+    struct versions *versions = world.stored.versions;
+    struct versions_fetch *fetch = NULL;
+    miss_factor = random_next(&world.random);
+    trail.mode = TRAIL_WRITES;
+    trail.count = 0;
+    const uint64_t wanted = answer(world.memory.versions, question, world.random);
+    trail.mode = TRAIL_CHECKS;
+    for (uint32_t deferred = 0;; deferred++) {
+        while (!versions_step_begin(versions, fetch))
+            (void)usleep(20);
+        trail.at = 0;
+        const uint64_t got = answer(versions, question, world.random);
+        const bool complete = versions_step_end(versions, &fetch);
+        CHECK(got == wanted || (!complete && got >> 32 == SLUICE_AGAIN));
+        if (got == wanted) {
+            versions_fetch_release(fetch);
+            trail.mode = TRAIL_OFF;
+            return deferred;
+        }
+    }
+}
+
+Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
+{
+    uint32_t deferred = 0;
+    begin(COLD_FORMAT_VALUES, 1);
+    world.disorder = true;
+    for (uint32_t round = 0; round < 6; round++) {
+        if (round == 2)
+            use_format(COLD_FORMAT_PACKED);
+        work(4);
+        tidy();
+        store__flush_now(world.stored.store);
+        put(below(8), 2, 5);
+        catch_up();
+        for (uint32_t i = 0; i < 60; i++)
+            deferred += compare_in_steps((enum question)below(QUESTIONS));
+    }
+    cr_assert(deferred > 100 && !store_damaged(world.stored.store), "%u", deferred);
     end();
 }
 
