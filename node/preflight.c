@@ -11,7 +11,7 @@
 #include "core/lambda/sandbox/sandbox.h"
 #include "core/rdma/fabric.h"
 
-#define BASE_BYTES (UINT64_C(48) << 20)
+#define BASE_BYTES (UINT64_C(64) << 20)
 
 void preflight_fill_defaults(struct node_options *options)
 {

@@ -8,7 +8,7 @@ MIB = 1 << 20
 
 
 def formula(cache: int, volatile: int, replicas: int, clients: int) -> float:
-    return 48 * MIB + 2 * cache + volatile + replicas * MIB / 4 + clients * 2 * MIB
+    return 64 * MIB + 2 * cache + volatile + replicas * MIB / 4 + clients * 2 * MIB
 
 
 def peak_bytes(cluster: Cluster) -> int:

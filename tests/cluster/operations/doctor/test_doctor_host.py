@@ -92,7 +92,7 @@ def test_it_reads_the_limits_of_cgroups_and_their_parents(membership, memory, cp
                           f"echo {300 << 20} >{memory}; printf 'nr_periods 1000\\nnr_throttled 250\\n' >{cpu}")
     report = host(before=before)
     assert report.says("memory", "warning", "the cgroup allows 300.0 MiB") and report.says("cpu", "warning", "25%"), report
-    assert host(before=before, SLUICE_CACHE_BYTES="32M", SLUICE_VOLATILE_BYTES="128M").says("memory", "ok", "can use 240.0 MiB")
+    assert host(before=before, SLUICE_CACHE_BYTES="32M", SLUICE_VOLATILE_BYTES="128M").says("memory", "ok", "can use 256.0 MiB")
 
 
 def test_it_judges_the_options_of_the_node(tmp_path):
