@@ -4,12 +4,15 @@ import base64
 import itertools
 import json
 import os
+import random
 import shutil
 import signal
 import subprocess
 
 import pytest
 from harness import Cluster
+from mixed import LEVEL
+from waiting import wait_for
 
 MIB = 1 << 20
 
@@ -145,3 +148,38 @@ def test_a_read_only_node_frees_history_that_is_otherwise_too_little(disk, tmp_p
         assert client.call("PUT", "/v1/pools/frames", '{"retention": {"count": 1}}', Content_Type="application/json").status == 200
         assert_freed(cluster, disk, before, [])
         assert client.get("frames/camera").body == last
+
+
+@pytest.mark.deep
+def test_purged_bytes_leave_the_blocks_of_a_full_disk(disk, tmp_path_factory):
+    values = [random.Random(number).randbytes(100 if number % 2 else 3000) for number in range(200)]
+
+    def is_stored():
+        try:
+            stored = b"".join(path.read_bytes() for path in (disk / "store").iterdir())
+        except FileNotFoundError:
+            return True
+        return any(value[40:60] in stored for value in values[::25])
+
+    with small_cluster(disk, tmp_path_factory) as cluster:
+        client, node = cluster.http(), cluster.nodes[1]
+        cluster.wait_for(lambda: f"works at level {LEVEL}" in node.log.read_text(), 30, "the level stays")
+        cluster.cli("pool", "put", "kept", "--shards", 1)
+        for number, value in enumerate(values):
+            assert client.put(f"kept/{number % 25}", value).status < 300
+        node.kill(signal.SIGTERM)
+        assert is_stored()
+        node.start()
+        cluster.wait_ready(60)
+        with (disk / "ballast").open("wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disk).free - 10 * MIB)
+        cluster.wait_for(lambda: client.put("probe", b"x").status == 507, 30, "the disk is not full")
+        cluster.cli("purge", "kept/0")
+
+        def compaction_removes_them():
+            cluster.cli("pool", "put", "junk", "--shards", 1)
+            cluster.cli("pool", "rm", "junk", "--force")
+            return not is_stored()
+
+        wait_for(compaction_removes_them, 30, "the purged values stay", interval=1)
+        assert [client.get("kept/1", f"?version={number}").body for number in range(1, 9)] == values[1::25]
