@@ -86,14 +86,17 @@ static struct hot_version *recent_version(uint32_t id, uint32_t group)
 /* Only a lone replica whose writes the others have too may be erased. */
 static void check_divergence(uint32_t group)
 {
-    enum { ONE_VARIANT, TWO_VARIANTS, OWN_WRITE, CASES };
+    enum { ONE_VARIANT, TWO_VARIANTS, OWN_WRITE, OLD_WRITES, CASES };
     const uint64_t members = sim.placement[group].members, which = sim.seed / 11 % CASES;
     const uint32_t count = paxos_mask_count(members);
     struct hot_version *version = recent_version((uint32_t)__builtin_ctzll(members), group);
     if (count < 2 || version == NULL)
         return;
     diverged = true;
-    if (which == OWN_WRITE)
+    /* Each side then has a version whose delete only the other side may have applied. */
+    for (uint64_t rest = members; which == OLD_WRITES && rest != 0; rest &= rest - 1)
+        sim.nodes[__builtin_ctzll(rest)].store[group].open->retention.purged_time = version->time;
+    if (which == OWN_WRITE || which == OLD_WRITES)
         version->operation ^= 1;
     else
         version->object_time++;

@@ -106,12 +106,12 @@ static enum sluice_status look_up(struct scrub__visit *visit, struct slice key, 
 static void diverges(struct scrub *self, struct slice key, const struct verify_row *row, uint64_t lacking)
 {
     struct scrub__visit *visit = &self->visit;
-    uint64_t map_epoch = 0;
     const bool renumbered = peers_without(self, row, VERIFY_DETAIL_BITS) == 0;
-    const bool maybe_deleted = row->time <= machine_retention(visit->replica->machine, &map_epoch).purged_time;
+    const bool maybe_deleted = verify_may_be_deleted(visit->replica->versions, row);
     const bool in_majority =
         paxos_mask_count(visit->peers & ~lacking) + 1 >= quorum_size(paxos_mask_count(visit->voters));
-    visit->flawed |= !in_majority;
+    /* Even a majority can have missed a delete, and must not overrule the replica that has applied it. */
+    visit->flawed |= !in_majority || (maybe_deleted && !renumbered);
     visit->outvoted |= lacking == visit->peers;
     visit->needed |= lacking != visit->peers || !(renumbered || maybe_deleted);
     if (!in_majority || !renumbered) /* else the minority reports its own variant */

@@ -5,14 +5,15 @@
 #include "core/shard/replication/replication__.h"
 #include "core/shard/scrub/scrub__.h"
 
-#define FIRST_PASS_NS (600 * NS_PER_S)   /* after the node's start */
-#define RETRY_NS      (86400 * NS_PER_S) /* the longest interval after a pass that left problems */
-#define LOOK_NS       (250 * NS_PER_MS)
-#define STEP_PAUSE_NS NS_PER_MS
-#define BUSY_NS       NS_PER_S
-#define BUSY_FACTOR   19u   /* beside clients, a pass works a twentieth of the time */
-#define GENTLE_FACTOR 1000u /* a scheduled pass takes this part of a processor, */
-#define GENTLE_PART   4u    /* for this part of the interval */
+#define FIRST_PASS_NS   (600 * NS_PER_S)   /* after the node's start */
+#define RETRY_NS        (86400 * NS_PER_S) /* the longest interval after a pass that left problems */
+#define LOOK_NS         (250 * NS_PER_MS)
+#define STEP_PAUSE_NS   NS_PER_MS
+#define REPAIR_PAUSE_NS (100 * NS_PER_MS) /* the reactor waits for the flush of each repair */
+#define BUSY_NS         NS_PER_S
+#define BUSY_FACTOR     19u   /* beside clients, a pass works a twentieth of the time */
+#define GENTLE_FACTOR   1000u /* a scheduled pass takes this part of a processor, */
+#define GENTLE_PART     4u    /* for this part of the interval */
 
 static uint64_t since(struct scrub *self, uint64_t time)
 {
@@ -26,6 +27,11 @@ static bool is_gentle(struct scrub *self)
            since(self, self->now.pass.started_ns) < self->options.interval_ns / GENTLE_PART;
 }
 
+static bool is_busy(const struct scrub *self)
+{
+    return host__turn(self->host) < self->applied_ns + BUSY_NS;
+}
+
 static void set_pace(struct scrub *self, uint64_t now)
 {
     const struct host_figures *figures = &self->host->figures;
@@ -33,10 +39,10 @@ static void set_pace(struct scrub *self, uint64_t now)
         self->applied = figures->applied + figures->reads;
         self->applied_ns = now;
     }
-    verifier_set_pace(self->verifier,
-                      (struct verify_pace){.bytes_per_second = self->options.bytes_per_second,
-                                           .wall_factor = now < self->applied_ns + BUSY_NS ? BUSY_FACTOR : 0,
-                                           .cpu_factor = is_gentle(self) ? GENTLE_FACTOR : 0});
+    const uint32_t factor = is_busy(self) ? BUSY_FACTOR : 0;
+    verifier_set_pace(self->verifier, (struct verify_pace){.bytes_per_second = self->options.bytes_per_second,
+                                                           .wall_factor = factor,
+                                                           .cpu_factor = is_gentle(self) ? GENTLE_FACTOR : factor});
 }
 
 void scrub__enter(struct scrub *self, enum scrub__step step)
@@ -44,7 +50,7 @@ void scrub__enter(struct scrub *self, enum scrub__step step)
     self->step = step;
     self->steps++;
     self->waiting_ns = host__turn(self->host);
-    self->due_ns = self->waiting_ns + (is_gentle(self) ? SCRUB_POLL_NS : STEP_PAUSE_NS);
+    self->due_ns = self->waiting_ns + (is_gentle(self) ? LOOK_NS : STEP_PAUSE_NS);
 }
 
 void scrub__read(struct scrub *self, enum verify_kind kind, enum scrub__step step)
@@ -266,6 +272,7 @@ static void take_entries(struct scrub *self, struct verify_job *job)
         visit->repairing = job->next;
         start_repair(visit->replica, job->next);
         scrub__enter(self, STEP_REPAIR);
+        self->due_ns = host__now(self->host) + (is_busy(self) ? REPAIR_PAUSE_NS : 0);
         return;
     }
     if (job->status == SLUICE_CORRUPT) {
@@ -344,10 +351,10 @@ void scrub__turn(struct host *host, uint64_t now)
     }
 }
 
-/* Between passes, the host's regular ticks are enough. */
+/* Between passes and during a job, the host's regular ticks are enough. */
 uint64_t scrub__next_ns(const struct host *host)
 {
-    return host->scrub->now.pass.number != 0 ? host->scrub->due_ns : UINT64_MAX;
+    return host->scrub->now.pass.number != 0 && !host->scrub->reading ? host->scrub->due_ns : UINT64_MAX;
 }
 
 void scrub__sample(const struct host *host, struct activities *out)

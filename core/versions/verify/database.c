@@ -1,4 +1,5 @@
 /* Verifies RocksDB's tables, and the long records that only a start or a collection would read. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,10 +69,13 @@ enum sluice_status verify__table(struct verifier *self)
         return SLUICE_OK;
     (void)snprintf(table.path, sizeof(table.path), "%s/%06llu.sst", self->store->path, (unsigned long long)number);
     char *failure = table_verify(table.path, proceed, &table);
-    if (failure != NULL && !atomic_load(&self->cancelled) && live_table(self, number, &newest) == number)
-        return cold__error(&self->cold, "verifying a table", failure);
-    free(failure);
-    return SLUICE_OK;
+    const bool missing = access(table.path, F_OK) != 0 && errno == ENOENT;
+    if (failure == NULL || atomic_load(&self->cancelled) || live_table(self, number, &newest) != number) {
+        free(failure);
+        return SLUICE_OK;
+    }
+    const enum sluice_status status = cold__error(&self->cold, "verifying a table", failure);
+    return missing ? SLUICE_CORRUPT : status;
 }
 
 /* An iterator verifies each value that it stands at. */

@@ -11,8 +11,13 @@
 #include "core/versions/verify/verify__.h"
 #include "core/versions/versions__.h"
 
-#define SLICE_NS     (200 * NS_PER_US)
-#define PAUSE_NS_MAX (10 * NS_PER_S) /* for a slice that the machine has held up */
+#define SLICE_NS          (200 * NS_PER_US) /* of processor time */
+#define SLICE_BYTES       (96u << 10)
+#define PAUSE_NS_MAX      (10 * NS_PER_S)
+#define WAIT_PAUSE_NS_MAX (30 * NS_PER_MS) /* a saturated machine makes every slice long, and passes must still end */
+/* After a long pause, a slice is longer too. */
+#define GROWTH_NS  (6 * NS_PER_MS)
+#define GROWTH_MAX 10u
 
 static uint64_t cpu_ns(void)
 {
@@ -27,7 +32,7 @@ static void end_slice(struct verifier *self)
     pthread_mutex_lock(&self->mutex);
     while (!atomic_load(&self->cancelled)) {
         const struct verify_pace pace = self->pace;
-        const uint64_t by_wall = MIN((now - self->slice.began_ns) * pace.wall_factor, NS_PER_S);
+        const uint64_t by_wall = MIN((now - self->slice.began_ns) * pace.wall_factor, WAIT_PAUSE_NS_MAX);
         const uint64_t by_cpu = MIN((cpu - self->slice.began_cpu_ns) * pace.cpu_factor, PAUSE_NS_MAX);
         const uint64_t by_rate = pace.bytes_per_second == 0 ? 0 : self->slice.bytes * NS_PER_S / pace.bytes_per_second;
         const uint64_t until = MAX(now + MAX(by_wall, by_cpu), self->slice.began_ns + by_rate);
@@ -39,13 +44,15 @@ static void end_slice(struct verifier *self)
     self->slice.began_ns = clock_monotonic_ns();
     self->slice.began_cpu_ns = cpu;
     self->slice.bytes = 0;
+    self->slice.growth = MIN((self->slice.began_ns - now) / GROWTH_NS, GROWTH_MAX);
 }
 
 bool verify__pause(struct verifier *self, uint64_t bytes)
 {
     self->bytes += bytes;
     self->slice.bytes += bytes;
-    if (clock_monotonic_ns() - self->slice.began_ns >= SLICE_NS)
+    const uint64_t growth = MAX(self->slice.growth, 1);
+    if (self->slice.bytes >= SLICE_BYTES * growth || cpu_ns() - self->slice.began_cpu_ns >= SLICE_NS * growth)
         end_slice(self);
     return !atomic_load(&self->cancelled);
 }
@@ -210,4 +217,9 @@ uint64_t verifier_take_bytes(struct verifier *self)
 uint64_t verify_reach(const struct versions *versions)
 {
     return versions->stored == NULL ? versions->applied : MAX(versions->indexed, store__indexed(versions->stored));
+}
+
+bool verify_may_be_deleted(const struct versions *versions, const struct verify_row *row)
+{
+    return row->time <= versions->retention.purged_time;
 }

@@ -21,6 +21,7 @@ struct verifier {
     uint64_t epoch, gaps;
     struct {
         uint64_t began_ns, began_cpu_ns, bytes;
+        uint64_t growth; /* it may be so many times longer than the shortest */
     } slice;
 };
 

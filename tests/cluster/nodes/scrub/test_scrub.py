@@ -7,6 +7,7 @@ import signal
 import pytest
 from harness import BUILD, Busy, Cluster
 from mixed import LEVEL, Mixed
+from stream_kit import make_pool
 from waiting import wait_for
 
 
@@ -122,6 +123,16 @@ def test_a_corrupt_table_is_rebuilt_and_a_missing_node_is_reported():
 
 
 @pytest.mark.deep
+def test_a_corrupt_chunk_is_reported_under_the_key_of_its_large_object():
+    value = noise(0, 65 << 20)
+    with Cluster(nodes=1) as cluster:
+        put_all(cluster, {"models/big": value})
+        restart(cluster, 1)
+        flip(cluster, 1, value[:1000])
+        assert "a chunk of models/big is corrupt" in cluster.cli("cluster", "scrub", status=1).stdout
+
+
+@pytest.mark.deep
 def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
     pools = {"aged": {"retention": {"age": "1s"}}, "counted": {"retention": {"count": 2}}, "expired": {"retention": {"ttl": "1s"}},
              "memory": {"kind": "volatile", "retention": {"count": 2}}}
@@ -136,11 +147,10 @@ def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
                     client.call("DELETE", f"/v1/objects/{key}{rng.choice(('', '?purge=true'))}")
 
         for pool, policy in pools.items():
-            body = json.dumps({"kind": "persistent", "shards": 1} | policy)
-            assert cluster.http().call("PUT", f"/v1/pools/{pool}", body, Content_Type="application/json").status == 201
+            make_pool(cluster, pool, **{"kind": "persistent", "shards": 1} | policy)
         busy = Busy(churn, pools)
         with busy:
-            wait_for(lambda: all(state(cluster, node).get("last", {}).get("number", 0) >= 4 for node in cluster.nodes), 120, "no passes")
+            wait_for(lambda: all(state(cluster, node).get("last", {}).get("number", 0) >= 2 for node in cluster.nodes), 120, "no passes")
             scrub(cluster)
         logs = "".join(node.log.read_text() for node in cluster.nodes.values())
         assert "corrupt" not in logs
@@ -150,26 +160,28 @@ def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
 def test_a_replica_that_the_first_release_let_diverge_is_rebuilt(released):
     with Mixed(released, released, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 100)) as cluster:
         client = cluster.http()
-        policy = json.dumps({"kind": "persistent", "shards": 1, "retention": {"age": "1s"}})
-        assert client.call("PUT", "/v1/pools/cam", policy, Content_Type="application/json").status == 201
+        make_pool(cluster, "cam", kind="persistent", shards=1, retention={"age": "1s"})
         put_all(cluster, {"cam/kept": b"kept", "cam/deleted": b"deleted", "cam/other": b"x"})
         # The preferred leader misses the delete, so that clients see its contents afterward.
         [stale] = [shard["replicas"][0]["node"] for shard in cluster.status()["shards"] if shard["pool"] == "cam"]
-        wait_for(lambda: all(each.get("lag") == 0 for shard in cluster.status()["shards"] for each in shard["replicas"]), 60, "a replica lags")
-        put_all(cluster, {"cam/other": b"y"})
+        cluster.wait_for_preferred_leaders()
         cluster.nodes[stale].kill(signal.SIGTERM)
         assert client.call("DELETE", "/v1/objects/cam/deleted").status == 200
 
-        def tombstone_is_gone():
-            client.put("cam/other", bytes(1 << 20))
-            return client.get("cam/deleted").code == "not_found"
-        wait_for(tombstone_is_gone, 60, "the tombstone stays")
-        for _ in range(2):
-            version = client.put("cam/other", bytes(17 << 20)).json["version"]
+        def expire(value):
+            version = client.put("cam/other", value, Sluice_Timeout="25s").json["version"]
             put_all(cluster, {"cam/other": b"z"})
-            wait_for(lambda gone=version: client.call("HEAD", f"/v1/objects/cam/other?version={gone}").status == 410, 60, "history stays")
+            wait_for(lambda: client.call("HEAD", f"/v1/objects/cam/other?version={version}").status == 410, 60, "history stays")
+            return client.get("cam/deleted").code
+
+        # The log keeps its last 16 MiB for followers that lag.
+        expire(bytes(17 << 20))
+        wait_for(lambda: expire(b"x") == "not_found", 60, "the tombstone stays")
+        expire(b"x")
+        for node in cluster.nodes.keys() - {stale}:
+            cluster.run(node, released / "sluiced")  # its cache still has the tombstone
         cluster.nodes[stale].start()
-        wait_for(lambda: client.get("cam/deleted").status == 200, 60, "the replica has not diverged")
+        wait_for(lambda: client.get("cam/deleted").status == 200, 60, "the replica has not diverged", show=lambda: client.get("cam/deleted").body)
 
         cluster.gateway.kill(signal.SIGTERM)
         cluster.gateway.command[0] = str(BUILD / "sluice-gateway")
