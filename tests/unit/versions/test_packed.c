@@ -956,3 +956,28 @@ Test(packed, an_unreadable_pack_of_idempotency_records_costs_no_later_record)
     }
     end();
 }
+
+/* In a blob file, one flipped bit would end every collection and not count as a corrupt index. */
+Test(packed, the_extents_of_a_scattered_batch_stay_in_the_tables_and_go_with_it)
+{
+    uint64_t freed = 0;
+    begin(COLD_FORMAT_PACKED, 0);
+    put_row(1, 5);
+    struct store *store = world.stored.store;
+    put(0, KEYS, VALUE_BYTES_MIN);
+    struct value_set *set = value_set_queue(store->cold.values, world.log[2].entry.body, false);
+    value_set_await(set);
+    for (uint32_t i = 0; i < KEYS; i += 2) { /* as if it shared the values of other entries */
+        const struct value_span span = set->parts[i].span;
+        set->parts[i].span = set->parts[i + 1].span;
+        set->parts[i + 1].span = span;
+    }
+    tidy();
+    value_set_release(set);
+    cr_assert_eq(take_census((struct slice){0}).records['L'], 3);
+    cr_assert(values_collect(store, &freed) == SLUICE_OK && freed == 0);
+    put_row(KEYS, 5);
+    retain_from(world.last);
+    cr_assert(values_collect(store, &freed) == SLUICE_OK && value_disk_figures(world.disk).allocated_bytes == 0);
+    end();
+}
