@@ -434,6 +434,21 @@ static int run_show(int argc, char **argv)
     return call(&self, "GET", NULL);
 }
 
+static int run_resume(int argc, char **argv)
+{
+    static const struct argp argp = {.parser = parse,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc = "Starts a mirror again after either of its clusters was restored.\v"
+                                            "A restored store takes the mirror over from its original. The target can "
+                                            "delete keys that a restored source lacks. --timeout defaults to 30 here.\n"
+                                            "Example:\n"
+                                            "  sluice mirror resume frames\n" CLI_EXIT_DOC};
+    struct mirror_command self = {.common.timeout_ms = REMOTE_TIMEOUT_MS, .wants_name = true};
+    cli_parse(&argp, argc, argv, &self);
+    return call(&self, "PUT", "{\"resume\":true}");
+}
+
 static int run_rm(int argc, char **argv)
 {
     static const struct argp_option options[] = {
@@ -466,6 +481,7 @@ int cli_mirror(int argc, char **argv)
         {"add", "add a mirror, or change its options", run_add},
         {"ls", "list the mirrors with their state and lag", run_ls},
         {"show", "show a mirror with its gaps and options", run_show},
+        {"resume", "start a mirror again after a restore", run_resume},
         {"rm", "remove a mirror; the copied objects stay", run_rm},
         {0},
     };

@@ -8,6 +8,11 @@ void doctor_check_mirrors(struct findings *out, const json_t *response)
     for (size_t i = 0; i < json_array_size(mirrors); i++) {
         const json_t *mirror = json_array_get(mirrors, i), *activity = json_object_get(mirror, "activity");
         const char *name = member_text(mirror, "name"), *state = member_text(mirror, "state");
+        if (strcmp(state, "paused") == 0) {
+            findings_add(out, FINDING_WARNING, "mirrors", "%s is paused and copies nothing", name);
+            findings_advise(out, "If this store replaces the one that was backed up, run `sluice mirror resume`.");
+            continue;
+        }
         if (strcmp(state, "failing") == 0)
             findings_add(out, FINDING_WARNING, "mirrors", "%s is failing: %s", name, member_text(mirror, "error"));
         else if (json_is_true(json_object_get(activity, "stalled")))

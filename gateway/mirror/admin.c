@@ -1,4 +1,5 @@
 /* Adds and removes a mirror, which takes both clusters. */
+#include "client/admin/retained.h"
 #include "core/base/crc.h"
 #include "core/base/pattern.h"
 #include "gateway/mirror/remote__.h"
@@ -34,7 +35,7 @@ static bool check_options(struct local_store *store, json_t *options, const char
 /* out->document becomes the request that opens the local end. `definition` is left with the options. */
 static bool read_definition(struct local_store *store, const char *name, json_t *definition, struct map_mirror *out)
 {
-    static const char *const others[] = {"prefix", "into", "to", "from", "token", "ca", "resume"};
+    static const char *const others[] = {"prefix", "into", "to", "from", "token", "ca", "resume", "paused", "replaces"};
     char prefix[PREFIX_BYTES], into[PREFIX_BYTES];
     json_t *to = json_object_get(definition, "to"), *from = json_object_get(definition, "from");
     const json_t *resume = json_object_get(definition, "resume");
@@ -143,22 +144,69 @@ static void undo(struct local_store store, const struct map_mirror *end)
     struct map_mirror local = {0};
     store.deadline_ns = clock_monotonic_ns() + UNDO_NS;
     bool found = local__find_end(&store, end->name, &local);
-    if (json_object_get(local.document, "remote") == NULL && (!found || ends__close(&store, &local)))
+    if (json_object_get(local.document, "remote") == NULL &&
+        (!found || mirror_is_paused(&local) || ends__close(&store, &local)))
         (void)close_remote(&store, end);
     json_decref(local.document);
+}
+
+static bool same_route(struct local_store *store, const struct map_mirror *end, const struct map_mirror *known)
+{
+    return (known->target == end->target && strcmp(known->prefix, end->prefix) == 0 &&
+            strcmp(member_text(known->document, "peer_prefix"), member_text(end->document, "peer_prefix")) == 0) ||
+           local__fail(store, SLUICE_CONFLICT,
+                       "the mirror %s exists with another direction or prefix; remove it, or choose another name",
+                       end->name);
+}
+
+/* Closes the end that the other cluster has for the store from which the paused mirror was restored. */
+static bool take_over(struct local_store *store, const struct map_mirror *end, const struct map_mirror *paused)
+{
+    if (!member_flag(end->document, "resume"))
+        return local__fail(store, SLUICE_CONFLICT, "the mirror %s is paused; add --resume to start it", end->name);
+    if (!same_route(store, end, paused))
+        return false;
+    json_auto_t *document = json_deep_copy(end->document);
+    struct map_mirror former = *end;
+    former.document = document;
+    if (json_object_set_new(json_object_get(document, "remote"), "name",
+                            json_string(member_text(mirror_remote(paused), "name"))) != 0)
+        return local__no_memory(store);
+    return close_remote(store, &former);
+}
+
+/* It does not call the other cluster, whose end may still serve the original of a restored store. */
+static bool add_paused(struct local_store *store, const struct map_mirror *end, json_t *replaces)
+{
+    const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
+    json_t *remote = json_object_get(end->document, "remote");
+    if (!sluice__retains(store->client))
+        return local__fail(store, SLUICE_INVALID, "paused mirrors need cluster level 5; finish upgrading the nodes");
+    if (known != NULL && !mirror_is_paused(known))
+        return local__fail(store, SLUICE_CONFLICT, "the mirror %s exists, and cannot be paused", end->name);
+    if ((replaces != NULL && json_object_set(remote, "name", replaces) != 0) ||
+        json_object_set(end->document, "paused", remote) != 0)
+        return local__no_memory(store);
+    json_object_del(end->document, "remote");
+    return open_local(store, end, end->document);
 }
 
 static bool add(struct local_store *store, const struct map_mirror *end)
 {
     const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
     bool linked, exists = known != NULL && json_object_get(known->document, "remote") != NULL;
-    bool displaced, opened = claim_remote(store, end, exists, &linked, &displaced);
+    if (known != NULL && mirror_is_paused(known) && !take_over(store, end, known))
+        return false;
+    /* With "resume", the other cluster may have lost its end in a restore. */
+    bool displaced,
+        opened = claim_remote(store, end, exists && !member_flag(end->document, "resume"), &linked, &displaced);
     if (!opened && !exists && !displaced && (store->status == SLUICE_CONFLICT || store->status == SLUICE_UNPROCESSABLE))
         opened = rename_remote(store, end) && claim_remote(store, end, exists, &linked, &displaced);
     if (!opened)
         return false;
     if (exists || link_ends(store, end, linked))
-        return open_local(store, end, end->document);
+        return (json_object_set_new(end->document, "paused", json_false()) == 0 || local__no_memory(store)) &&
+               open_local(store, end, end->document);
     undo(*store, end);
     return false;
 }
@@ -172,6 +220,37 @@ static void drop_nulls(json_t *object)
     }
 }
 
+/* A definition that has only "resume" stands for the stored one. */
+static bool complete(struct local_store *store, const char *name, json_t *definition)
+{
+    struct map_mirror end = {0};
+    if (json_object_size(definition) != 1 || !member_flag(definition, "resume"))
+        return true;
+    if (!local__find_end(store, name, &end))
+        return false;
+    json_auto_t *document = json_deep_copy(end.document), *remote = json_deep_copy(mirror_remote(&end));
+    json_decref(end.document);
+    if (remote == NULL)
+        return local__fail(store, SLUICE_CONFLICT,
+                           "this cluster does not run the mirror %s; resume it where it was added", name);
+    json_t *route = json_pack("{s:s, s:s, s:s, s:O*, s:O*}", end.target ? "into" : "prefix", end.prefix,
+                              end.target ? "prefix" : "into", member_text(document, "peer_prefix"),
+                              end.target ? "from" : "to", member_text(remote, "url"), "token",
+                              json_object_get(remote, "token"), "ca", json_object_get(remote, "ca"));
+    return (json_object_update_new(definition, route) == 0 &&
+            json_object_update(definition, json_object_get(document, "options")) == 0) ||
+           local__no_memory(store);
+}
+
+static bool check_pause(struct local_store *store, const json_t *paused, const json_t *replaces)
+{
+    if (paused != NULL && !json_is_boolean(paused))
+        return local__fail(store, SLUICE_INVALID, "paused must be true or false");
+    return replaces == NULL ||
+           (json_is_true(paused) && json_is_string(replaces) && ends__is_foreign_name(json_string_value(replaces))) ||
+           local__fail(store, SLUICE_INVALID, "replaces needs paused, and must be a name like NAME@ID");
+}
+
 bool admin__put(struct local_store *store, struct mirror_task *task)
 {
     json_error_t error;
@@ -181,7 +260,12 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
         return local__fail(store, SLUICE_INVALID, "the definition is not valid JSON at line %d, column %d", error.line,
                            error.column);
     drop_nulls(definition);
-    bool good = read_definition(store, member_text(task->arguments, "name"), definition, &end) && add(store, &end);
+    const char *name = member_text(task->arguments, "name");
+    json_auto_t *paused = json_incref(json_object_get(definition, "paused"));
+    json_auto_t *replaces = json_incref(json_object_get(definition, "replaces"));
+    bool good = check_pause(store, paused, replaces) && complete(store, name, definition) &&
+                read_definition(store, name, definition, &end) &&
+                (json_is_true(paused) ? add_paused(store, &end, replaces) : add(store, &end));
     json_decref(end.document);
     return good && status__get(store, task);
 }

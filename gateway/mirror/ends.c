@@ -79,6 +79,11 @@ bool ends__open(struct local_store *store, const char *name, const char *prefix,
                             "usual_lag_ns", (json_int_t)(2 * settings.heartbeat_ns) + (json_int_t)settings.every_ns,
                             "added_ns", (json_int_t)sluice_now_ns(store->client), "options", options, "subject",
                             subject, "remote", subject == NULL ? json_object_get(request, "remote") : NULL);
+    json_t *paused = subject == NULL ? json_object_get(request, "paused") : NULL;
+    if (paused != NULL && json_object_set(end, "paused", paused) != 0) {
+        json_decref(end);
+        return local__no_memory(store);
+    }
     return local__change_map(store, json_pack("{s:s, s:o}", "change", "mirror_put", "end", end));
 }
 
@@ -111,7 +116,7 @@ static json_t *parse_request(struct local_store *store, const struct mirror_task
     return request;
 }
 
-static bool is_foreign_name(const char *name)
+bool ends__is_foreign_name(const char *name)
 {
     char plain[MIRROR_NAME_BYTES_MAX + 1];
     const char *at = strchr(name, '@');
@@ -124,8 +129,8 @@ static bool is_foreign_name(const char *name)
 static bool refuse_removed(struct local_store *store, const char *name)
 {
     return local__fail(store, SLUICE_CONFLICT,
-                       "this cluster has no mirror %s; remove the mirror where it was added, and add it again with "
-                       "--resume",
+                       "this cluster has no mirror %s; where it was added, run \"sluice mirror resume\", or remove it "
+                       "and add it again with --resume",
                        name);
 }
 
@@ -202,7 +207,7 @@ bool ends__serve(struct local_store *store, struct mirror_task *task)
     if (!settings__prefix(store, task->arguments, "prefix", prefix))
         return false;
     /* The caller was authorized for the prefix as it was given. */
-    if (strcmp(prefix, member_text(task->arguments, "prefix")) != 0 || !is_foreign_name(name))
+    if (strcmp(prefix, member_text(task->arguments, "prefix")) != 0 || !ends__is_foreign_name(name))
         return local__fail(store, SLUICE_INVALID, "expected a prefix that ends with a slash, and a name like NAME@ID");
     if (!may_use(store, task, name))
         return false;

@@ -85,6 +85,7 @@ bool ends__open(struct local_store *store, const char *name, const char *prefix,
                 const char *subject);
 /* Does a target feed another mirror, or does a source receive one? */
 bool ends__linked(const struct local_store *store, const char *prefix, bool target);
+bool ends__is_foreign_name(const char *name);
 bool ends__refuse_cycle(struct local_store *store);
 bool ends__close(struct local_store *store, const struct map_mirror *end);
 /* MIRROR_CALL_TARGET and MIRROR_CALL_SOURCE. */

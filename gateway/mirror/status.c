@@ -43,13 +43,14 @@ enum figure { LAG_MS, BEHIND, FAILING, VERSIONS, BYTES, GAPS, FIGURES };
 struct view {
     json_t *state, *lease;
     const char *error;
+    bool paused;
     uint64_t closed, no_progress_ns, figures[FIGURES];
 };
 
 /* The gateway that runs a mirror reports errors in its lease, which it cannot renew on a full disk. */
 static const char *error_of(const struct map_mirror *end, const json_t *lease, bool stale)
 {
-    if (json_object_get(end->document, "remote") == NULL && json_object_get(end->document, "subject") == NULL)
+    if (mirror_remote(end) == NULL && json_object_get(end->document, "subject") == NULL)
         return "adding the mirror has not finished; add it again";
     return stale ? "no gateway has recorded this mirror's status for 15 s; check this cluster for a full disk"
                  : member_text(lease, "error");
@@ -62,6 +63,7 @@ static struct view view_of(const struct local_store *store, const struct sluice_
     struct view self = {.state = status__record(records, end->id, "state", &state),
                         .lease = status__record(records, end->id, "lease", &lease)};
     self.error = error_of(end, self.lease, lease != NULL && lease->time_ns + STALE_NS < records->at_ns);
+    self.paused = mirror_is_paused(end);
     self.closed = state__closed(self.state);
     uint64_t now = sluice_now_ns(store->client);
     uint64_t since = self.closed != 0 ? self.closed : member_number(end->document, "added_ns");
@@ -84,6 +86,8 @@ static void view_free(struct view *self)
 
 static const char *state_name(const struct view *self)
 {
+    if (self->paused)
+        return "paused";
     if (self->figures[FAILING] != 0)
         return "failing";
     if (self->closed == 0)
@@ -116,16 +120,16 @@ static json_t *describe(const struct local_store *store, const struct sluice_ans
 {
     struct view view = view_of(store, records, end);
     const char *peer_prefix = member_text(end->document, "peer_prefix");
-    json_auto_t *json = json_pack(
-        "{s:s, s:s, s:s, s:s, s:O*, s:s, s:f, s:I, s:I, s:I, s:[], s:s*, s:O*}", "name", end->name, "role",
-        end->target ? "target" : "source", "prefix", end->target ? peer_prefix : end->prefix, "into",
-        end->target ? end->prefix : peer_prefix, "url",
-        json_object_get(json_object_get(end->document, "remote"), "url"), "state", state_name(&view), "lag_seconds",
-        (double)view.figures[LAG_MS] / 1000, "versions", (json_int_t)view.figures[VERSIONS], "bytes",
-        (json_int_t)view.figures[BYTES], "gap_count", (json_int_t)view.figures[GAPS], "gaps", "error",
-        view.error[0] != '\0' ? view.error : NULL, "options", json_object_get(end->document, "options"));
+    json_auto_t *json =
+        json_pack("{s:s, s:s, s:s, s:s, s:O*, s:s, s:f, s:I, s:I, s:I, s:[], s:s*, s:O*}", "name", end->name, "role",
+                  end->target ? "target" : "source", "prefix", end->target ? peer_prefix : end->prefix, "into",
+                  end->target ? end->prefix : peer_prefix, "url", json_object_get(mirror_remote(end), "url"), "state",
+                  state_name(&view), "lag_seconds", (double)view.figures[LAG_MS] / 1000, "versions",
+                  (json_int_t)view.figures[VERSIONS], "bytes", (json_int_t)view.figures[BYTES], "gap_count",
+                  (json_int_t)view.figures[GAPS], "gaps", "error", view.error[0] != '\0' ? view.error : NULL, "options",
+                  json_object_get(end->document, "options"));
     bool good = view.closed == 0 || set_time(json, "closed", "closed_ns", view.closed);
-    if (good && strcmp(state_name(&view), "current") != 0)
+    if (good && !view.paused && strcmp(state_name(&view), "current") != 0)
         good = json_object_set_new(json, "activity", activity_json(&view, end)) == 0;
     const json_t *gaps = json_object_get(view.state, "gaps");
     for (size_t i = 0; good && i < json_array_size(gaps); i++) {

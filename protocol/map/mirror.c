@@ -37,6 +37,17 @@ struct map_mirror *mirror_find(const struct map *map, const char *name)
     return NULL;
 }
 
+bool mirror_is_paused(const struct map_mirror *self)
+{
+    return json_object_get(self->document, "remote") == NULL &&
+           json_is_object(json_object_get(self->document, "paused"));
+}
+
+json_t *mirror_remote(const struct map_mirror *self)
+{
+    return json_object_get(self->document, mirror_is_paused(self) ? "paused" : "remote");
+}
+
 bool mirror_overlap(const char *a, const char *b)
 {
     return memcmp(a, b, MIN(strlen(a), strlen(b))) == 0;

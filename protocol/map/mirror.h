@@ -27,6 +27,10 @@ struct map_mirror {
 /* `out` borrows the document. False: it is malformed. */
 bool mirror_end_read(struct json_t *document, struct map_mirror *out);
 struct map_mirror *mirror_find(const struct map *map, const char *name);
+/* A paused mirror has "paused" in place of "remote", so that no gateway runs it. */
+bool mirror_is_paused(const struct map_mirror *self);
+/* Either of the two, borrowed. NULL: this cluster does not run the mirror. */
+struct json_t *mirror_remote(const struct map_mirror *self);
 /* Does one prefix start with the other? */
 bool mirror_overlap(const char *a, const char *b);
 /* A target, or a source, whose prefix overlaps `prefix`; NULL: none. */

@@ -5,7 +5,7 @@ import { badge, card, keyName, note, table } from '../base/parts.js';
 import { href } from '../base/route.js';
 import { formatTime } from '../time/time.js';
 
-const TONES = { current: 'good', behind: 'warn', failing: 'bad' };
+const TONES = { current: 'good', behind: 'warn', paused: 'warn', failing: 'bad' };
 
 const time = (ns) => formatTime(BigInt(ns));
 
