@@ -319,6 +319,7 @@ struct sluice_version {
     bool deleted;
     bool late;    /* as in sluice_object */
     bool ordered; /* it is not of a cut: it comes in its order, and versions up to cut_ns may be missing */
+    bool delayed; /* with `late`: only because its pipeline lagged */
     const struct sluice_trace *trace; /* as in sluice_write */
     const char *labels;               /* as in sluice_operation */
     size_t labels_size;

@@ -10,6 +10,7 @@
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
 #include "cli/backup/backup_notes.h"
+#include "cli/backup/backup_site.h"
 #include "cli/common/http.h"
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
@@ -25,13 +26,15 @@ enum {
     OPTION_MANIFEST,
     OPTION_VERIFY,
     OPTION_NO_LAMBDAS,
-    OPTION_OR_FULL
+    OPTION_OR_FULL,
+    OPTION_TOKENS,
+    OPTION_MIRRORS
 };
 
 struct backup {
     struct cli_common common;
     char at[CLI_TIME_BYTES];
-    bool history, verify, no_lambdas, or_full;
+    bool history, verify, no_lambdas, or_full, tokens, mirrors;
     const char *since, *manifest;
     char **paths;
     size_t path_count;
@@ -59,6 +62,8 @@ static const struct argp_option backup_options[] = {
      "Make an incremental backup that continues this one: a manifest, or a folder for its latest backup", 0},
     {"or-full", OPTION_OR_FULL, NULL, 0, "With --since: make a full backup if that backup cannot be continued", 0},
     {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
+    {"tokens", OPTION_TOKENS, NULL, 0, "Include the hashes and grants of stored tokens", 0},
+    {"mirrors", OPTION_MIRRORS, NULL, 0, "Include mirrors, with their tokens for the other clusters in plain text", 0},
     {"manifest", OPTION_MANIFEST, "FILE", 0, "Write the manifest to FILE (default: beside the backup)", 0},
     {"verify", OPTION_VERIFY, NULL, 0, "Check that the given backups can be restored; needs no store", 0},
     {0},
@@ -88,6 +93,12 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_OR_FULL:
         self->or_full = true;
+        return 0;
+    case OPTION_TOKENS:
+        self->tokens = true;
+        return 0;
+    case OPTION_MIRRORS:
+        self->mirrors = true;
         return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
@@ -128,6 +139,30 @@ static bool write_held(struct backup *self)
     return true;
 }
 
+/* Replaces the BEGIN block in `held` with one that also describes the site. */
+static bool add_site(struct backup *self, const struct backup_block *block)
+{
+    const struct backup_site_wanted wanted = {.tokens = self->tokens,
+                                              .mirrors = self->mirrors,
+                                              .lambdas = backup_lambdas_list(&self->lambdas, "lambdas") != NULL};
+    json_t *site, *content = json_object_get(self->begin, "content");
+    CURL *download = http_swap_handle(NULL);
+    self->failed = backup_site_read(&self->common, wanted, &site) != CLI_OK;
+    curl_easy_cleanup(http_swap_handle(download));
+    if (json_object_set_new(content, "site", site) != 0 || self->failed)
+        return !self->failed;
+    if (self->mirrors && json_object_get(content, "remotes") == NULL &&
+        json_array_size(backup_site_list(self->begin, "mirrors")) > 0)
+        cli_complain(&self->common, "the backup lacks the tokens of mirrors: they need a gateway of this release");
+    char *text = cli_must(json_dumps(self->begin, JSON_COMPACT));
+    const struct backup_block longer = backup_block_make(BACKUP_BEGIN, block->id, 0, text, strlen(text), 0);
+    self->held.size = 0;
+    cli_must_status(bytes_append(&self->held, &longer, sizeof(longer)));
+    cli_must_status(bytes_append(&self->held, text, longer.body_size));
+    free(text);
+    return true;
+}
+
 /* One whole block, checked already. */
 static bool take_block(struct backup *self, const struct backup_block *block, const uint8_t *body)
 {
@@ -139,6 +174,8 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         self->begin = json_loadb((const char *)body, block->body_size, 0, &error);
         self->held_notes = cli_must(json_array());
         backup_lambdas_start(&self->lambdas, self->begin);
+        if (!add_site(self, block))
+            return false;
         if (self->history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
             cli_complain(&self->common,
                          "below cluster level 5, pools with retention are backed up without their older versions");
@@ -203,6 +240,8 @@ static int transfer(struct backup *self, const char *since)
             cli_query(&path, "since", since);
             cli_query(&path, "lambdas", lambdas ? "true" : NULL);
             cli_query(&path, "notes", notes ? "true" : NULL);
+            cli_query(&path, "site", notes ? "true" : NULL);
+            cli_query(&path, "mirrors", notes && self->mirrors ? "true" : NULL);
         }
         struct http_request request = {
             .method = "GET", .path = cli_text(&path), .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
@@ -517,13 +556,14 @@ int cli_backup(int argc, char **argv)
         .args_doc = "FOLDER|-",
         .doc =
             "Backs up the whole store as of one instant, while it keeps serving: objects, deletes, version numbers, "
-            "timestamps and pools, with lambdas, graphs and signing keys.\v"
+            "timestamps, pools, quotas and holds, and lambdas with their state and open windows.\v"
             "A backup is one file with checksums, readable only by its owner, and a manifest beside it. An "
             "incremental backup holds every version since the previous backup, so any moment in between can be "
             "restored. After a restore or a pool removal the next backup must be a full one. --timeout limits how "
             "long the store may send nothing (default: 60 seconds), not the whole backup.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice backup /backups/farm\n"
             "  sluice backup --since /backups/farm --or-full /backups/farm\n"
+            "  sluice backup --tokens --mirrors /backups/farm\n"
             "  sluice backup --history /backups/farm\n"
             "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
             "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};

@@ -92,6 +92,7 @@ static void forget_notes(struct backup_chain *self)
     size_t i;
     json_decref(self->gaps);
     json_decref(self->renewed);
+    json_decref(self->windowed);
     self->gaps = cli_must(json_object());
     json_array_foreach(backup_pools(self->file.begin), i, pool)
     {
@@ -99,6 +100,7 @@ static void forget_notes(struct backup_chain *self)
             json_object_set_new(self->gaps, backup_text(pool, "prefix"), json_null());
     }
     self->renewed = cli_must(json_copy(self->gaps));
+    self->windowed = cli_must(json_copy(self->gaps));
 }
 
 static void take_note(struct backup_chain *self)
@@ -107,6 +109,8 @@ static void take_note(struct backup_chain *self)
     if (json_object_get(note, "pool") == NULL)
         return;
     json_object_set_new(self->gaps, backup_text(note, "pool"), json_integer((json_int_t)backup_time(note, "until_ns")));
+    if (backup_note_is(note, "windows"))
+        json_object_set_new(self->windowed, backup_text(note, "pool"), json_true());
     if (backup_note_is(note, "replaced"))
         json_object_set_new(self->renewed, backup_text(note, "pool"), json_true());
 }
@@ -124,7 +128,8 @@ const json_t *backup_chain_note(const struct backup_chain *self)
 static uint64_t cut_of(const struct backup_chain *self, const struct backup_view *view)
 {
     const json_t *begin = self->file.begin;
-    if (!backup_has_notes(begin) || strcmp(backup_text(begin, "kind"), "cut") == 0)
+    const bool windowed = json_is_true(of_pool(self->windowed, view->key, view->record.key_size));
+    if (!backup_has_notes(begin) || (strcmp(backup_text(begin, "kind"), "cut") == 0 && !windowed))
         return backup_time(begin, "cut_ns");
     return (uint64_t)json_integer_value(of_pool(self->gaps, view->key, view->record.key_size));
 }
@@ -200,7 +205,7 @@ static bool continues_key(const struct backup_chain *self, const struct backup_v
     struct backup_chain_key *key = NULL;
     char time[CLOCK_TEXT_BYTES];
     HASH_FIND(hh, self->keys, view->key, record->key_size, key);
-    if (key == NULL)
+    if (key == NULL || (record->flags & BACKUP_HELD) != 0)
         return true;
     bool follows = record->version == key->version + 1 ||
                    ((key->deleted || record->time <= self->cut) && record->version > key->version);
@@ -222,6 +227,10 @@ static bool continues_key(const struct backup_chain *self, const struct backup_v
 
 static bool wanted(const struct backup_chain *self, const struct backup_view *view)
 {
+    /* Without the versions after its gap, a held one would pass for the latest. */
+    if ((view->record.flags & BACKUP_HELD) != 0 &&
+        (self->drops_held || (self->at != 0 && self->at < cut_of(self, view))))
+        return false;
     return (self->at == 0 || view->record.time <= self->at) && !in_removed_pool(self, view);
 }
 
@@ -318,6 +327,7 @@ void backup_chain_close(struct backup_chain *self)
     json_decref(self->replaced);
     json_decref(self->gaps);
     json_decref(self->renewed);
+    json_decref(self->windowed);
 }
 
 /* --- Checking --- */

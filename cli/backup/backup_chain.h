@@ -7,12 +7,13 @@
 
 struct backup_chain_key;
 
-/* Set the first four members and zero the rest. */
+/* Set the first five members and zero the rest. */
 struct backup_chain {
     const struct cli_common *common;
     const struct backup_link *const *links; /* oldest first; NULL: standard input, which cannot be read ahead */
     size_t length;
-    uint64_t at; /* later versions are left out; 0: none are */
+    uint64_t at;     /* later versions are left out; 0: none are */
+    bool drops_held; /* so are those that only holds need */
 
     struct backup_file file; /* has the current block */
     size_t next;             /* the link to open next */
@@ -21,6 +22,7 @@ struct backup_chain {
     json_t *replaced;        /* by prefix, the last link that has the whole pool; from backup_chain_check */
     json_t *gaps;            /* the current backup's pools, by prefix: up to when versions may be missing */
     json_t *renewed;         /* the same: does this backup replace the pool? */
+    json_t *windowed;        /* the same: does this cut have the pool's history, for its open windows? */
     uint64_t cut;            /* the parameter with which the current block is restored */
     struct backup_chain_key *keys;
     uint64_t chunk_bytes; /* of the CHUNK blocks since the last version */

@@ -8,7 +8,15 @@
 
 #define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
 
-enum { OPTION_AT = 256, OPTION_NO_LAMBDAS, OPTION_ONLY_LAMBDAS, OPTION_NO_SELECTORS };
+enum {
+    OPTION_AT = 256,
+    OPTION_NO_LAMBDAS,
+    OPTION_ONLY_LAMBDAS,
+    OPTION_NO_SELECTORS,
+    OPTION_NO_HOLDS,
+    OPTION_NO_TOKENS,
+    OPTION_NO_MIRRORS
+};
 
 struct restore {
     struct cli_common common;
@@ -27,6 +35,7 @@ struct restore {
     bool unannounced;                       /* the gateway is of a release that knows no runs */
     struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
     struct backup_notes notes;
+    struct restore_site site;
     bool known; /* the current backup is a link of the chain, not one of a stream */
     struct backup_progress progress;
 };
@@ -38,6 +47,9 @@ static const struct argp_option restore_options[] = {
      "Install only lambdas, graphs and signing keys; the store may have data", 0},
     {"no-selectors", OPTION_NO_SELECTORS, NULL, 0,
      "Leave out the selectors of pools and lambdas, for a cluster whose nodes lack those labels", 0},
+    {"no-holds", OPTION_NO_HOLDS, NULL, 0, "Leave out holds, and the versions that only they keep", 0},
+    {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the tokens of a backup that has them", 0},
+    {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors of a backup that has them", 0},
     {0},
 };
 
@@ -56,6 +68,15 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_NO_SELECTORS:
         self->no_selectors = true;
+        return 0;
+    case OPTION_NO_HOLDS:
+        self->site.no_holds = true;
+        return 0;
+    case OPTION_NO_TOKENS:
+        self->site.no_tokens = true;
+        return 0;
+    case OPTION_NO_MIRRORS:
+        self->site.no_mirrors = true;
         return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
@@ -164,10 +185,18 @@ static int clear_pool(const struct restore *self, const char *pool)
     return code;
 }
 
+static int begin_site(struct restore *self, const json_t *begins)
+{
+    int code = restore_site_begin(&self->site, begins);
+    self->chain.drops_held = !restore_site_takes_held(&self->site);
+    return code;
+}
+
 /* Pools of later backups are created first: afterwards the enclosing pool might hold versions under their prefixes. */
 static int begin_files(struct restore *self)
 {
     const struct backup_chain *chain = &self->chain;
+    json_auto_t *begins = cli_must(json_array());
     /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
     int code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
     for (void *at = json_object_iter(chain->replaced); code == CLI_OK && at != NULL;
@@ -177,9 +206,9 @@ static int begin_files(struct restore *self)
     for (size_t i = 0; code == CLI_OK && i < chain->length; i++) {
         json_t *begin = restore_begin_dup(chain->links[i]->begin, !self->no_selectors);
         code = restore_pools_create(chain, i, begin);
-        json_decref(begin);
+        json_array_append_new(begins, begin);
     }
-    return code;
+    return code == CLI_OK ? begin_site(self, begins) : code;
 }
 
 /* A backup that was not known in advance: from standard input, or appended to a file. */
@@ -198,6 +227,10 @@ static int take_begin(struct restore *self, const json_t *original)
     json_t *begin = restore_begin_dup(original, !self->no_selectors);
     int code = self->known || self->only_lambdas ? CLI_OK : begin_streamed(self, begin);
     json_array_append_new(self->begins, begin);
+    if (code == CLI_OK && !self->known && !self->only_lambdas)
+        code = begin_site(self, self->begins);
+    if (!json_equal(begin, original))
+        restore_site_omit(&self->site, "the selectors of pools and lambdas: --no-selectors");
     backup_lambdas_free(&self->earlier);
     self->earlier = self->lambdas;
     self->lambdas = (struct backup_lambdas){.keep = true};
@@ -209,13 +242,18 @@ static int take_note(struct restore *self, const json_t *note)
 {
     const char *pool = backup_text(note, "pool");
     backup_notes_take(&self->notes, &self->common, note, self->at);
+    if (backup_note_is(note, "unheld") && self->site.hold_count > 0)
+        restore_site_omit(&self->site, "held objects of the pool \"%s\", which the original store had lost",
+                          backup_text(note, "prefix"));
     if (!backup_note_is(note, "replaced") || self->known)
         return CLI_OK;
     if (pool[0] != '\0') {
         /* The run may have begun hours ago. As a final step, this also refuses a store that has a later backup. */
         const json_t *begin = self->chain.file.begin;
         int code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), true);
-        return code == CLI_OK ? clear_pool(self, pool) : code;
+        if (code == CLI_OK)
+            code = clear_pool(self, pool);
+        return code == CLI_OK ? begin_site(self, self->begins) : code;
     }
     cli_complain(&self->common,
                  "the backup of %s replaces the root pool; restore its chain from separate files into an empty store",
@@ -250,11 +288,21 @@ static int take_blocks(struct restore *self)
 /* --- The whole --- */
 
 /* A backup has the lambdas of the moment at which it was made. Code uploaded after --at may be the mistake. */
-static int install_lambdas(const struct restore *self)
+static bool lambdas_too_new(const struct restore *self)
 {
-    bool too_new = self->at != 0 && self->lambdas.newest_ns > self->at;
-    const struct backup_lambdas *chosen =
-        too_new && backup_lambdas_list(&self->earlier, "lambdas") != NULL ? &self->earlier : &self->lambdas;
+    return self->at != 0 && self->lambdas.newest_ns > self->at;
+}
+
+static const struct backup_lambdas *chosen_lambdas(const struct restore *self)
+{
+    return lambdas_too_new(self) && backup_lambdas_list(&self->earlier, "lambdas") != NULL ? &self->earlier
+                                                                                           : &self->lambdas;
+}
+
+static int install_lambdas(struct restore *self)
+{
+    const struct backup_lambdas *chosen = chosen_lambdas(self);
+    json_auto_t *state = NULL;
     size_t lambdas = json_array_size(backup_lambdas_list(chosen, "lambdas"));
     size_t graphs = json_array_size(backup_lambdas_list(chosen, "graphs"));
     size_t keys = json_array_size(backup_lambdas_list(chosen, "keys"));
@@ -262,7 +310,7 @@ static int install_lambdas(const struct restore *self)
         cli_complain(&self->common, "the backup of %s was made without lambdas", backup_text(chosen->begin, "at"));
         return self->only_lambdas ? CLI_ERROR : CLI_OK;
     }
-    if (too_new)
+    if (lambdas_too_new(self))
         cli_complain(&self->common, "a lambda was uploaded after that time; lambdas are taken from the backup of %s",
                      backup_text(chosen->begin, "at"));
     if (lambdas + graphs + keys == 0)
@@ -270,9 +318,14 @@ static int install_lambdas(const struct restore *self)
     if (self->at != 0 && self->at != backup_time(chosen->begin, "at_ns") && json_object_size(chosen->state) > 0)
         cli_complain(&self->common, "the state of lambdas is that of the backup of %s, not that of the restored time",
                      backup_text(chosen->begin, "at"));
-    int code = restore_state(&self->common, chosen, self->only_lambdas);
+    int code = restore_timers_suspend(&self->site, chosen, self->only_lambdas, &state);
     if (code == CLI_OK)
-        code = restore_lambdas(&self->common, chosen);
+        code = restore_state(&self->common, state, self->only_lambdas);
+    if (code == CLI_OK) {
+        const int installed = restore_lambdas(&self->common, chosen);
+        code = restore_timers_start(&self->common, chosen);
+        code = installed != CLI_OK ? installed : code;
+    }
     if (code == CLI_OK)
         fprintf(stderr, "installed %zu lambdas, %zu graphs and %zu signing keys\n", lambdas, graphs, keys);
     else
@@ -281,8 +334,50 @@ static int install_lambdas(const struct restore *self)
     return code;
 }
 
+static void list_lambdas_omitted(struct restore *self)
+{
+    const json_t *lambdas = backup_lambdas_list(chosen_lambdas(self), "lambdas");
+    const json_t *waiting = backup_site_list(chosen_lambdas(self)->begin, "waiting");
+    if (self->no_lambdas || lambdas == NULL) {
+        restore_site_omit(&self->site, "any lambdas, graphs and signing keys: %s",
+                          self->no_lambdas ? "--no-lambdas" : "the backup does not record them");
+        return;
+    }
+    for (size_t i = 0; i < json_array_size(waiting); i++)
+        restore_site_omit(&self->site, "the backlog of the lambda %s, which was behind or did not run",
+                          backup_text(json_array_get(waiting, i), "name"));
+    if (json_array_size(lambdas) > 0)
+        restore_site_omit(&self->site, "any runs of lambdas that were unfinished at the time of the backup");
+}
+
+/* Lambdas come last, because the same command cannot be repeated once they have written. `deferred`: pools still lack
+ * their retention, which could remove the versions of overdue windows. */
+static int finish(struct restore *self, bool deferred)
+{
+    printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
+    int code = restore_site_finish(&self->site, self->begins);
+    if (code != CLI_OK) {
+        cli_complain(&self->common, "the restore has stopped before the lambdas; fix the cause and run it again");
+        restore_site_print_omitted(&self->site);
+        return code;
+    }
+    if (!self->no_lambdas)
+        code = install_lambdas(self);
+    if (deferred && code == CLI_OK)
+        restore_timers_await(&self->site, chosen_lambdas(self));
+    int pools = deferred ? restore_pools_finish(&self->chain, self->begins, NULL) : CLI_OK;
+    if (pools == CLI_OK)
+        pools = restore_pools_compare(&self->chain, self->begins, &self->site);
+    if (self->notes.incomplete || self->notes.unreadable > 0)
+        restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
+    list_lambdas_omitted(self);
+    restore_site_print_omitted(&self->site);
+    return code != CLI_OK ? code : pools;
+}
+
 static int restore(struct restore *self)
 {
+    bool deferred = false;
     int code = self->chain.links != NULL && !self->only_lambdas ? begin_files(self) : CLI_OK;
     if (code == CLI_OK)
         code = take_blocks(self);
@@ -290,16 +385,15 @@ static int restore(struct restore *self)
     if (code == CLI_OK && !self->only_lambdas)
         code = end_run(self, true);
     if (code == CLI_OK && !self->only_lambdas)
-        code = restore_pools_finish(&self->chain, self->begins);
+        code = restore_pools_finish(&self->chain, self->begins,
+                                    restore_timers_overdue(chosen_lambdas(self)) ? &deferred : NULL);
     if (code != CLI_OK) {
         cli_complain(&self->common, self->progress.versions == 0
                                         ? "nothing was restored"
                                         : "the restore is incomplete; fix the cause and run the same command again");
         return code;
     }
-    if (!self->only_lambdas)
-        printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
-    code = self->no_lambdas ? CLI_OK : install_lambdas(self);
+    code = self->only_lambdas ? install_lambdas(self) : finish(self, deferred);
     return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the restored store") : code;
 }
 
@@ -331,7 +425,8 @@ int cli_restore(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "FOLDER|FILE...|-",
         .doc = "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
-               "keep their version numbers and timestamps. Pools, lambdas, graphs and signing keys are restored too.\v"
+               "keep their version numbers and timestamps. Pools, quotas, holds and lambdas are restored too, and "
+               "tokens and paused mirrors if the backup has them. It ends with a list of what it left out.\v"
                "From a folder, the latest backup is restored together with those that it continues. Files are checked "
                "before the first write; standard input is checked block by block. A store that has data is refused, "
                "unless it holds an earlier part of the same restore: after an interruption, run the same command "
@@ -347,6 +442,8 @@ int cli_restore(int argc, char **argv)
         return CLI_USAGE;
     }
     self.chain = (struct backup_chain){.common = &self.common, .at = self.at};
+    self.site.common = &self.common;
+    self.site.at = self.at;
     self.begins = cli_must(json_array());
     bool piped = self.path_count == 1 && strcmp(self.paths[0], "-") == 0;
     int code = piped ? restore(&self) : restore_files(&self);
@@ -354,6 +451,7 @@ int cli_restore(int argc, char **argv)
     backup_lambdas_free(&self.lambdas);
     backup_lambdas_free(&self.earlier);
     backup_notes_free(&self.notes);
+    restore_site_free(&self.site);
     json_decref(self.begins);
     return code;
 }

@@ -4,6 +4,7 @@
 
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
+#include "cli/backup/restore_site.h"
 
 /* A copy of a BEGIN document, with or without the selectors of its pools, lambdas and graphs. */
 json_t *restore_begin_dup(const json_t *begin, bool selectors);
@@ -15,12 +16,21 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
  * pool has objects. */
 int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force);
 /* After the last version: creates trigger pools and applies policies. `begins` is an array of the restored backups'
- * BEGIN documents, oldest first. */
-int restore_pools_finish(const struct backup_chain *chain, const json_t *begins);
+ * BEGIN documents, oldest first. If `deferred` is not NULL, pools with a lateness get no retention yet, and it says
+ * whether there are any. */
+int restore_pools_finish(const struct backup_chain *chain, const json_t *begins, bool *deferred);
+/* Follows changes of replica counts, and lists how the store's pools still differ from the backup's. */
+int restore_pools_compare(const struct backup_chain *chain, const json_t *begins, struct restore_site *site);
 
 /* Writes the state of the backup's lambdas. With `keeps`, names that the store already has stay as they are; without
  * it, the store's state is replaced. */
-int restore_state(const struct cli_common *common, const struct backup_lambdas *backup, bool keeps);
+int restore_state(const struct cli_common *common, json_t *state, bool keeps);
+/* Gives a copy of the backup's state whose timers do not fire until restore_timers_start. */
+int restore_timers_suspend(struct restore_site *site, const struct backup_lambdas *backup, bool keeps, json_t **out);
+int restore_timers_start(const struct cli_common *common, const struct backup_lambdas *backup);
+/* Has a window closed since the backup? The second call waits until those have run. */
+bool restore_timers_overdue(const struct backup_lambdas *backup);
+void restore_timers_await(struct restore_site *site, const struct backup_lambdas *backup);
 /* Installs signing keys, lambdas, graphs and parked events. It leaves alone what already matches the backup, and
  * continues after a failure. */
 int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup);

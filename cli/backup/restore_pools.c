@@ -9,6 +9,8 @@
 static const char *const created_with[] = {"kind",     "shards", "replicas",        "affinity", "selector",
                                            "lateness", "deltas", "event_time_unit", NULL};
 static const char *const policy_members[] = {"retention", "lateness", "deltas", "event_time_unit", NULL};
+static const char *const all_members[] = {"kind",     "shards", "replicas",        "affinity",  "selector",
+                                          "lateness", "deltas", "event_time_unit", "retention", NULL};
 
 static int put_pool(const struct cli_common *common, const json_t *pool, const char *const *members)
 {
@@ -97,8 +99,6 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
 
 int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force)
 {
-    static const char *const members[] = {"kind",     "shards", "replicas",        "affinity",  "selector",
-                                          "lateness", "deltas", "event_time_unit", "retention", NULL};
     struct http_answer answer = {0};
     struct bytes path = {0};
     json_t *here;
@@ -110,7 +110,7 @@ int restore_pools_clear(const struct cli_common *common, const char *prefix, boo
     if (code == CLI_OK && pool != NULL)
         code = http_call(common, &request, &answer);
     if (code == CLI_OK && pool != NULL)
-        code = put_pool(common, pool, members);
+        code = put_pool(common, pool, all_members);
     http_answer_free(&answer);
     bytes_free(&path);
     json_decref(here);
@@ -150,27 +150,79 @@ static bool needs_policy(const json_t *existing, const json_t *wanted, const jso
     return differs && (backup_text(wanted, "prefix")[0] == '\0' || backup_pools_alike(existing, wanted));
 }
 
-int restore_pools_finish(const struct backup_chain *chain, const json_t *begins)
+/* A policy that was set after the time to restore may be the mistake that is being undone. */
+static const json_t *wanted_pool(const struct backup_chain *chain, const json_t *begins, const json_t *pool)
 {
-    size_t count = json_array_size(begins), i;
-    const json_t *last = json_array_get(begins, count - 1), *pool;
-    /* A policy that was set after the time to restore may be the mistake that is being undone. */
-    bool inside = chain->at != 0 && chain->at < backup_time(last, "at_ns");
+    const size_t count = json_array_size(begins);
+    const bool inside = chain->at != 0 && chain->at < backup_time(restore_last(begins), "at_ns");
     const json_t *earlier = inside && count > 1 ? json_array_get(begins, count - 2) : NULL;
+    const json_t *before = backup_pool(earlier, backup_text(pool, "prefix"));
+    return before != NULL && backup_pools_alike(before, pool) ? before : pool;
+}
+
+static const char *name_of(const json_t *pool)
+{
+    return backup_text(pool, "prefix")[0] != '\0' ? backup_text(pool, "prefix") : "/";
+}
+
+int restore_pools_finish(const struct backup_chain *chain, const json_t *begins, bool *deferred)
+{
+    const json_t *pool;
     json_t *here;
+    size_t i;
     int code = get_pools(chain->common, &here);
-    json_array_foreach(backup_pools(last), i, pool)
+    json_array_foreach(backup_pools(restore_last(begins)), i, pool)
     {
-        const char *prefix = backup_text(pool, "prefix");
-        const json_t *existing = backup_pool(here, prefix), *before = backup_pool(earlier, prefix);
-        const json_t *wanted = before != NULL && backup_pools_alike(before, pool) ? before : pool;
-        if (code != CLI_OK || !is_live(pool))
+        const json_t *existing = backup_pool(here, backup_text(pool, "prefix"));
+        json_auto_t *wanted = cli_must(json_deep_copy(wanted_pool(chain, begins, pool)));
+        if (code != CLI_OK || !is_live(pool) || (existing != NULL && !needs_policy(existing, wanted, begins)))
             continue;
-        if (existing == NULL)
-            code = put_pool(chain->common, wanted, created_with);
-        else if (needs_policy(existing, wanted, begins))
-            code = put_pool(chain->common, wanted, policy_members);
+        if (deferred != NULL && backup_time(wanted, "lateness") != 0 &&
+            json_object_size(json_object_get(wanted, "retention")) > 0) {
+            cli_complain(chain->common, "the pool \"%s\" gets its retention once the overdue windows have run",
+                         name_of(pool));
+            json_object_del(wanted, "retention");
+            *deferred = true;
+        }
+        code = put_pool(chain->common, wanted, existing == NULL ? created_with : policy_members);
     }
     json_decref(here);
+    return code;
+}
+
+/* A pool was created as its first backup had it. The root pool was not, and never loses replicas here. */
+static bool follows_replicas(struct restore_site *site, const json_t *existing, const json_t *wanted,
+                             const json_t *begins)
+{
+    const char *prefix = backup_text(existing, "prefix");
+    const json_int_t count = json_integer_value(json_object_get(wanted, "replicas"));
+    json_auto_t *patch = cli_must(json_pack("{s:I}", "replicas", count));
+    bool follows = prefix[0] == '\0' && count > json_integer_value(json_object_get(existing, "replicas"));
+    for (size_t i = 0; prefix[0] != '\0' && i < json_array_size(begins); i++)
+        follows = follows || same_member(existing, backup_pool(json_array_get(begins, i), prefix), "replicas");
+    const struct restore_call call = {
+        .method = "PATCH", .route = prefix[0] == '\0' ? "/v1/pools/%2F" : "/v1/pools/", .name = prefix, .body = patch};
+    return follows && restore_site_call(site, call) == 200;
+}
+
+int restore_pools_compare(const struct backup_chain *chain, const json_t *begins, struct restore_site *site)
+{
+    json_auto_t *here = NULL;
+    const json_t *pool;
+    size_t i;
+    const int code = get_pools(chain->common, &here);
+    json_array_foreach(backup_pools(restore_last(begins)), i, pool)
+    {
+        const json_t *existing = backup_pool(here, backup_text(pool, "prefix")),
+                     *wanted = wanted_pool(chain, begins, pool);
+        struct bytes names = {0};
+        for (const char *const *name = all_members; existing != NULL && *name != NULL; name++)
+            if (!same_member(existing, wanted, *name) &&
+                (strcmp(*name, "replicas") != 0 || !follows_replicas(site, existing, wanted, begins)))
+                cli_must_status(bytes_printf(&names, "%s%s", names.size > 0 ? ", " : "", *name));
+        if (names.size > 0)
+            restore_site_omit(site, "the %s of the pool %s: this store has its own", cli_text(&names), name_of(pool));
+        bytes_free(&names);
+    }
     return code;
 }

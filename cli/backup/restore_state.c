@@ -81,14 +81,14 @@ static int delete_others(const struct cli_common *common, const json_t *state)
     return code;
 }
 
-int restore_state(const struct cli_common *common, const struct backup_lambdas *backup, bool keeps)
+int restore_state(const struct cli_common *common, json_t *state, bool keeps)
 {
     const char *key;
     json_t *entry;
-    int code = keeps ? CLI_OK : delete_others(common, backup->state);
-    if (code == CLI_OK && json_object_size(backup->state) > 0)
+    int code = keeps ? CLI_OK : delete_others(common, state);
+    if (code == CLI_OK && json_object_size(state) > 0)
         code = create_pool(common);
-    json_object_foreach(backup->state, key, entry)
+    json_object_foreach(state, key, entry)
     {
         if (code == CLI_OK)
             code = write_name(common, key, entry, keeps);

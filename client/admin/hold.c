@@ -8,6 +8,7 @@
 
 #include "client/control__.h"
 #include "client/objects/objects__.h"
+#include "protocol/retained.h"
 
 struct hold_job {
     struct job job;
@@ -95,20 +96,25 @@ static void named(struct job *job)
     struct hold_job *self = (struct hold_job *)job;
     const struct map *map = job->client->map;
     const struct map_hold *hold = map_hold_find(map, self->job.name);
-    if (hold == NULL || hold->live) {
+    /* A restore repeats the call for the shards of pools that it has created since. */
+    const bool restored = map->level >= RETAINED_LEVEL && map->history.restore.current[0] != '\0' &&
+                          self->time <= map->history.restore.until_ns;
+    if (hold == NULL || (hold->live && !restored)) {
         put_done(job);
         return;
     }
-    const struct wire_retain retain = {
-        .version = 1, .kind = WIRE_RETAIN_HOLD, .hold_count = 1, .map_epoch = hold->since};
+    struct wire_retain retain = {.version = 1, .kind = WIRE_RETAIN_HOLD, .hold_count = 1, .map_epoch = hold->since};
     /* Leaders go on above it, so what is written once the hold stands is not in it. */
     job->after = job->after > self->time ? job->after : self->time;
-    for (size_t i = 0; i < map->shard_count; i++)
+    for (size_t i = 0; i < map->shard_count; i++) {
+        retain.flags =
+            restored && !run_is_internal_pool(map->pools[map->shards[i].pool].prefix) ? WIRE_HOLD_RESTORED : 0;
         if (!orders__add(&self->orders, job, wire_retain_command(&retain, NULL, &self->time), map->shards[i].id,
                          order_done)) {
             job__fail(job, SLUICE_MEMORY, "no memory; retry the call to finish it");
             return;
         }
+    }
     orders__start(&self->orders);
 }
 

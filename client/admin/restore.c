@@ -28,6 +28,10 @@ struct part {
     size_t most;                  /* versions in the next command */
     struct timer again;
     uint32_t retries; /* of the command under way */
+    /* While the keys of that command are examined for held versions: */
+    struct wire_query *query;
+    size_t examined, stand_in_count;
+    struct sluice_version *stand_ins;
 };
 
 struct restore_job {
@@ -48,6 +52,8 @@ static void restore_deinit(struct job *job)
         ask__cancel(&self->parts[i].ask);
         timer__stop(&job->client->timers, &self->parts[i].again);
         free(self->parts[i].command);
+        free(self->parts[i].query);
+        free(self->parts[i].stand_ins);
         free(self->parts[i].items);
     }
     free(self->parts);
@@ -95,12 +101,15 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
         .if_version = version->version,
         .object_time = version->object_time_ns,
     };
-    const uint64_t cut = version->ordered && !sluice__retains(part->restore->job.client) ? 0 : version->cut_ns;
-    const struct wire_restored head = {.time = version->time_ns,
-                                       .cut = cut,
-                                       .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) |
-                                                (version->late ? WIRE_RESTORED_LATE : 0) |
-                                                (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
+    const bool retains = sluice__retains(part->restore->job.client);
+    const uint64_t cut = version->ordered && !retains ? 0 : version->cut_ns;
+    const struct wire_restored head = {
+        .time = version->time_ns,
+        .cut = cut,
+        .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) | (version->late ? WIRE_RESTORED_LATE : 0) |
+                 (retains && version->late && version->delayed ? WIRE_RESTORED_DELAYED : 0) |
+                 (retains && !version->ordered && cut != 0 ? WIRE_RESTORED_FOLLOWS : 0) |
+                 (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
     uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
     memcpy(at, &operation, sizeof(operation));
     memcpy(at + sizeof(operation), version->key, version->key_size);
@@ -116,6 +125,30 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
     return at + operation.size;
 }
 
+/* Returns the place of its first operation. NULL: no memory. */
+static uint8_t *begin_command(struct part *part, size_t count, size_t size)
+{
+    free(part->command);
+    part->command = calloc(1, size);
+    if (part->command == NULL)
+        return NULL;
+    *part->command = (struct wire_command){.version = 1,
+                                           .kind = WIRE_COMMAND_RESTORE,
+                                           .operation_count = (uint16_t)count,
+                                           .size = (uint32_t)size,
+                                           .deadline = part->restore->until_ns};
+    return (uint8_t *)(part->command + 1);
+}
+
+static void send_command(struct part *part, void (*done)(struct ask *ask, const struct reply *reply))
+{
+    job__ask(&part->restore->job, &part->ask, WIRE_WRITE, done);
+    part->ask.owner = part;
+    write__ask(&part->ask, part->command, part->shard);
+    part->ask.deadline_ns = clock_monotonic_ns() + part->restore->step_ns;
+    ask__start(&part->ask);
+}
+
 /* The next command of this shard. False: no memory. */
 static bool build(struct part *part)
 {
@@ -126,16 +159,9 @@ static bool build(struct part *part)
            (end == part->next || size + operation_bytes(part, &versions[part->items[end]]) <= COMMAND_BYTES) &&
            !named_before(part, versions, part->next, end))
         size += operation_bytes(part, &versions[part->items[end++]]);
-    free(part->command);
-    part->command = calloc(1, size);
-    if (part->command == NULL)
+    uint8_t *at = begin_command(part, end - part->next, size);
+    if (at == NULL)
         return false;
-    *part->command = (struct wire_command){.version = 1,
-                                           .kind = WIRE_COMMAND_RESTORE,
-                                           .operation_count = (uint16_t)(end - part->next),
-                                           .size = (uint32_t)size,
-                                           .deadline = part->restore->until_ns};
-    uint8_t *at = (uint8_t *)(part->command + 1);
     part->first = part->next;
     for (; part->next < end; part->next++)
         at = put(part, at, &versions[part->items[part->next]]);
@@ -151,6 +177,13 @@ static void send_again(struct timer *timer)
     send_next(part);
 }
 
+static void retry_later(struct part *part)
+{
+    part->retries++;
+    part->again.fire = send_again;
+    timer__set(&part->restore->job.client->timers, &part->again, clock_monotonic_ns() + RETRY_NS);
+}
+
 /* A shard refuses versions that are not in its past. Clocks differ a little, so a fresh backup can have some. */
 static bool waits_for_clock(struct part *part)
 {
@@ -162,11 +195,110 @@ static bool waits_for_clock(struct part *part)
     }
     if (part->retries == RETRIES_MAX || newest + LEAD_SLACK_NS < now || newest > now + LEAD_MAX_NS)
         return false;
-    part->retries++;
-    part->again.fire = send_again;
-    timer__set(&client->timers, &part->again, clock_monotonic_ns() + RETRY_NS);
+    retry_later(part);
     return true;
 }
+
+/* --- Stand-ins, see RESTORED_STAND_IN_TYPE --- */
+
+static void stand_ins_stored(struct ask *ask, const struct reply *reply)
+{
+    struct part *part = ask->owner;
+    if (reply->status == SLUICE_OK)
+        send_again(&part->again);
+    else
+        job__fail_reply(&part->restore->job, reply);
+}
+
+static void send_stand_ins(struct part *part)
+{
+    size_t size = sizeof(struct wire_command);
+    for (size_t i = 0; i < part->stand_in_count; i++)
+        size += operation_bytes(part, &part->stand_ins[i]);
+    uint8_t *at = begin_command(part, part->stand_in_count, size);
+    if (at == NULL) {
+        job__refuse(&part->restore->job, SLUICE_MEMORY, "no memory for the versions");
+        return;
+    }
+    for (size_t i = 0; i < part->stand_in_count; i++)
+        at = put(part, at, &part->stand_ins[i]);
+    send_command(part, stand_ins_stored);
+}
+
+/* The latest hold before a version that may follow a gap; 0: none. */
+static uint64_t hold_before(const struct part *part, const struct sluice_version *version)
+{
+    const struct map *map = part->restore->job.client->map;
+    uint64_t time = 0;
+    for (size_t i = 0; i < map->hold_count && map->holds[i].time < version->time_ns; i++)
+        time = map->holds[i].time;
+    return version->version > 2 && version->time_ns <= version->cut_ns ? time : 0;
+}
+
+static void examine_next(struct part *part);
+
+static void latest_came(struct ask *ask, const struct reply *reply)
+{
+    struct part *part = ask->owner;
+    const struct sluice_version *version = &part->restore->versions[part->items[part->examined++]];
+    const uint64_t hold = hold_before(part, version);
+    struct wire_record_view latest;
+    size_t offset = 0;
+    if (reply->status != SLUICE_OK && reply->status != SLUICE_DELETED && reply->status != SLUICE_NOT_FOUND) {
+        job__fail_reply(&part->restore->job, reply);
+        return;
+    }
+    if (reply->status != SLUICE_NOT_FOUND && wire_record_next(reply->body, reply->body_size, &offset, &latest) == 1 &&
+        latest.record->time <= hold && latest.record->version + 1 < version->version)
+        part->stand_ins[part->stand_in_count++] =
+            (struct sluice_version){.key = version->key,
+                                    .key_size = version->key_size,
+                                    .content_type = RESTORED_STAND_IN_TYPE,
+                                    .content_type_size = strlen(RESTORED_STAND_IN_TYPE),
+                                    .version = latest.record->version + 1,
+                                    .time_ns = hold + 1,
+                                    .object_time_ns = hold + 1,
+                                    .cut_ns = version->cut_ns,
+                                    .deleted = true};
+    examine_next(part);
+}
+
+static void ask_latest(struct part *part, const struct sluice_version *version)
+{
+    size_t size;
+    free(part->query);
+    part->query = query__create(version->key, version->key_size, 0, &size);
+    if (part->stand_ins == NULL)
+        part->stand_ins = calloc(COMMAND_VERSIONS, sizeof(*part->stand_ins));
+    if (part->query == NULL || part->stand_ins == NULL) {
+        job__refuse(&part->restore->job, SLUICE_MEMORY, "no memory for the versions");
+        return;
+    }
+    part->query->flags = WIRE_QUERY_NO_VALUE;
+    job__ask(&part->restore->job, &part->ask, WIRE_GET, latest_came);
+    part->ask.owner = part;
+    part->ask.target = ASK_SHARD;
+    part->ask.shard = part->shard;
+    part->ask.body = part->query;
+    part->ask.body_size = size;
+    part->ask.deadline_ns = clock_monotonic_ns() + part->restore->step_ns;
+    ask__start(&part->ask);
+}
+
+static void examine_next(struct part *part)
+{
+    const struct sluice_version *versions = part->restore->versions;
+    while (part->examined < part->next && hold_before(part, &versions[part->items[part->examined]]) == 0)
+        part->examined++;
+    if (part->examined < part->next)
+        ask_latest(part, &versions[part->items[part->examined]]);
+    else if (part->stand_in_count > 0)
+        send_stand_ins(part);
+    else
+        retry_later(part); /* the shard still has a hold that the map has dropped */
+}
+
+/* --- Responses --- */
 
 static void came(struct ask *ask, const struct reply *reply)
 {
@@ -185,9 +317,15 @@ static void came(struct ask *ask, const struct reply *reply)
         send_again(&part->again);
         return;
     }
+    if (reply->status == SLUICE_RANGE && part->retries < RETRIES_MAX) {
+        part->examined = part->first;
+        part->stand_in_count = 0;
+        examine_next(part);
+        return;
+    }
     if (reply->status == SLUICE_CONFLICT && waits_for_clock(part))
         return;
-    if (reply->status != SLUICE_CONFLICT) {
+    if (reply->status != SLUICE_CONFLICT && reply->status != SLUICE_RANGE) {
         /* Whether it was applied or not: it may be repeated. */
         job__fail_reply(&self->job, reply);
         return;
@@ -199,7 +337,7 @@ static void came(struct ask *ask, const struct reply *reply)
                                          .version = first->version,
                                          .shard = part->shard};
     const struct sluice_answer answer = {
-        .status = reply->status, .detail = reply->detail, .objects = &object, .object_count = 1};
+        .status = SLUICE_CONFLICT, .detail = reply->detail, .objects = &object, .object_count = 1};
     job__answer(&self->job, &answer);
 }
 
@@ -220,11 +358,7 @@ static void send_next(struct part *part)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the versions");
         return;
     }
-    job__ask(&self->job, &part->ask, WIRE_WRITE, came);
-    part->ask.owner = part;
-    write__ask(&part->ask, part->command, part->shard);
-    part->ask.deadline_ns = clock_monotonic_ns() + self->step_ns;
-    ask__start(&part->ask);
+    send_command(part, came);
 }
 
 static struct part *part_of(struct restore_job *self, uint32_t shard)

@@ -10,6 +10,16 @@
  * from a cut. They have this flag in `ranged`, and a cursor has RANGE_UNORDERED_TIME in place of their time. */
 #define RANGE_UNORDERED      1U
 #define RANGE_UNORDERED_TIME 1U
+#define RANGE_HELD           2U /* see WIRE_RECORD_HELD */
+#define RANGE_DELAYED        8U /* see WIRE_RECORD_DELAYED */
+
+/* As sluice_backup_range, or with `incremental` as sluice_range. It also has the versions that only holds keep, and
+ * sets the two flags above. */
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+                        sluice_done done, void *arg);
+/* As sluice_backup_list, with only the versions that were written after `after_ns` and replaced by `until_ns`. */
+void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
+                           uint64_t until_ns, sluice_done done, void *arg);
 
 /* Has a get failed because no replica has the value? Only then does the message name the version. Other corruption may
  * yet be repaired, so a reader must not skip it. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
+#include "client/admin/retained.h"
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
@@ -429,6 +430,18 @@ void sluice_backup_list(struct sluice_client *client, const struct sluice_list *
     if (self == NULL)
         return;
     self->job.skips_purged = true;
+    list_begin(self, request);
+}
+
+void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
+                           uint64_t until_ns, sluice_done done, void *arg)
+{
+    struct list_job *self = job__create(client, sizeof(*self), &request->call, done, arg, list_deinit);
+    if (self == NULL)
+        return;
+    self->job.skips_purged = true;
+    self->scan.written_from = after_ns + 1;
+    self->scan.replaced_by = until_ns;
     list_begin(self, request);
 }
 

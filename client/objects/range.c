@@ -63,7 +63,7 @@ struct range_job {
     struct read_cut seen; /* until 0: everything */
     struct gaps gaps;
     bool with_gaps, with_lost;
-    bool open, values, skips_purged_later;
+    bool open, values, skips_purged_later, with_held;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
 };
@@ -300,7 +300,9 @@ static void merge(struct range_job *self)
         struct sluice_object object;
         record__object(&run->view, self->values, run->page, &object);
         object.ranged = (uint8_t)((self->with_gaps ? WITH_GAPS : 0) |
-                                  ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0));
+                                  ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0) |
+                                  ((run->view.record->flags & WIRE_RECORD_HELD) != 0 ? RANGE_HELD : 0) |
+                                  ((run->view.record->flags & WIRE_RECORD_DELAYED) != 0 ? RANGE_DELAYED : 0));
         if ((!pages__holds(&self->pages, run->page) && !pages__hold(&self->pages, run->page)) ||
             !pages__add(&self->pages, &object)) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
@@ -343,6 +345,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     run->query->at = run->query->time_to = self->to;
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
     run->query->limit = self->limit + 1;
+    run->query->object_version = self->with_held ? self->to : 0;
     if (self->with_gaps)
         run->query->flags |= WIRE_QUERY_RETAINED;
     if (self->with_gaps && restored && self->job.skips_purged)
@@ -469,6 +472,17 @@ void sluice_backup_range(struct sluice_client *client, const struct sluice_range
     if (self == NULL)
         return;
     self->job.skips_purged = true;
+    range_begin(self, request, &(struct read_cut){0});
+}
+
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+                        sluice_done done, void *arg)
+{
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->job.skips_purged = !incremental;
+    self->with_held = true;
     range_begin(self, request, &(struct read_cut){0});
 }
 

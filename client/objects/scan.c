@@ -171,6 +171,8 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
                                          (self->tombstones ? WIRE_QUERY_TOMBSTONES : 0u));
         shard->query->flags |= job__purged_flag(job);
         shard->query->at = at;
+        shard->query->time_from = self->written_from;
+        shard->query->object_version = self->replaced_by;
         if (self->known != 0) {
             shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
             shard->query->to = self->known;

@@ -29,7 +29,7 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is corrupt", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_NOTES)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_SITE)
         return refuse(SLUICE_VERSION, "the backup has a newer format; use a newer release of sluice", why);
     unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
@@ -91,7 +91,7 @@ static const char *record_error(const struct backup_record *record, const char *
     const char *why = text_key_error(key, record->key_size);
     if (why != NULL)
         return why;
-    if ((record->flags & ~(BACKUP_DELETED | BACKUP_CUT | BACKUP_LATE | BACKUP_TRACED | BACKUP_LABELED)) != 0)
+    if ((record->flags & ~BACKUP_FLAGS) != 0)
         return "a record has an unknown flag";
     if (record->version == 0 || record->time == 0 || record->object_time == 0)
         return "a record lacks its number or a time";
@@ -187,6 +187,8 @@ static uint16_t version_of(enum backup_kind kind, const void *body, size_t size)
     unsigned flags = 0;
     while ((kind == BACKUP_RECORDS || kind == BACKUP_CHUNK) && backup_record_next(body, size, &offset, &view))
         flags |= view.record.flags;
+    if ((flags & (BACKUP_HELD | BACKUP_DELAYED)) != 0)
+        return BACKUP_VERSION_SITE;
     return (flags & BACKUP_LABELED) != 0  ? BACKUP_VERSION_LABELS
            : kind == BACKUP_NOTE          ? BACKUP_VERSION_NOTES
            : kind == BACKUP_CHUNK         ? BACKUP_VERSION_CHUNKS

@@ -22,6 +22,7 @@
 #define BACKUP_VERSION_CHUNKS  4u /* of a CHUNK block, for the same reason */
 #define BACKUP_VERSION_LABELS  5u /* of a block with a LABELED record, for the same reason */
 #define BACKUP_VERSION_NOTES   6u /* of a NOTE block, for the same reason */
+#define BACKUP_VERSION_SITE    7u /* of a block with a HELD or DELAYED record, for the same reason */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -59,6 +60,9 @@ _Static_assert(sizeof(struct backup_block) == 64 && offsetof(struct backup_block
 #define BACKUP_LATE    4u  /* its object time came too late for the object clock */
 #define BACKUP_TRACED  8u  /* a trace context stands behind the content type */
 #define BACKUP_LABELED 16u /* labels stand before the value: their size in 16 bits, then their text */
+#define BACKUP_HELD    32u /* only a hold needs it; a later version of its key follows */
+#define BACKUP_DELAYED 64u /* with LATE: only because its pipeline lagged, so windows include it */
+#define BACKUP_FLAGS   127u
 
 /* Followed by key, content type, trace context, labels, value, then zeroes up to a multiple of 8. */
 struct backup_record {

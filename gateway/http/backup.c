@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/http/stream.h"
+#include "gateway/service/auth/tokens.h"
 #include "gateway/service/backup/archive.h"
 #include "gateway/service/backup/restore_gate.h"
 
@@ -22,6 +23,8 @@ static bool read_backup(struct request *request, struct archive_wanted *out)
                                    .since = service_text(call, "since"),
                                    .cursor = service_text(call, "cursor"),
                                    .lambdas = service_flag(call, "lambdas"),
+                                   .site = service_flag(call, "site"),
+                                   .mirrors = service_flag(call, "mirrors"),
                                    .notes = service_flag(call, "notes")};
     return request__passed(request, service_allow_backup(call, out));
 }
@@ -150,7 +153,7 @@ bool restore__check(struct request *request)
 {
     uint64_t cut;
     struct restore_gate gate;
-    return read_cut(request, &cut) && read_gate(request, &gate);
+    return service_text(&request->call, "token_id") != NULL || (read_cut(request, &cut) && read_gate(request, &gate));
 }
 
 static void on_restored(void *arg, const struct sluice_answer *answer)
@@ -248,6 +251,10 @@ static void restore_block(struct request *request, struct restore_gate *gate)
 void restore__run(struct request *request)
 {
     struct restore_gate gate;
+    if (service_text(&request->call, "token_id") != NULL) {
+        service_restore_token(&request->call, collect__data(&request->body), request->body.size, reply__done, request);
+        return;
+    }
     if (!read_gate(request, &gate))
         return;
     if (gate.step == RESTORE_BLOCK || gate.step == RESTORE_LONE_BLOCK)

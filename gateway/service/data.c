@@ -176,6 +176,8 @@ bool service_allow_backup(struct service_call *call, const struct archive_wanted
     const char *why = NULL;
     if (!valid(call, archive_wanted_error(wanted)))
         return false;
-    enum sluice_status status = wanted->lambdas ? auth_everything(call->subject, AUTH_ADMIN, &why) : SLUICE_OK;
-    return status == SLUICE_OK || service_refuse(call, status, "a backup with lambdas needs the admin role: %s", why);
+    enum sluice_status status =
+        wanted->lambdas || wanted->mirrors ? auth_everything(call->subject, AUTH_ADMIN, &why) : SLUICE_OK;
+    return status == SLUICE_OK || service_refuse(call, status, "a backup with %s needs the admin role: %s",
+                                                 wanted->mirrors ? "mirrors" : "lambdas", why);
 }

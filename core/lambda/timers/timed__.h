@@ -3,6 +3,7 @@
 #define LAMBDA_TIMED_INTERNAL_H
 
 #include "core/lambda/effects/effects__.h"
+#include "protocol/lambda/timer_head.h"
 
 /* --- timed.c: registrations ---------------------------------------------------------------------------------------*/
 
@@ -42,21 +43,6 @@ const char *lambda__timed_error(const struct lambda *lambda);
 
 /* --- timer_record.c: a timer as a name of state -------------------------------------------------------------------*/
 
-#define LAMBDA__STATE_TIMER 't'
-#define LAMBDA__TIMER_TYPE  "application/vnd.sluice.timer"
-
-/* The frozen start of its value, which goes on with the registration's text, the key and, from cluster level 5, a
- * window's upstream (see upstream__.h). */
-struct lambda__timer_head {
-    uint64_t due;
-    uint64_t since;           /* the time of the run that set it; of a window, the window's start */
-    struct run_origin origin; /* of a fan-in */
-    uint32_t slot;            /* not 0: it uses a name that later timers use again, which bounds the tombstones */
-    uint16_t key_size;
-    uint8_t text_size;
-    uint8_t fired; /* this version is an event */
-};
-_Static_assert(sizeof(struct lambda__timer_head) == 56, "frozen layout");
 #define LAMBDA__UPSTREAM_BYTES 1024u /* with its NUL */
 #define LAMBDA__TIMER_BYTES                                                                                            \
     (sizeof(struct lambda__timer_head) + LAMBDA__TIMED_BYTES + WIRE_KEY_BYTES_MAX + LAMBDA__UPSTREAM_BYTES)

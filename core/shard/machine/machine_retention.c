@@ -140,6 +140,13 @@ static void hold_remove(struct retention_fact *fact, uint32_t at)
     memmove(&fact->since[at], &fact->since[at + 1], after * sizeof(fact->since[0]));
 }
 
+/* The rules of a pool that waits for a restore have had no later version to act on. */
+static bool awaits_restore(const struct machine *self, uint64_t time, uint64_t since)
+{
+    return (since & SINCE_RESTORED) != 0 && self->restorable_until != 0 && time >= self->restored.time &&
+           time >= self->retention.state.purged_time;
+}
+
 /* GONE: something of that time has gone; CONFLICT: there are as many as there may be. */
 static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t since)
 {
@@ -155,7 +162,8 @@ static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t
             MAX(since & SINCE_MAP, fact->since[at] & SINCE_MAP) | ((since | fact->since[at]) & ~SINCE_MAP);
         return SLUICE_OK;
     }
-    if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time) ||
+    if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time &&
+         !awaits_restore(self, time, since)) ||
         machine__purged_at(self, time, (since & SINCE_PIN) != 0))
         return SLUICE_GONE;
     if (state->hold_count == VERSIONS_HOLDS_MAX)

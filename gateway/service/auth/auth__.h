@@ -120,6 +120,8 @@ struct auth_usage auth__stored_usage(const struct auth_subject *creator);
 /* Takes over one version of an object under TOKEN_KEY_PREFIX, unless a later one is known. `listed_at_ns` is the time
  * of the listing that it comes from, else 0. False: no memory, so the copy is incomplete. */
 bool auth__stored_apply(struct auth *self, const struct sluice_object *object, uint64_t listed_at_ns);
+/* Can this release read the record of a token? */
+bool auth__stored_valid(struct auth *self, json_t *record, uint64_t *expires_ns);
 void auth__stored_listing_begin(struct auth *self);
 /* Drops the tokens that the listing at this time did not contain. */
 void auth__stored_listing_end(struct auth *self, uint64_t at_ns);

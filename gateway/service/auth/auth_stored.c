@@ -370,6 +370,16 @@ static enum sluice_status read_record(struct auth *self, json_t *record, struct 
     return SLUICE_OK;
 }
 
+bool auth__stored_valid(struct auth *self, json_t *record, uint64_t *expires_ns)
+{
+    struct auth_stored *token = calloc(1, sizeof(*token));
+    const bool valid = token != NULL && read_record(self, record, token) == SLUICE_OK;
+    if (valid)
+        *expires_ns = token->expires_ns;
+    token_destroy(token);
+    return valid;
+}
+
 /* NULL: no memory. */
 static struct auth_stored *token_create(struct auth *self, const char *id, const struct sluice_object *object)
 {

@@ -8,12 +8,14 @@
 #include "core/base/text.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/auth/auth__.h"
+#include "gateway/service/auth/tokens.h"
 #include "gateway/text/parse.h"
 
 #define TOKENS_MAX           10000u
 #define TOKENS_PER_OWNER_MAX 1000u /* so that one team cannot use up the others' */
 #define GRANTS_MAX           64u
 #define GRANTS_BYTES_MAX     4096u
+#define RECORD_BYTES_MAX     16384u
 #define SUBJECT_BYTES_MAX    255u
 #define LIFETIME_DAYS_MAX    3650u /* so that a Unix time such as 1830000000s is not taken for a duration */
 #define TICKET_DEFAULT_NS    (600 * NS_PER_S)
@@ -28,6 +30,7 @@ struct job {
     char *record;                      /* what is being written; NULL: a deletion */
     char token[TOKEN_TEXT_LENGTH + 1]; /* of a creation */
     json_t *described;                 /* of a revocation */
+    json_t *restored;                  /* the record from a backup */
     uint64_t expires_ns;
     struct auth_ticket ticket;
     uint8_t ticket_key[TICKET_KEY_BYTES];
@@ -61,6 +64,7 @@ static void finish(struct job *job, json_t *document)
 {
     struct service_call *call = job->call;
     json_decref(job->described);
+    json_decref(job->restored);
     free(job->record);
     OPENSSL_cleanse(job, sizeof(*job));
     free(job);
@@ -374,7 +378,7 @@ static void on_expiry_moved(void *arg, const struct sluice_answer *answer)
     struct job *job = arg;
     if (answer->status == SLUICE_OK) {
         apply(job, answer);
-        finish(job, describe(job));
+        finish(job, job->restored != NULL ? json_pack("{s:b}", "restored", true) : describe(job));
     } else if (answer->status == SLUICE_CONDITION_FAILED && !job->call->service->closing) {
         read_object(job, on_record);
     } else {
@@ -414,6 +418,53 @@ void token__expire(struct service_call *call)
     if (read_expiry(call, job->expires_ns, &job->expires_ns))
         read_object(job, on_record);
     else
+        finish(job, NULL);
+}
+
+/* --- Restores --- */
+
+static void on_restore_read(void *arg, const struct sluice_answer *answer)
+{
+    struct job *job = arg;
+    struct auth_usage usage;
+    if (answer->status == SLUICE_DELETED)
+        finish(job, json_pack("{s:b}", "restored", false));
+    else if (answer->status != SLUICE_NOT_FOUND)
+        on_record(job, answer);
+    else if (check_count(job->call, &usage))
+        write_record(job, json_incref(job->restored), (struct sluice_operation){.if_absent = true}, on_expiry_moved);
+    else
+        finish(job, NULL);
+}
+
+static bool read_restored(struct job *job, const void *record, size_t size)
+{
+    struct service_call *call = job->call;
+    const char *id = service_text(call, "token_id");
+    if (!auth__is_token_id(id, strlen(id))) {
+        (void)json_object_del(call->arguments, "token_id"); /* as in begin_with_token */
+        return service_refuse(call, SLUICE_INVALID, "token_id must be %u hex digits", TOKEN_ID_LENGTH);
+    }
+    if (!service_check(call) || !has_tokens(call))
+        return false;
+    /* Otherwise a stored token could make one that outlives it. */
+    if (call->subject->kind == AUTH_KIND_STORED)
+        return service_refuse(call, SLUICE_FORBIDDEN, "restoring a token needs a token from the gateway's token file");
+    memcpy(job->key + strlen(TOKEN_KEY_PREFIX), id, TOKEN_ID_LENGTH + 1);
+    job->restored = size <= RECORD_BYTES_MAX ? json_loadb(record, size, JSON_REJECT_DUPLICATES, NULL) : NULL;
+    return auth__stored_valid(job->auth, job->restored, &job->expires_ns) ||
+           service_refuse(call, SLUICE_INVALID, "the body must be a token's record of at most %u bytes",
+                          RECORD_BYTES_MAX);
+}
+
+void service_restore_token(struct service_call *call, const void *record, size_t size, sluice_done done, void *arg)
+{
+    call->done = done;
+    call->arg = arg;
+    struct job *job = begin(call);
+    if (job != NULL && read_restored(job, record, size))
+        read_object(job, on_restore_read);
+    else if (job != NULL)
         finish(job, NULL);
 }
 

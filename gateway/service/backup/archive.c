@@ -90,7 +90,11 @@ bool archive__over(struct archive_writer *self, const struct sluice_answer *answ
 static void next_phase(struct archive_writer *self)
 {
     struct plan *plan = &self->plan;
-    if (plan->phase == PHASE_CUT && plan->ranges) {
+    if (plan->phase == PHASE_HELD) {
+        archive__next_hold(self);
+        return;
+    }
+    if (plan->phase == PHASE_CUT && (plan->ranges || (plan->site.wanted && plan->site.cut != plan->at))) {
         plan->phase = PHASE_RANGE;
         return;
     }
@@ -139,7 +143,7 @@ static void give_up_large(struct archive_writer *self)
                                        .late = (view.record.flags & BACKUP_LATE) != 0,
                                        .lost = true};
     archive__note_unreadable(self, &lost);
-    archive__put_record(&lost, view.record.flags & BACKUP_CUT, &records);
+    archive__put_record(&lost, view.record.flags & (BACKUP_CUT | BACKUP_HELD), &records);
     emit_bytes(&records, page->records.data + next, page->records.size - next);
     self->plan.sent += chunks_of(&view) - page->chunk;
     bytes_free(&page->records);
@@ -164,7 +168,7 @@ static void on_chunk(void *arg, const struct sluice_answer *answer)
     if (archive__over(self, answer))
         return;
     (void)held_record(&self->page, &view, &next);
-    view.record.flags = 0;
+    view.record.flags &= BACKUP_HELD;
     view.record.version = ++self->page.chunk;
     view.record.value_size = (uint32_t)answer->objects[0].data_size;
     view.value = answer->objects[0].data;
@@ -229,7 +233,7 @@ static void hold_page(struct archive_writer *self, const struct sluice_answer *a
 {
     struct emit records = {0};
     for (size_t i = 0; i < answer->object_count; i++)
-        archive__put_record(&answer->objects[i], self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, &records);
+        archive__put_record(&answer->objects[i], archive__record_flags(&self->plan), &records);
     self->page = (struct held_page){.records = records.out,
                                     .skip = self->plan.sent,
                                     .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
@@ -307,7 +311,10 @@ static void on_pool(void *arg, const struct sluice_answer *answer)
 static void ask_range(struct archive_writer *self, const struct sluice_range *range, sluice_done done)
 {
     bool incremental = self->plan.cut == 0 && self->plan.after != 0;
-    (incremental ? sluice_range : sluice_backup_range)(self->client, range, done, self);
+    if (self->plan.site.wanted)
+        sluice__site_range(self->client, range, incremental, done, self);
+    else
+        (incremental ? sluice_range : sluice_backup_range)(self->client, range, done, self);
 }
 
 void archive__ask_page(struct archive_writer *self)
@@ -324,18 +331,22 @@ void archive__ask_page(struct archive_writer *self)
         ask_range(self, &all, on_pool);
         return;
     }
-    if (plan->phase == PHASE_CUT) {
+    if (plan->phase == PHASE_CUT || plan->phase == PHASE_HELD) {
+        const uint64_t cut = plan->site.wanted ? plan->site.cut : plan->cut;
         const struct sluice_list list = {.call = self->call,
                                          .prefix = "",
                                          .limit = PAGE_RECORDS,
                                          .cursor = self->cursor,
-                                         .at_ns = plan->cut,
+                                         .at_ns = plan->phase == PHASE_HELD ? plan->site.hold : cut,
                                          .values = true,
                                          .truncate = true,
                                          .deleted = true,
                                          .gaps = plan->by_pool && plan->notes,
                                          .pool = plan->pool};
-        sluice_backup_list(self->client, &list, on_page, self);
+        if (plan->phase == PHASE_HELD)
+            sluice__replaced_list(self->client, &list, plan->site.listed, cut, on_page, self);
+        else
+            sluice_backup_list(self->client, &list, on_page, self);
         return;
     }
     const struct sluice_range range = {.call = self->call,
@@ -470,6 +481,8 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
     static const struct sluice_answer changed = {
         .status = SLUICE_GONE,
         .detail = "a pool was removed, or the store was restored, during the backup; start it again"};
+    static const struct sluice_answer released = {.status = SLUICE_GONE,
+                                                  .detail = "a hold was removed during the backup; start it again"};
     struct archive_writer *self = arg;
     struct emit out = {0};
     if (archive__over(self, answer))
@@ -483,6 +496,8 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
         fail(self, SLUICE_MEMORY);
     } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
         self->part(self->arg, NULL, false, &changed);
+    } else if (archive__holds_changed(self)) {
+        self->part(self->arg, NULL, false, &released);
     } else if (self->plan.phase == PHASE_END) {
         sluice__pin_advance(self->pin, 0);
         archive__put_end(self, &out);
@@ -519,7 +534,8 @@ static void ask_state_kept(struct archive_writer *self, const char *cursor)
                                .cursor = cursor,
                                .at_ns = self->plan.at};
     list.call.admin = true;
-    sluice_list(self->client, &list, on_state_kept, self);
+    list.values = self->plan.site.windows_cut != 0;
+    (list.values ? sluice_backup_list : sluice_list)(self->client, &list, on_state_kept, self);
 }
 
 static void on_state_kept(void *arg, const struct sluice_answer *answer)
@@ -531,6 +547,7 @@ static void on_state_kept(void *arg, const struct sluice_answer *answer)
     struct archive_writer *self = arg;
     if (archive__over(self, answer->status == SLUICE_GONE ? &no_state : answer))
         return;
+    archive__find_windows(self, answer);
     self->asking = true;
     if (answer->cursor != NULL)
         ask_state_kept(self, answer->cursor);
@@ -651,6 +668,7 @@ static void on_founded(void *arg, const struct sluice_answer *answer)
     struct archive_writer *self = arg;
     const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
     (void)answer;
+    self->plan.site.wanted = self->plan.site.wanted && !self->given_up && sluice__retains(self->client);
     if (self->given_up)
         writer_free(self);
     else if (sluice__retains(self->client))
@@ -686,6 +704,7 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
                                     .arg = arg,
                                     .history = wanted->history,
                                     .lambdas = wanted->lambdas,
+                                    .remotes = wanted->mirrors,
                                     .unchecked = wanted->cursor != NULL};
     if (self->call.timeout_ms == 0)
         self->call.timeout_ms = PATIENCE_MS;
@@ -696,7 +715,7 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
         return NULL;
     }
     if (self->plan.by_pool)
-        self->pin = sluice__pin_create(client, self->plan.at, self->plan.ranges);
+        self->pin = sluice__pin_create(client, self->plan.at, archive__pins_history(&self->plan));
     return self;
 }
 

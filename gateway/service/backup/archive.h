@@ -15,6 +15,8 @@ struct archive_wanted {
     const char *cursor; /* a mark of a stream that broke off; NULL: the beginning */
     bool lambdas;       /* include lambdas, graphs and signing keys; the caller has checked for the admin role */
     bool notes;         /* the reader takes NOTE blocks */
+    bool site;          /* include the versions that holds and open windows need */
+    bool mirrors;       /* include the credentials of mirrors; the caller has checked for the admin role */
 };
 /* NULL, or a static sentence that says what is wrong. */
 const char *archive_wanted_error(const struct archive_wanted *wanted);

@@ -16,6 +16,18 @@ enum phase {
     PHASE_RANGE,
     PHASE_END,
     PHASE_POOL, /* which of them begins the next pool? */
+    PHASE_HELD, /* the listing of a hold, before the pool's cut */
+};
+
+/* See archive_site.c. All zero unless it is wanted. */
+struct site_plan {
+    bool wanted;
+    uint64_t holds_epoch, holds; /* the backup covers the holds that were made up to this map; their number */
+    uint64_t windows_cut;        /* of the pools with open windows; 0: no lambda has windows */
+    uint64_t window_pools;       /* a Bloom filter of those pools */
+    /* Of the current pool: */
+    uint64_t cut;
+    uint64_t hold, listed; /* the time that is being listed, and the last one that was listed completely */
 };
 
 struct plan {
@@ -36,6 +48,7 @@ struct plan {
     bool past;      /* the request named the time */
     uint64_t since; /* the time of the backup before; 0: none */
     uint64_t gap;   /* the pool is known to lack versions up to this time */
+    struct site_plan site;
 };
 
 /* A page with large versions, which is sent in several parts. */
@@ -64,7 +77,7 @@ struct archive_writer {
     uint64_t lead_ns;  /* of the backup's time over the present */
     struct emit notes; /* blocks that precede the next part */
 
-    bool lambdas;
+    bool lambdas, remotes;
     bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
     json_t *definitions; /* of lambdas, graphs and keys */
     size_t file;         /* two for each lambda: the version in service, then its canary */
@@ -87,6 +100,32 @@ void archive__begin_pool(struct archive_writer *self);
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status);
 /* Takes the gap of a page. False: the backup has failed. */
 bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *gap);
+
+/* archive_site.c */
+void archive__plan_holds(struct archive_writer *self);
+/* Without its hold, a key's delete can vanish after the backup has read the held value. */
+bool archive__holds_changed(const struct archive_writer *self);
+/* Notes that the current pool lacks objects of the holds before that time, if there are any. */
+void archive__note_unheld(struct archive_writer *self, uint64_t before);
+/* Moves the plan to the pool's next hold, or to its cut. */
+void archive__next_hold(struct archive_writer *self);
+bool archive__has_windows(const struct archive_writer *self);
+/* Takes a page of the lambdas' state. */
+void archive__find_windows(struct archive_writer *self, const struct sluice_answer *state);
+/* For a cut. Continues with archive__ask_page. */
+void archive__begin_site_pool(struct archive_writer *self);
+/* False: no memory. */
+bool archive__describe_site(const struct archive_writer *self, json_t *content);
+
+static inline bool archive__pins_history(const struct plan *plan)
+{
+    return plan->ranges || plan->site.windows_cut != 0;
+}
+
+static inline uint8_t archive__record_flags(const struct plan *plan)
+{
+    return plan->phase == PHASE_HELD ? BACKUP_CUT | BACKUP_HELD : plan->phase == PHASE_CUT ? BACKUP_CUT : 0;
+}
 
 /* Takes the document; NULL stands for a failed allocation. Call it before the part's first block is written. */
 void archive__note(struct archive_writer *self, json_t *note);

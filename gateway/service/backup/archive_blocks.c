@@ -66,6 +66,8 @@ void archive__put_record(const struct sluice_object *object, uint8_t flags, stru
 {
     const struct sluice_object placeholder = placeholder_of(object);
     flags |= (object->ranged & RANGE_UNORDERED) != 0 ? BACKUP_CUT : 0;
+    flags |= (object->ranged & RANGE_HELD) != 0 ? BACKUP_HELD : 0;
+    flags |= (object->ranged & RANGE_DELAYED) != 0 ? BACKUP_DELAYED : 0;
     object = object->lost ? &placeholder : object;
     char type[UINT8_MAX];
     size_t type_size = object->content_type_size;
@@ -102,7 +104,7 @@ void archive__put_objects(struct archive_writer *self, const struct sluice_answe
     size_t at = archive__block_open(out);
     for (size_t i = 0; i < answer->object_count; i++)
         if (versions || !answer->objects[i].lost)
-            archive__put_record(&answer->objects[i], versions && self->plan.phase == PHASE_CUT ? BACKUP_CUT : 0, out);
+            archive__put_record(&answer->objects[i], versions ? archive__record_flags(&self->plan) : 0, out);
     archive__block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
 }
 
@@ -111,7 +113,7 @@ static void put_content(const struct archive_writer *self, const char *pools, st
 {
     json_t *content = json_loads(pools, 0, NULL);
     bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
-    char *text = good ? json_dumps(content, JSON_COMPACT) : NULL;
+    char *text = good && archive__describe_site(self, content) ? json_dumps(content, JSON_COMPACT) : NULL;
     if (text != NULL)
         emit_text(out, text);
     out->failed |= text == NULL;

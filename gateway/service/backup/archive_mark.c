@@ -18,6 +18,12 @@ static bool read_since(const char *text, char since[BACKUP_ID_TEXT_BYTES], struc
            (*end == '\0' || parse_u64(end + 1, strlen(end + 1), &plan->history));
 }
 
+#define SITE_NUMBERS(site)                                                                                             \
+    {                                                                                                                  \
+        &(site).holds_epoch, &(site).holds, &(site).windows_cut, &(site).window_pools, &(site).cut, &(site).hold,      \
+            &(site).listed                                                                                             \
+    }
+
 /* A mark: numbers in hex, and the cursor. Whoever sends another one gets another stream, which the ends' counts show.
  */
 void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_MAX])
@@ -37,8 +43,13 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
     if (plan->by_pool)
         snprintf(pools, sizeof(pools), "p%llx.%llx.%s%s", (unsigned long long)plan->since,
                  (unsigned long long)plan->gap, plan->notes ? "n" : "", plan->past ? "t" : "");
-    snprintf(out, MARK_BYTES_MAX, "%s%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", pools, sent, history, id,
-             (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
+    const uint64_t *const site[] = SITE_NUMBERS(plan->site);
+    size_t size = 0;
+    for (size_t i = 0; plan->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
+        size += (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "%s%llx.", i == 0 ? "w" : "",
+                                 (unsigned long long)*site[i]);
+    snprintf(out + size, MARK_BYTES_MAX - size, "%s%s%s%s.%llx.%llx.%llx.%llx.%llx.%llx.%x.%x.%x.%s", pools, sent,
+             history, id, (unsigned long long)plan->at, (unsigned long long)plan->cut, (unsigned long long)plan->after,
              (unsigned long long)plan->number, (unsigned long long)plan->records, (unsigned long long)plan->bytes,
              (unsigned)plan->phase, (unsigned)plan->ranges, (unsigned)plan->pool,
              self->cursor != NULL ? self->cursor : "");
@@ -68,6 +79,11 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     char id[BACKUP_ID_TEXT_BYTES];
     uint64_t phase, ranges, pool;
     *out = (struct plan){0};
+    out->site.wanted = take_letter(&text, 'w');
+    uint64_t *const site[] = SITE_NUMBERS(out->site);
+    for (size_t i = 0; out->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
+        if (!take_number(&text, site[i]))
+            return false;
     out->by_pool = take_letter(&text, 'p');
     if (out->by_pool && !(take_number(&text, &out->since) && take_number(&text, &out->gap)))
         return false;
@@ -86,7 +102,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
         if (!take_number(&text, numbers[i]))
             return false;
-    if (phase < PHASE_CUT || phase > PHASE_POOL || ranges > 1 || pool > UINT32_MAX || out->at == 0)
+    if (phase < PHASE_CUT || phase > (out->site.wanted ? PHASE_HELD : PHASE_POOL) || ranges > 1 || pool > UINT32_MAX ||
+        out->at == 0)
         return false;
     out->phase = (enum phase)phase;
     out->ranges = ranges == 1;
@@ -102,6 +119,9 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
         (struct plan){.at = wanted->at_ns, .notes = wanted->notes, .ranges = wanted->history || wanted->since != NULL};
     *cursor = "";
     since[0] = '\0';
+    plan->site.wanted = wanted->site;
+    if (wanted->site && !wanted->notes)
+        return "site=true needs notes=true";
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))
         return "since must be the \"next\" that the last backup's manifest has";
     if (wanted->since != NULL && wanted->history)

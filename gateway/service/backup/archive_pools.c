@@ -92,6 +92,8 @@ void archive__plan_pools(struct archive_writer *self)
     plan->pool = sluice__backup_pool_after(self->client, 0);
     plan->phase = PHASE_POOL;
     plan->cut = plan->ranges ? 0 : plan->at;
+    if (plan->site.wanted)
+        archive__plan_holds(self);
     if (plan->ranges)
         probe(self, 0, on_gaps);
     else
@@ -135,7 +137,7 @@ static void on_time(void *arg, const struct sluice_answer *answer)
         return;
     self->plan.at = answer->at_ns + self->lead_ns;
     sluice__pin_destroy(self->pin);
-    self->pin = sluice__pin_create(self->client, self->plan.at, self->plan.ranges);
+    self->pin = sluice__pin_create(self->client, self->plan.at, archive__pins_history(&self->plan));
     self->asking = true;
     if (self->pin == NULL)
         on_pinned(self, &(struct sluice_answer){.status = SLUICE_BUSY, .detail = sluice_status_text(SLUICE_BUSY)});
@@ -148,6 +150,8 @@ void archive__pin(struct archive_writer *self)
 {
     self->plan.by_pool = true;
     self->plan.past = self->plan.at != 0;
+    if (self->plan.site.wanted && self->lambdas && !self->plan.ranges && archive__has_windows(self))
+        self->plan.site.windows_cut = UINT64_MAX;
     ask_time(self, self->plan.at, on_time);
 }
 
@@ -177,9 +181,12 @@ void archive__begin_pool(struct archive_writer *self)
     struct plan *plan = &self->plan;
     plan->phase = plan->ranges ? PHASE_RANGE : PHASE_CUT;
     plan->after = plan->since;
-    plan->gap = 0;
+    plan->gap = plan->site.hold = 0;
+    plan->site.cut = plan->cut;
     if (plan->since != 0 && !is_later(self))
         probe(self, plan->pool, on_pool_gap);
+    else if (plan->site.wanted && !plan->ranges && !is_later(self))
+        archive__begin_site_pool(self);
     else
         archive__ask_page(self);
 }
@@ -187,12 +194,19 @@ void archive__begin_pool(struct archive_writer *self)
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
 {
     const struct plan *plan = &self->plan;
-    if (self->given_up || !plan->by_pool || plan->phase != PHASE_CUT || plan->sent > 0 ||
+    if (self->given_up || !plan->by_pool || (plan->phase != PHASE_CUT && plan->phase != PHASE_HELD) || plan->sent > 0 ||
         (status != SLUICE_EPOCH_LOST && status != SLUICE_GONE))
         return false;
     if (is_later(self))
         return true;
-    if (!plan->notes || (status == SLUICE_GONE && !plan->past))
+    if (plan->phase == PHASE_HELD) {
+        if (plan->gap == 0)
+            archive__note_unheld(self, plan->site.hold + 1);
+        self->plan.gap = plan->site.hold;
+        return true;
+    }
+    /* After a loss of memory, the held versions that were sent would pass for the latest. */
+    if (!plan->notes || (!plan->past && (status == SLUICE_GONE || plan->site.hold != 0)))
         return false;
     const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, plan->pool), .until_ns = plan->at};
     if (plan->gap == 0)
@@ -215,7 +229,7 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
     struct plan *plan = &self->plan;
     const bool overtaken = self->cursor != NULL || plan->sent > 0 || plan->after != 0;
     const bool lost = gap->cause == SLUICE_GAP_MEMORY && lacks_state(plan, gap);
-    if (plan->phase == PHASE_CUT)
+    if (plan->phase != PHASE_RANGE)
         return passes_listed_gap(self, gap);
     if (gap->until_ns <= plan->gap || is_later(self))
         return true;
@@ -227,6 +241,8 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
         return false;
     }
     plan->gap = gap->until_ns;
+    if (gap->cause == SLUICE_GAP_MEMORY)
+        archive__note_unheld(self, gap->until_ns);
     if (lacks_state(plan, gap))
         note_lacking(self, gap);
     else if (plan->notes)

@@ -36,6 +36,7 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
                                                     .ordered = !of_cut,
                                                     .deleted = (view.record.flags & BACKUP_DELETED) != 0,
                                                     .late = (view.record.flags & BACKUP_LATE) != 0,
+                                                    .delayed = (view.record.flags & BACKUP_DELAYED) != 0,
                                                     .trace = view.trace,
                                                     .labels = view.labels,
                                                     .labels_size = view.labels_size};

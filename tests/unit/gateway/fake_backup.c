@@ -1,8 +1,10 @@
 /* The calls of api/sluice_backup.h for a cluster that records no histories. The fake sluice_pool_put answers with the
  * document that it is given. */
 #include "api/sluice_backup.h"
+#include "client/admin/mirror.h"
 #include "client/admin/retained.h"
 #include "core/base/panic.h"
+#include "protocol/map/map.h"
 
 void sluice_backup_state(struct sluice_client *client, const struct sluice_backup_state *request, sluice_done done,
                          void *arg)
@@ -31,6 +33,27 @@ void sluice_backup_list(struct sluice_client *client, const struct sluice_list *
 void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
     sluice_range(client, request, done, arg);
+}
+
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+                        sluice_done done, void *arg)
+{
+    (void)incremental;
+    sluice_range(client, request, done, arg);
+}
+
+void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
+                           uint64_t until_ns, sluice_done done, void *arg)
+{
+    (void)after_ns, (void)until_ns;
+    sluice_list(client, request, done, arg);
+}
+
+const struct map *sluice__map(const struct sluice_client *client)
+{
+    static const struct map empty;
+    (void)client;
+    return &empty;
 }
 
 /* At that level, a backup has no pin, and never asks for the order of pools. */

@@ -1,0 +1,51 @@
+/* Holds, quotas, tokens and mirrors in a restore, and the list of what it leaves out. `begins` is an array of the
+ * backups' BEGIN documents, oldest first. The functions return exit codes. */
+#ifndef CLI_RESTORE_SITE_H
+#define CLI_RESTORE_SITE_H
+
+#include "cli/backup/backup_site.h"
+
+/* Set the first members and zero the rest. */
+struct restore_site {
+    const struct cli_common *common;
+    uint64_t at; /* 0: the latest backup */
+    bool no_holds, no_tokens, no_mirrors;
+
+    json_int_t level;  /* of the cluster */
+    json_t *holds;     /* by name: true, or why it is left out */
+    size_t hold_count; /* of those that are placed */
+    json_t *left_out;  /* lines, as keys */
+};
+
+/* Before the versions, once the pools exist: places the holds, and lifts the quotas of an earlier run. */
+int restore_site_begin(struct restore_site *self, const json_t *begins);
+/* Can the cluster take the versions that only holds keep, and does it need them? */
+bool restore_site_takes_held(const struct restore_site *self);
+/* After the versions. It continues after a failure. */
+int restore_site_finish(struct restore_site *self, const json_t *begins);
+void restore_site_omit(struct restore_site *self, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void restore_site_print_omitted(const struct restore_site *self);
+void restore_site_free(struct restore_site *self);
+
+/* Sends a request for ROUTE followed by the name, and returns the HTTP status. `body` and `out` may be NULL. Failures
+ * other than `quiet` are reported. */
+struct restore_call {
+    const char *method, *route, *name;
+    const json_t *body;
+    long quiet[2];
+    json_t **out;
+};
+long restore_site_call(const struct restore_site *self, struct restore_call call);
+
+/* restore_holds.c */
+int restore_holds(struct restore_site *self, const json_t *begins);
+/* restore_access.c. They add the number of restored items to `*count`. */
+int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count);
+int restore_mirrors(struct restore_site *self, const json_t *begin, size_t *count);
+
+static inline json_t *restore_last(const json_t *begins)
+{
+    return json_array_get(begins, json_array_size(begins) - 1);
+}
+
+#endif

@@ -1,0 +1,195 @@
+/* Timers and windows in a restore. Most are overdue by then. They are first stored with a due time that never comes, so
+ * that none runs before the lambdas that take its results are installed. */
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "cli/backup/restore.h"
+#include "cli/common/http.h"
+#include "core/base/clock.h"
+#include "protocol/lambda/timer_head.h"
+
+#define SUSPENDED INT64_MAX
+#define POLL_NS   (50 * NS_PER_MS)
+
+struct timer {
+    const char *key;
+    json_t *value;
+    struct timer_view view;
+};
+
+/* Moves `*at`, an iterator of the state, past the next timer that is not periodic. False at the end. */
+static bool next_timer(json_t *state, void **at, struct timer *out)
+{
+    while (*at != NULL) {
+        out->key = json_object_iter_key(*at);
+        out->value = json_array_get(json_object_iter_value(*at), 1);
+        *at = json_object_iter_next(state, *at);
+        if (timer_view_read(out->key, strlen(out->key), json_string_value(out->value), json_string_length(out->value),
+                            &out->view) &&
+            !timer_view_is(&out->view, "every"))
+            return true;
+    }
+    return false;
+}
+
+static const json_t *owner_of(const json_t *lambdas, const struct timer *timer)
+{
+    for (size_t i = 0; i < json_array_size(lambdas); i++) {
+        const json_t *lambda = json_array_get(lambdas, i);
+        json_auto_t *prefix = cli_must(json_sprintf(RUN_STATE_POOL "/%s.%llx/", backup_text(lambda, "name"),
+                                                    (unsigned long long)backup_time(lambda, "identity")));
+        if (strncmp(timer->key, json_string_value(prefix), json_string_length(prefix)) == 0)
+            return lambda;
+    }
+    return NULL;
+}
+
+static json_t *value_due_at(const struct timer *timer, uint64_t due)
+{
+    struct bytes value = {0};
+    struct lambda__timer_head head = timer->view.head;
+    head.due = due;
+    head.fired = 0;
+    cli_must_status(bytes_append(&value, &head, sizeof(head)));
+    cli_must_status(bytes_append(&value, timer->view.text, json_string_length(timer->value) - sizeof(head)));
+    json_t *text = cli_must(json_stringn_nocheck((const char *)value.data, value.size));
+    bytes_free(&value);
+    return text;
+}
+
+static void list_omitted(struct restore_site *site, const struct backup_lambdas *backup, const struct timer *timer)
+{
+    const json_t *owner = owner_of(backup_lambdas_list(backup, "lambdas"), timer);
+    const bool has_windows = backup_lambdas_list(backup, "holds") != NULL; /* both come with site=true */
+    if (owner != NULL && timer_view_is(&timer->view, "fan-in"))
+        restore_site_omit(site, "the unfinished fan-ins of the lambda %s", backup_text(owner, "name"));
+    else if (owner != NULL && timer_view_is(&timer->view, "window") && !has_windows &&
+             backup_time(backup->begin, "cut_ns") >= timer->view.head.since)
+        restore_site_omit(site, "older versions in the open windows of the lambda %s, which may be parked",
+                          backup_text(owner, "name"));
+}
+
+int restore_timers_suspend(struct restore_site *site, const struct backup_lambdas *backup, bool keeps, json_t **out)
+{
+    json_auto_t *here = NULL;
+    struct timer timer;
+    const int code = keeps ? http_get_json(site->common, "/v1/lambdas", NULL, &here) : CLI_OK;
+    *out = cli_must(json_copy(backup->state));
+    for (void *at = json_object_iter(backup->state); next_timer(backup->state, &at, &timer);) {
+        list_omitted(site, backup, &timer);
+        /* A fan-in finds its inputs by their causes. An installed lambda may have run the timer already. */
+        if (timer_view_is(&timer.view, "fan-in") || owner_of(json_object_get(here, "lambdas"), &timer) != NULL)
+            json_object_del(*out, timer.key);
+        else
+            json_object_set_new(*out, timer.key,
+                                cli_must(json_pack("[s, o]", LAMBDA__TIMER_TYPE, value_due_at(&timer, SUSPENDED))));
+    }
+    return code;
+}
+
+/* `*found`: the store has this timer with that due time. */
+static int look_up(const struct cli_common *common, const struct timer *timer, uint64_t due, struct http_answer *answer,
+                   bool *found)
+{
+    struct bytes path = {0};
+    struct timer_view stored;
+    cli_key_path(&path, "/v1/objects/", timer->key);
+    struct http_request request = {.method = "GET", .path = cli_text(&path), .what = timer->key, .quiet = {404}};
+    const int code = http_call(common, &request, answer);
+    bytes_free(&path);
+    *found = code == CLI_OK &&
+             timer_view_read(timer->key, strlen(timer->key), answer->body.data, answer->body.size, &stored) &&
+             stored.head.since == timer->view.head.since && stored.head.due == due;
+    return answer->status == 404 ? CLI_OK : code;
+}
+
+static int start(const struct cli_common *common, const struct timer *timer)
+{
+    struct http_answer stored = {0}, answer = {0};
+    struct bytes path = {0};
+    bool suspended;
+    int code = look_up(common, timer, SUSPENDED, &stored, &suspended);
+    if (suspended) {
+        json_auto_t *value = value_due_at(timer, timer->view.head.due);
+        cli_key_path(&path, "/v1/objects/", timer->key);
+        struct http_request request = {.method = "PUT",
+                                       .path = cli_text(&path),
+                                       .what = timer->key,
+                                       .body = json_string_value(value),
+                                       .body_size = json_string_length(value),
+                                       .repeatable = true,
+                                       .quiet = {412}};
+        http_add(common, &request, "Content-Type", LAMBDA__TIMER_TYPE);
+        http_add(common, &request, "If-Match", http_header(&stored, "ETag"));
+        code = http_call(common, &request, &answer);
+        code = answer.status == 412 ? CLI_OK : code;
+    }
+    http_answer_free(&stored);
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return code;
+}
+
+static int by_due_time(const void *a, const void *b)
+{
+    const struct timer *left = a, *right = b;
+    return left->view.head.due < right->view.head.due ? -1 : left->view.head.due > right->view.head.due;
+}
+
+int restore_timers_start(const struct cli_common *common, const struct backup_lambdas *backup)
+{
+    struct timer *timers = cli_must(calloc(json_object_size(backup->state) + 1, sizeof(*timers)));
+    size_t count = 0;
+    int code = CLI_OK;
+    for (void *at = json_object_iter(backup->state); next_timer(backup->state, &at, &timers[count]);)
+        count++;
+    qsort(timers, count, sizeof(*timers), by_due_time);
+    for (size_t i = 0; code == CLI_OK && i < count; i++)
+        code = start(common, &timers[i]);
+    free(timers);
+    return code;
+}
+
+static bool is_overdue_window(const struct backup_lambdas *backup, const struct timer *timer)
+{
+    return timer_view_is(&timer->view, "window") && timer->view.head.due <= clock_realtime_ns() &&
+           json_is_true(json_object_get(owner_of(backup_lambdas_list(backup, "lambdas"), timer), "enabled"));
+}
+
+bool restore_timers_overdue(const struct backup_lambdas *backup)
+{
+    struct timer timer;
+    for (void *at = json_object_iter(backup->state); next_timer(backup->state, &at, &timer);)
+        if (is_overdue_window(backup, &timer))
+            return true;
+    return false;
+}
+
+static bool has_run(const struct cli_common *common, const struct timer *timer)
+{
+    const uint64_t deadline_ns = clock_monotonic_ns() + common->timeout_ms * NS_PER_MS;
+    for (;;) {
+        struct http_answer answer = {0};
+        bool pending;
+        const int code = look_up(common, timer, timer->view.head.due, &answer, &pending);
+        http_answer_free(&answer);
+        if (!pending || clock_monotonic_ns() >= deadline_ns)
+            return code == CLI_OK && !pending;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    }
+}
+
+void restore_timers_await(struct restore_site *site, const struct backup_lambdas *backup)
+{
+    json_auto_t *stalled = cli_must(json_object());
+    struct timer timer;
+    for (void *at = json_object_iter(backup->state); next_timer(backup->state, &at, &timer);) {
+        const char *name = backup_text(owner_of(backup_lambdas_list(backup, "lambdas"), &timer), "name");
+        if (!is_overdue_window(backup, &timer) || json_object_get(stalled, name) != NULL ||
+            has_run(site->common, &timer))
+            continue;
+        json_object_set_new(stalled, name, json_true());
+        restore_site_omit(site, "perhaps windows of the lambda %s: they had not run when retention started", name);
+    }
+}

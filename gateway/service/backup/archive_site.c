@@ -1,0 +1,211 @@
+/* What a backup with site=true has beyond the latest versions: those that holds keep, and those of open windows.
+ *
+ * A history gets both from its ranges. In a cut, a pool begins with one listing for each hold. A pool with open windows
+ * is cut before the earliest of them, and its history follows. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "api/sluice_backup.h"
+#include "client/admin/mirror.h"
+#include "core/base/clock.h"
+#include "gateway/service/backup/archive__.h"
+#include "protocol/lambda/timer_head.h"
+
+#define WINDOW_MARGIN_NS (60 * NS_PER_S)
+
+static json_t *time_json(uint64_t time)
+{
+    return json_sprintf("%llu", (unsigned long long)time);
+}
+
+/* --- Holds --- */
+
+static bool is_covered(const struct plan *plan, const struct map_hold *hold)
+{
+    return hold->live && hold->time <= plan->at && hold->since <= plan->site.holds_epoch;
+}
+
+static uint64_t count_holds(const struct archive_writer *self, uint64_t before)
+{
+    const struct map *map = sluice__map(self->client);
+    uint64_t count = 0;
+    for (size_t i = 0; i < map->hold_count; i++)
+        count += is_covered(&self->plan, &map->holds[i]) && map->holds[i].time < before;
+    return count;
+}
+
+void archive__plan_holds(struct archive_writer *self)
+{
+    const struct map *map = sluice__map(self->client);
+    struct site_plan *site = &self->plan.site;
+    for (size_t i = 0; i < map->hold_count; i++)
+        if (map->holds[i].live)
+            site->holds_epoch = MAX(site->holds_epoch, map->holds[i].since);
+    site->holds = count_holds(self, UINT64_MAX);
+}
+
+bool archive__holds_changed(const struct archive_writer *self)
+{
+    return self->plan.site.holds != 0 && count_holds(self, UINT64_MAX) != self->plan.site.holds;
+}
+
+void archive__note_unheld(struct archive_writer *self, uint64_t before)
+{
+    if (self->plan.site.holds != 0 && count_holds(self, before) != 0)
+        archive__note(self,
+                      json_pack("{s:s, s:s, s:o}", "note", "unheld", "prefix",
+                                sluice__pool_prefix(self->client, self->plan.pool), "time_ns", time_json(before)));
+}
+
+void archive__next_hold(struct archive_writer *self)
+{
+    const struct map *map = sluice__map(self->client);
+    struct plan *plan = &self->plan;
+    if (plan->gap == 0)
+        plan->site.listed = plan->site.hold;
+    plan->gap = 0;
+    for (size_t i = 0; i < map->hold_count; i++) {
+        const struct map_hold *hold = &map->holds[i];
+        if (is_covered(plan, hold) && hold->time > plan->site.hold && hold->time < plan->site.cut) {
+            plan->site.hold = hold->time;
+            plan->phase = PHASE_HELD;
+            return;
+        }
+    }
+    plan->phase = PHASE_CUT;
+}
+
+/* --- Windows --- */
+
+bool archive__has_windows(const struct archive_writer *self)
+{
+    const struct map *map = sluice__map(self->client);
+    for (size_t i = 0; i < map->lambda_count; i++)
+        for (const struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
+            for (size_t k = 0; k < lambda->watch_count; k++)
+                if (lambda->watches[k].kind == MAP_WATCH_TIMED &&
+                    strncmp(lambda->watches[k].pattern, "window ", strlen("window ")) == 0)
+                    return true;
+    return false;
+}
+
+static uint64_t bit_of(uint32_t pool)
+{
+    return UINT64_C(1) << pool % 61;
+}
+
+/* A store can read a window only if no missing version may have had an event time in it. Event times can lead commit
+ * timestamps, and the store rounds that lead up to twice its size. A window that opened early has an unknown lead. */
+static uint64_t cut_before(const struct lambda__timer_head *window, uint64_t opened)
+{
+    const uint64_t open_ns = window->due - MIN(window->since, window->due);
+    if (opened < window->since || open_ns > window->since / 2)
+        return 1;
+    return MAX(window->since - 2 * open_ns, WINDOW_MARGIN_NS + 1) - WINDOW_MARGIN_NS;
+}
+
+void archive__find_windows(struct archive_writer *self, const struct sluice_answer *state)
+{
+    struct site_plan *site = &self->plan.site;
+    for (size_t i = 0; i < state->object_count; i++) {
+        const struct sluice_object *object = &state->objects[i];
+        struct timer_view timer;
+        if (!timer_view_read(object->key, object->key_size, object->data, object->data_size, &timer) ||
+            !timer_view_is(&timer, "window"))
+            continue;
+        const struct map_pool *pool = map_pool_of(sluice__map(self->client), timer.key, timer.head.key_size);
+        if (pool == NULL || pool->shard_count == 0)
+            continue;
+        site->window_pools |= bit_of(pool->shards[0]);
+        site->windows_cut = MIN(site->windows_cut, cut_before(&timer.head, object->time_ns));
+    }
+}
+
+/* With 0, the pool comes with all that it retains. */
+static void begin_windows(struct archive_writer *self, uint64_t cut)
+{
+    struct plan *plan = &self->plan;
+    archive__note(self, json_pack("{s:s, s:s, s:o}", "note", "windows", "pool",
+                                  sluice__pool_prefix(self->client, plan->pool), "until_ns", time_json(cut)));
+    plan->after = plan->site.cut = cut;
+    plan->phase = PHASE_RANGE;
+    if (cut != 0)
+        archive__next_hold(self);
+    archive__ask_page(self);
+}
+
+static void on_listed(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (!self->given_up && (answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST))
+        begin_windows(self, 0);
+    else if (!archive__over(self, answer))
+        begin_windows(self, self->plan.site.windows_cut);
+}
+
+static void on_probed(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    const struct sluice_list list = {
+        .call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.site.windows_cut, .pool = self->plan.pool};
+    if (archive__over(self, answer))
+        return;
+    self->asking = true;
+    if (answer->gap_count > 0 || list.at_ns == 1)
+        begin_windows(self, 0);
+    else
+        sluice_backup_list(self->client, &list, on_listed, self);
+}
+
+void archive__begin_site_pool(struct archive_writer *self)
+{
+    struct plan *plan = &self->plan;
+    const struct map *map = sluice__map(self->client);
+    const struct map_shard *shard = map_shard_find(map, plan->pool);
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = "",
+                                       .time_from_ns = plan->site.windows_cut,
+                                       .time_to_ns = plan->at,
+                                       .limit = 1,
+                                       .gaps = true,
+                                       .pool = plan->pool};
+    if ((plan->site.window_pools & bit_of(plan->pool)) != 0 && shard != NULL &&
+        map->pools[shard->pool].lateness_ns != 0) {
+        sluice_backup_range(self->client, &range, on_probed, self);
+        return;
+    }
+    archive__next_hold(self);
+    archive__ask_page(self);
+}
+
+/* --- The BEGIN block --- */
+
+static json_t *holds_json(const struct archive_writer *self)
+{
+    const struct map *map = sluice__map(self->client);
+    json_auto_t *holds = json_array();
+    for (size_t i = 0; i < map->hold_count; i++)
+        if (is_covered(&self->plan, &map->holds[i]) &&
+            json_array_append_new(holds, json_pack("{s:s, s:o}", "name", map->holds[i].name, "at_ns",
+                                                   time_json(map->holds[i].time))) != 0)
+            return NULL;
+    return json_incref(holds);
+}
+
+/* By name, how each mirror reaches the other cluster. */
+static json_t *remotes_json(const struct map *map)
+{
+    json_auto_t *remotes = json_object();
+    for (size_t i = 0; i < map->mirror_count; i++) {
+        json_t *remote = mirror_remote(&map->mirrors[i]);
+        if (remote != NULL && json_object_set_new(remotes, map->mirrors[i].name, json_deep_copy(remote)) != 0)
+            return NULL;
+    }
+    return json_incref(remotes);
+}
+
+bool archive__describe_site(const struct archive_writer *self, json_t *content)
+{
+    return (!self->plan.site.wanted || json_object_set_new(content, "holds", holds_json(self)) == 0) &&
+           (!self->remotes || json_object_set_new(content, "remotes", remotes_json(sluice__map(self->client))) == 0);
+}
