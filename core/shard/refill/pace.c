@@ -1,6 +1,6 @@
 /* How fast a node refills its peers.
  *
- * Snapshots get all the time in which no client waits for the node, and a small share of the rest. Their time runs from
+ * Snapshots get all the time in which no client waits for the node, and a share of the rest. Their time runs from
  * a chunk's read to its acknowledgement, so it covers the disk, the link and the processors alike. They also stay
  * faster than the writes to their shards, or they would never end.
  *
@@ -14,12 +14,16 @@
 #define REACTOR_PAUSE   3u    /* times as long as the reactor took for a page or chunk */
 #define ENTRY_COST      1024u /* under a rate, an entry counts as at least so many bytes */
 
-#define BUSY_SHARE        16                /* snapshots get this part of the time in which clients wait */
+#define BUSY_SHARE        16 /* snapshots get at least this part of the time in which clients wait */
+#define DOUBLINGS_MAX     3u
+#define PERIOD_NS         NS_PER_S
+#define PERIODS_MAX       30u /* then the clients' own rate is measured again */
+#define KEPT_PERCENT      95u
 #define REQUEST_NS        NS_PER_MS         /* a request that is answered at once counts as waiting for so long */
 #define STUCK_NS          (250 * NS_PER_MS) /* without a commit for so long, writes wait for a quorum */
 #define CREDIT_NS_MAX     ((int64_t)(20 * NS_PER_MS))
 #define DEBT_NS_MAX       ((int64_t)(100 * NS_PER_MS))
-#define CHUNKS_PER_S_MIN  4
+#define CHUNKS_PER_S_MIN  1
 #define GAIN_SHARE        8u /* snapshots are faster than the writes by at least this part */
 #define CREDIT_CHUNKS_MAX 128
 #define DEBT_CHUNKS_MAX   4
@@ -77,6 +81,28 @@ void pace__page_sent(struct replica *self, uint16_t node, uint64_t began_ns, uin
     paxos_prefer_snapshot(&self->paxos, node, wants_snapshot(self, node, first + entries));
 }
 
+/* Cameras keep a node busy without using it up. The share therefore grows for as long as the clients keep their rate.
+ */
+static void adapt_share(struct refill__pace *pace, uint64_t work)
+{
+    const uint64_t passed_ns = pace->looked_ns - pace->period_ns;
+    if (passed_ns < PERIOD_NS)
+        return;
+    const uint64_t rate = (work - pace->period_work) * 1000 / (passed_ns / NS_PER_MS);
+    pace->period_ns = pace->looked_ns;
+    pace->period_work = work;
+    if (pace->doublings == 0) {
+        pace->base_rate = MAX(rate, pace->base_rate * KEPT_PERCENT / 100);
+        pace->periods = 0;
+    }
+    if (passed_ns > 2 * PERIOD_NS || ++pace->periods > PERIODS_MAX)
+        pace->base_rate = pace->doublings = 0;
+    else if (rate * 100 >= pace->base_rate * KEPT_PERCENT)
+        pace->doublings += pace->doublings < DOUBLINGS_MAX;
+    else
+        pace->doublings -= pace->doublings > 0;
+}
+
 void pace__begin(struct host *self, uint64_t written_bytes)
 {
     struct refill__pace *pace = &self->refill.pace;
@@ -84,7 +110,8 @@ void pace__begin(struct host *self, uint64_t written_bytes)
     const uint64_t now = MAX(host__turn(self), pace->looked_ns), from = MAX(pace->looked_ns, now - MIN(now, NS_PER_S));
     const int64_t passed = (int64_t)(now - from), busy = (int64_t)(MAX(from, MIN(now, pace->busy_until_ns)) - from);
     pace->looked_ns = now;
-    pace->credit_ns += passed - busy + busy / BUSY_SHARE - (pace->sending ? passed : 0);
+    adapt_share(pace, self->figures.applied + self->figures.reads);
+    pace->credit_ns += passed - busy + (busy << pace->doublings) / BUSY_SHARE - (pace->sending ? passed : 0);
     pace->credit_ns = MAX(MIN(pace->credit_ns, CREDIT_NS_MAX), -DEBT_NS_MAX);
     pace->credit_bytes +=
         passed * chunk * CHUNKS_PER_S_MIN / (int64_t)NS_PER_S + (int64_t)(written_bytes + written_bytes / GAIN_SHARE);

@@ -15,8 +15,11 @@ struct refill__pace {
     uint64_t client_ns;                               /* the last request that read or wrote data */
     uint64_t written_bytes, written_ns, written_rate; /* proposed since written_ns; bytes per second before that */
     uint64_t looked_ns, busy_until_ns;
-    uint64_t applied, applied_ns; /* the host's count of entries, and when it last rose */
-    bool sending;                 /* since looked_ns, a chunk is being read or is on its way */
+    uint64_t applied, applied_ns;    /* the host's count of entries, and when it last rose */
+    bool sending;                    /* since looked_ns, a chunk is being read or is on its way */
+    uint64_t period_ns, period_work; /* when the period began, and the count of entries and reads by then */
+    uint64_t base_rate;              /* of that count, per second, at the smallest share */
+    uint32_t periods, doublings;     /* since then; of the share */
     int64_t credit_ns, credit_bytes;
 };
 

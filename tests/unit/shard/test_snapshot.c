@@ -506,6 +506,7 @@ Test(snapshot, who_holds_more_than_the_next_leader_has_applied_does_not_keep_it_
     put_many(60);
     uint16_t id = stop_a_follower(), leader = small_leader(), other = (uint16_t)(6 - id - leader);
     put_many(600);
+    small.nodes[leader].host->options.catch_up_rate = 16u << 20; /* so that the next put precedes the second lap */
     small.filter = hold_back_the_end;
     let_through = UINT64_MAX;
     small_start(id);
@@ -610,6 +611,7 @@ Test(snapshot, history_within_its_bytes_stays_though_the_next_leader_counts_them
     memset(small.cut, 0, sizeof(small.cut));
     cr_assert(small_until(caught_up, 5000 * SMALL_MS));
     cr_assert_eq(small.nodes[id].installed, 1);
+    small_run(500 * SMALL_MS); /* the snapshot is faster than the first heartbeats */
     host_group_transfer(small.nodes[small_leader()].host, 1, id);
     small_run(100 * SMALL_MS);
     cr_assert_eq(small_leader(), id);
