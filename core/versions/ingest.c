@@ -10,6 +10,7 @@
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/memory.h"
+#include "core/versions/space.h"
 #include "core/versions/versions__.h"
 
 void versions__see(struct versions *self)
@@ -241,6 +242,21 @@ enum sluice_status versions_ingest_entry(struct versions *self, const struct ent
         self->position_time = entry->time;
     }
     return status;
+}
+
+/* A prefix of a key's history loses no version that the whole would keep. Tombstones stay for the list of survivors. */
+void versions_ingest_retain(struct versions *self, struct versions_retention retention)
+{
+    enum sluice_status status = SLUICE_OK;
+    bool more = false;
+    retention.purged_time = 0;
+    if (self->stored != NULL && self->applied == 0)
+        status = store__sweep(self->stored, &retention, self->position, true, &more);
+    else if (self->next != NULL && !self->copying)
+        status = hot_sweep(self->next, &retention, self->position, &more);
+    if (status != SLUICE_OK)
+        LOG_DEBUG("versions", "group=%u dropping a snapshot's history waits: %s", self->group,
+                  sluice_status_text(status));
 }
 
 bool versions_ingest_crowded(const struct versions *self)

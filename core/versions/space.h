@@ -24,5 +24,8 @@ bool store_rest_after_restart(struct store *self);
 bool versions_entry_freed(const struct versions *self, uint64_t revision);
 /* Do the shard's stored versions take about this much, or more? The cost is in proportion to `bytes`. */
 bool versions_stores_at_least(const struct versions *self, uint64_t bytes);
+/* Drops a piece of what a snapshot has brought so far, by rules that its end will have too. A store does so only if
+ * nothing is applied, since it keeps both in one index. */
+void versions_ingest_retain(struct versions *self, struct versions_retention retention);
 
 #endif

@@ -12,6 +12,7 @@
 #include "core/shard/retention/retention__.h"
 #include "core/versions/corruption/placeholder.h"
 #include "core/versions/dedup.h"
+#include "core/versions/space.h"
 #include "core/versions/survivors.h"
 #include "protocol/map/generation.h"
 
@@ -375,6 +376,14 @@ static bool take_survivors(struct replica *self, uint16_t from, const struct pee
     return true;
 }
 
+static void take_rules(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data)
+{
+    struct versions_retention retention;
+    memcpy(&retention, data, sizeof(retention));
+    if (self->install.begun && snapshot->id == self->install.id)
+        versions_ingest_retain(self->versions, retention);
+}
+
 void install__message(struct replica *self, uint16_t from, const void *data, size_t size)
 {
     struct peer_snapshot snapshot;
@@ -384,8 +393,13 @@ void install__message(struct replica *self, uint16_t from, const void *data, siz
         return;
     }
     /* Who led before may have applied less than what the present leader's part goes by. */
-    if (snapshot.epoch != self->epoch || self->paxos.role != PAXOS_FOLLOWER || self->paxos.leader != from ||
-        disk__declines_snapshot(self, &snapshot, size))
+    if (snapshot.epoch != self->epoch || self->paxos.role != PAXOS_FOLLOWER || self->paxos.leader != from)
+        return;
+    if (snapshot.type == PEER_SNAPSHOT_RULES) {
+        take_rules(self, &snapshot, (const uint8_t *)data + sizeof(snapshot));
+        return;
+    }
+    if (disk__declines_snapshot(self, &snapshot, size))
         return;
     uint64_t applied = versions_applied(self->versions, NULL);
     bool over = snapshot.type == PEER_SNAPSHOT_FINISH && snapshot.upto <= applied;

@@ -4,6 +4,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
+#include "core/versions/versions.h"
 #include "protocol/wire.h"
 
 static uint32_t head_crc(const struct peer_header *self, const void *head)
@@ -332,6 +333,18 @@ enum sluice_status peer_relay_read(const void *data, size_t size, struct peer_re
 
 /* ---- Snapshots and repair ---- */
 
+static bool rules_are_valid(const uint8_t *data, size_t size)
+{
+    struct versions_retention state;
+    if (size != sizeof(state))
+        return false;
+    memcpy(&state, data, size);
+    bool ok = state.rule_count > 0 && state.rule_count <= VERSIONS_RULES_MAX && state.hold_count <= VERSIONS_HOLDS_MAX;
+    for (uint32_t i = 0; ok && i < state.rule_count; i++)
+        ok = state.rules[i].keep > 0;
+    return ok;
+}
+
 enum sluice_status peer_snapshot_read(const void *data, size_t size, struct peer_snapshot *out)
 {
     if (size < sizeof(*out))
@@ -348,6 +361,9 @@ enum sluice_status peer_snapshot_read(const void *data, size_t size, struct peer
     case PEER_SNAPSHOT_ENTRIES:
         ok = out->first > 0 && out->upto >= out->first && out->upto < UINT64_MAX &&
              out->count <= out->upto - out->first + 1;
+        break;
+    case PEER_SNAPSHOT_RULES:
+        ok = out->count == 0 && rules_are_valid((const uint8_t *)data + sizeof(*out), size - sizeof(*out));
         break;
     case PEER_SNAPSHOT_SURVIVORS:
         ok = out->first != 0 && size > sizeof(*out);

@@ -31,6 +31,8 @@
 #define PEER_MADE_LOST    256u /* no stored version has this flag */
 /* From this version on there is PEER_BODY, and the entries of an ACCEPT may have references. */
 #define PEER_VERSION_BODIES 5
+/* From this version on a snapshot may have PEER_SNAPSHOT_RULES. */
+#define PEER_VERSION_RULES 5
 /* From this version on there is PEER_SCRUB. */
 #define PEER_VERSION_SCRUB 5
 
@@ -119,6 +121,8 @@ enum peer_snapshot_type {
     /* After the entries up to `upto`: a page of the list `first` (core/versions/survivors.h), the `count`th sent. The
      * FINISH then names that list in `first`. */
     PEER_SNAPSHOT_SURVIVORS = 5,
+    /* The committed struct versions_retention, by which the receiver may drop what it holds. It gets no response. */
+    PEER_SNAPSHOT_RULES = 6,
 };
 struct peer_snapshot {
     uint32_t type;

@@ -200,6 +200,21 @@ void snapshot__begin(struct replica *self, uint16_t node)
 
 /* ---- Chunks ---- */
 
+/* Without retention, the receiver of a long transfer would also need space for all that is written meanwhile. */
+static void send_rules(struct replica *self, struct host__sending *sending, uint64_t now)
+{
+    uint64_t map_epoch = 0;
+    if (self->machine == NULL || self->memory_only || host_peer_version(self->host, sending->node) < PEER_VERSION_RULES)
+        return;
+    const struct {
+        struct peer_snapshot head;
+        struct versions_retention retention;
+    } message = {{.type = PEER_SNAPSHOT_RULES, .epoch = self->epoch, .id = sending->id, .end = sending->end},
+                 machine_retention(self->machine, &map_epoch)};
+    if (message.retention.rule_count > 0)
+        send(self, sending, (struct slice){&message, sizeof(message)}, NULL, now);
+}
+
 static enum sluice_status send_run(struct replica *self, struct host__sending *sending, const struct export_run *run,
                                    uint64_t now)
 {
@@ -210,6 +225,7 @@ static enum sluice_status send_run(struct replica *self, struct host__sending *s
         return SLUICE_MEMORY;
     send(self, sending, (struct slice){message->data, message->size}, message, now);
     buf_unref(message);
+    send_rules(self, sending, now);
     sending->revision = run->next;
     sending->entries += run->count;
     sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = run->next - 1;
