@@ -11,6 +11,7 @@
 #define STEP_PAUSE_NS   NS_PER_MS
 #define REPAIR_PAUSE_NS (100 * NS_PER_MS) /* the reactor waits for the flush of each repair */
 #define BUSY_NS         NS_PER_S
+#define IDLE_READS      16u   /* within that time: gateways and collectors poll */
 #define BUSY_FACTOR     19u   /* beside clients, a pass works a twentieth of the time */
 #define GENTLE_FACTOR   1000u /* a scheduled pass takes this part of a processor, */
 #define GENTLE_PART     4u    /* for this part of the interval */
@@ -29,20 +30,29 @@ static bool is_gentle(struct scrub *self)
 
 static bool is_busy(const struct scrub *self)
 {
-    return host__turn(self->host) < self->applied_ns + BUSY_NS;
+    return host__turn(self->host) < self->load.busy_until_ns;
 }
 
-static void set_pace(struct scrub *self, uint64_t now)
+static void measure_load(struct scrub *self, uint64_t now)
 {
     const struct host_figures *figures = &self->host->figures;
-    if (self->applied != figures->applied + figures->reads) {
-        self->applied = figures->applied + figures->reads;
-        self->applied_ns = now;
-    }
-    const uint32_t factor = is_busy(self) ? BUSY_FACTOR : 0;
-    verifier_set_pace(self->verifier, (struct verify_pace){.bytes_per_second = self->options.bytes_per_second,
-                                                           .wall_factor = factor,
-                                                           .cpu_factor = is_gentle(self) ? GENTLE_FACTOR : factor});
+    if (figures->applied != self->load.applied || figures->reads > self->load.reads + IDLE_READS)
+        self->load.busy_until_ns = now + BUSY_NS;
+    else if (now < self->load.counted_ns + BUSY_NS)
+        return;
+    self->load.applied = figures->applied;
+    self->load.reads = figures->reads;
+    self->load.counted_ns = now;
+}
+
+/* In a comparison, each peer does as much work as this node. */
+static void set_pace(struct scrub *self)
+{
+    const uint32_t factor = is_busy(self) ? BUSY_FACTOR : 0, nodes = 1 + paxos_mask_count(self->visit.peers);
+    const struct verify_pace pace = {.bytes_per_second = self->options.bytes_per_second,
+                                     .wall_factor = factor,
+                                     .cpu_factor = nodes * (is_gentle(self) ? GENTLE_FACTOR : factor)};
+    verifier_set_pace(self->verifier, pace);
 }
 
 void scrub__enter(struct scrub *self, enum scrub__step step)
@@ -330,6 +340,7 @@ void scrub__turn(struct host *host, uint64_t now)
     if (now < self->due_ns && !(self->reading && verifier_job(self->verifier) != NULL))
         return;
     self->due_ns = now + LOOK_NS;
+    measure_load(self, now);
     if (self->now.pass.number == 0 && is_due(self, now))
         scrub__begin(self);
     if (self->now.pass.number == 0 || now < self->enabled_ns + self->options.start_ns)
@@ -337,7 +348,7 @@ void scrub__turn(struct host *host, uint64_t now)
     struct verify_job *job = verifier_job(self->verifier);
     self->now.pass.bytes += verifier_take_bytes(self->verifier);
     self->reading = job == NULL;
-    set_pace(self, now);
+    set_pace(self);
     if (job == NULL)
         return;
     self->due_ns = now + SCRUB_POLL_NS;

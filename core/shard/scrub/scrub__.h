@@ -58,6 +58,10 @@ struct scrub {
     struct host *host;
     struct scrub_options options;
     uint64_t due_ns, enabled_ns; /* monotonic */
+    struct {
+        uint64_t applied, reads, counted_ns; /* the host's counters at that time */
+        uint64_t busy_until_ns;
+    } load;
     struct scrub_pass last;
     json_t *findings, *last_findings;
 
@@ -65,7 +69,6 @@ struct scrub {
     enum scrub__step step;
     uint64_t steps;               /* that have advanced a pass */
     uint64_t waiting_ns, watched; /* since when it has not advanced, and the position of what it waits for */
-    uint64_t applied, applied_ns; /* the host's count of entries, and when that changed */
     uint64_t rebuilt;             /* the last group that this pass erased, plus 1 */
     bool hurries;                 /* a peer waits for this pass */
     bool reading;                 /* the verifier has a job */

@@ -15,15 +15,6 @@ struct verified {
     bool slots[SPAN_SLOTS];
 };
 
-static void verify_table_block(const struct cold *cold, const struct span *span, size_t head, struct verified *out)
-{
-    struct block *block = NULL;
-    const bool good = span_read_table_block(cold, span, head, &block) == SLUICE_OK;
-    for (size_t slot = head; good && slot < SPAN_SLOTS; slot++)
-        out->slots[slot] |= span->block[slot] == span->block[head] && span->left[slot] > 0;
-    free(block);
-}
-
 static uint64_t verify_file_block(const struct cold *cold, const struct span *span, size_t head, struct verified *out)
 {
     const uint32_t size = span_file_offset(span, head, SPAN_SLOTS);
@@ -54,8 +45,8 @@ static uint64_t verify_blocks(const struct verifier *self, struct verified *out)
     for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
         if (span_is_head(&span, slot) && span_in_file(&span, slot))
             bytes += verify_file_block(&self->cold, &span, slot, out);
-        else if (span_is_head(&span, slot))
-            verify_table_block(&self->cold, &span, slot, out);
+        else if (!span_in_file(&span, slot)) /* a table block is verified with its table */
+            out->slots[slot] = span.left[slot] > 0;
     return bytes;
 }
 

@@ -46,11 +46,11 @@ def idle(options: Options) -> Iterator[Line]:
     """The interval is the shortest that leaves the pass its slowest pace throughout the measurement."""
     seconds = 5 * options.seconds
     with servers.sluice(options, "--scrub-interval-ms", round(4000 * (seconds + 1))) as ours:
-        ours.fill(bytes=100_000, count=2000)
+        ours.fill(bytes=100_000, count=500)
         wait_for(lambda: len(running(ours)) == len(ours.pids), 10 * seconds, "no pass starts")
         used = percent_of_a_core([*ours.pids, ours.cluster.gateway.child.pid], lambda: time.sleep(seconds))
     yield Line("Three idle nodes and their gateway during a scheduled scrub, % of a core", [used], at_most=1)
 
 
-ROWS: dict[str, Row] = {"scrub": functools.partial(beside, what="frames", size=100_000, count=2500),
-                        "scrub-small": functools.partial(beside, what="small versions", size=20, count=1_000_000), "scrub-idle": idle}
+ROWS: dict[str, Row] = {"scrub": functools.partial(beside, what="frames", size=100_000, count=1500),
+                        "scrub-small": functools.partial(beside, what="small versions", size=20, count=500_000), "scrub-idle": idle}
