@@ -67,6 +67,7 @@ def test_a_step_is_counted_by_its_output_and_exit_status(run, command, ci, statu
     assert run(f"[test]\nstep alone - {command}\n", ci=ci)[:2] == (status, count)
 
 
+@pytest.mark.deep
 def test_each_test_runs_in_one_suite_and_one_lane_and_its_time_is_kept(run, tmp_path):
     steps = "[test deep long]\npy-sample shared - $pytest\npy-s* shared - false\npy-* alone - $pytest\n"
     assert run(steps)[:2] == (0, "2 passed, 0 failed, 0 skipped")

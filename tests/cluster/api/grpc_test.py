@@ -520,6 +520,7 @@ def test_unknown_methods_are_unimplemented():
             raw(each, method, b"")
 
 
+@pytest.mark.deep
 def test_values_up_to_64_mib_and_not_beyond():
     each = client()
     data = os.urandom(1 << 20) * 64

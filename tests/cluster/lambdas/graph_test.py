@@ -63,6 +63,7 @@ def test_a_graph_runs_as_a_whole_and_is_gone_when_it_is_removed():
         assert [each["name"] for each in client.call("GET", "/v1/lambdas").json["lambdas"]] == ["relay", "hello"]
 
 
+@pytest.mark.deep
 def test_a_lambda_that_is_removed_by_force_leaves_a_hole_that_an_upload_and_the_same_document_fill():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
@@ -325,6 +326,7 @@ def test_what_a_stage_comes_to_watch_is_not_missed_while_it_is_loaded():
         print(f"      {farm.verify()} events, each handled once", flush=True)
 
 
+@pytest.mark.deep
 def test_a_lambda_gets_another_configuration_under_load():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()

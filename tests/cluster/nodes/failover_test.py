@@ -47,6 +47,7 @@ def test_killing_any_one_node_over_tcp_loses_no_acknowledged_write_and_writes_go
     kill_each_under_load("tcp")
 
 
+@pytest.mark.deep
 @pytest.mark.alone
 def test_a_stopped_leader_is_replaced_and_does_no_harm_when_it_wakes():
     with Cluster() as cluster, Writers(cluster) as writers:
@@ -138,6 +139,7 @@ def test_a_retry_with_the_same_key_applies_once_across_a_leader_change():
         assert other.status == 422 and other.code == "idempotency_mismatch", other.body
 
 
+@pytest.mark.deep
 @pytest.mark.alone
 def test_a_volatile_pool_survives_one_node_and_begins_a_new_epoch_without_a_quorum():
     with Cluster() as cluster:

@@ -68,6 +68,7 @@ def pausing(cluster, writers, what, action):
     return writers.pause()
 
 
+@pytest.mark.deep
 def test_nodes_come_go_and_are_replaced_under_load_and_no_acknowledged_write_is_lost():
     with Growing(nodes=3, sluiced_options=("--segment-bytes", 4 << 20)) as cluster:
         cluster.wait_for(lambda: cluster.status()["level"] >= 2, 20, "the nodes do not agree on a level")

@@ -26,7 +26,8 @@ def test_retention_waits_for_unsent_versions(mirror):
     wait_for(lambda: mirror.source.ask("GET", f"objects/{mirror.prefix}k?version=1").status == 410, 60, "sent versions stay")
 
 
-@pytest.mark.parametrize("limit", [{"hold_bytes": "20kB"}, pytest.param({"hold_age": "3s"}, marks=pytest.mark.deep)], ids=["bytes", "age"])
+@pytest.mark.deep
+@pytest.mark.parametrize("limit", [{"hold_bytes": "20kB"}, {"hold_age": "3s"}], ids=["bytes", "age"])
 @pytest.mark.long_variants("from-age")
 def test_beyond_the_limit_a_gap_is_reported_and_all_keys_are_brought_up_to_date(mirror, limit):
     mirror.source.ok("PUT", f"pools/{mirror.name}", {"shards": 1, "retention": {"age": "200ms"}})
@@ -97,6 +98,7 @@ def test_a_purge_arrives_as_a_delete_and_costs_no_other_history(push):
     assert push.times()["k"] == times
 
 
+@pytest.mark.deep
 def test_purges_while_the_mirror_reads_cause_no_gap(mirror):
     mirror.add()
     mirror.catch_up()
@@ -109,6 +111,7 @@ def test_purges_while_the_mirror_reads_cause_no_gap(mirror):
     assert set(mirror.target.values(mirror.into)) == {"k"}
 
 
+@pytest.mark.deep
 def test_removed_pools_at_either_end(push):
     push.source.ok("PUT", f"pools/{push.prefix}cache", {"shards": 1})
     push.source.ok("PUT", f"pools/{push.prefix}events", {"kind": "trigger", "shards": 1})

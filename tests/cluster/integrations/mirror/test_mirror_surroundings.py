@@ -23,7 +23,8 @@ def clone_of(site):
     return clone
 
 
-@pytest.mark.parametrize("remedy", ["own-prefix", pytest.param("resume", marks=pytest.mark.deep)])
+@pytest.mark.deep
+@pytest.mark.parametrize("remedy", ["own-prefix", "resume"])
 def test_a_clone_fails_and_loses_none_of_its_writes(two_sites, remedy):
     with Site(*SMALL) as box, Mirror(remedy, box, two_sites[1], "to") as first:
         first.add()
@@ -52,6 +53,7 @@ def test_a_clone_fails_and_loses_none_of_its_writes(two_sites, remedy):
             wait_for(lambda: first.target.histories("clone/", mirrored=True) == clone.histories(second.prefix))
 
 
+@pytest.mark.deep
 def test_clones_that_pull_keep_their_own_filters_and_positions(two_sites):
     with Site(*SMALL) as box, Mirror("pulled", two_sites[0], box, "from") as first:
         first.add()
@@ -109,6 +111,7 @@ def test_a_backlog_passes_a_body_limit_under_a_sub_path(mirror):
     mirror.check()
 
 
+@pytest.mark.deep
 def test_a_proxy_does_not_speak_for_the_other_cluster(mirror):
     locations = "".join(f"""location /{code}/ {{ return {code} '{{"detail": "no"}}'; }}""" for code in (404, 409, 502))
     with Nginx(server=locations + "location / { return 200 'sign in'; }") as portal:

@@ -63,6 +63,7 @@ def repeating(path, *actions):
     pytest.param([tail, reopen, reopen, reopen], id="new-opens"),
     pytest.param([tail] * 80, id="more-readers-than-workers", marks=pytest.mark.long),
 ])
+@pytest.mark.deep
 def test_readers_get_only_what_was_written(store, top, actions):
     store.put("log", LINES[0])
     with repeating(top / "log", *actions):
@@ -70,6 +71,7 @@ def test_readers_get_only_what_was_written(store, top, actions):
     assert (top / "log").read_bytes() == WHOLE
 
 
+@pytest.mark.deep
 def test_the_first_read_after_an_open_has_every_earlier_commit(store, top):
     store.put("log")
     with repeating(top / "log", tail, stat, reopen):

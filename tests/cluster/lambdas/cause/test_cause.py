@@ -251,7 +251,8 @@ def test_a_long_cut_is_bounded(cluster):
     assert (len(cut["also"]), cut["more"]) == (100, True)
 
 
-@pytest.mark.parametrize(("cut", "most"), [("origin", 60), *(pytest.param(cut, 600, marks=pytest.mark.deep) for cut in ("origin", "event"))])
+@pytest.mark.deep
+@pytest.mark.parametrize(("cut", "most"), [("origin", 60), ("origin", 600), ("event", 600)])
 def test_results_are_explained_under_load_and_after_a_leader_is_killed(cluster, image, cut, most):
     name, client = fresh_name(), cluster.http()
     pool(cluster, f"{name}/b", shards=2)

@@ -119,6 +119,7 @@ def test_a_batch_runs_when_it_is_full_or_its_time_is_up(cluster, tmp_path, langu
     assert (wait_idle(cluster, language, 8)["runs"], status(cluster, language)["events"]) == (4, 8)
 
 
+@pytest.mark.deep
 def test_a_failed_batch_parks_only_the_faulty_event(cluster, tmp_path):
     pool(cluster, "poison")
     upload(cluster, tmp_path, "poison.py", POISONED, "--batch", 4, "--batch-ms", 10000)

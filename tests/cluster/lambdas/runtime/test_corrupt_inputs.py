@@ -72,6 +72,7 @@ def tick(event, context):
 """
 
 
+@pytest.mark.deep
 def test_windows_fan_ins_and_batches_continue_past_a_corrupt_event():
     with Cluster(nodes=1) as cluster:
         make_pool(cluster, "in", shards=1, lateness="1h")

@@ -53,6 +53,7 @@ def scatter(tmp_path):
         pytest.param(("--placement", "spread"), id="spread", marks=pytest.mark.long),
     ],
 )
+@pytest.mark.deep
 def test_random_keys_values_and_counts_while_nodes_are_killed(scatter, options):
     with Cluster() as cluster:
         install(cluster, scatter, *options)

@@ -63,6 +63,7 @@ def test_each_origin_runs_once_while_nodes_are_killed(tmp_path, language, manife
         expect(cluster, "joined", expected)
 
 
+@pytest.mark.deep
 def test_a_backlog_causes_no_timeout_and_a_straggler_no_second_run(tmp_path):
     with Cluster(nodes=1) as cluster:
         for side in ("left", "right"):

@@ -23,6 +23,7 @@ def check_recovery(cluster, error, repair):
     assert lambda_status(cluster, "greet")["state"] == "active"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("isolation", ["process", "inprocess"])
 def test_a_lambda_loads_once_its_file_can_be_written(isolation):
     with Cluster(nodes=1) as cluster:

@@ -49,6 +49,7 @@ def version(cluster, key):
     return int(cluster.http().get(key).headers["Sluice-Version"])
 
 
+@pytest.mark.deep
 def test_a_runaway_loop_is_reported_and_throttled_while_other_keys_go_on(cluster, tmp_path):
     install(cluster, tmp_path, "loop")
     put(cluster, "loop/a", b"-1")

@@ -52,6 +52,7 @@ def graph(image, **vertex):
         {"name": "b", "prefix": "b/", "lambda": image, "config": {"watch": "b/"}, **vertex}]}
 
 
+@pytest.mark.deep
 def test_options_follow_versions_and_the_identity_follows_the_name(cluster, source):
     works(cluster, "lambda", "put", source, *FLAGS)
     identity = status(cluster, "copy")["identity"]

@@ -83,6 +83,7 @@ def test_all_stages_see_the_origins_setting_and_event_time(cluster, isolation):
     assert client.call("DELETE", f"/v1/graphs/{name}").status < 300
 
 
+@pytest.mark.deep
 def test_a_replay_keeps_the_origin(cluster):
     name, client = fresh_name(), cluster.http()
     first, second = f"{name}-1", f"{name}-2"

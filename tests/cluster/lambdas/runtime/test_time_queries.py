@@ -203,6 +203,7 @@ def test_bad_queries_are_refused_with_their_cause(cluster):
         assert cause in answer
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_history_has_all_30_frames_while_nodes_are_killed(cluster, isolation):
     name, client = probe(cluster, isolation=isolation), cluster.http()

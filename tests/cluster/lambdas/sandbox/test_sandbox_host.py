@@ -144,6 +144,7 @@ def test_a_child_that_asks_for_its_own_group_stays_in_the_sandboxes(cluster):
     cluster.cli("lambda", "rm", "parent")
 
 
+@pytest.mark.deep
 def test_the_largest_sandbox_is_killed_before_the_container_is_full(cluster, plain):
     def uses(total, cache):
         replace(cluster, f"{CGROUP}/memory.stat", f"anon 1\ninactive_file {cache << 20}\nactive_file 0\nslab_reclaimable 0\n")

@@ -67,6 +67,7 @@ def test_a_long_traceback_keeps_the_handler(cluster, message):
     assert "[...]" in error.splitlines()[0] if "ü" in message else "Caused by PermissionError" in error and "--network" in error
 
 
+@pytest.mark.deep
 def test_an_upload_that_leaves_the_sandbox_says_so(cluster, tmp_path):
     source = tmp_path / "moves.py"
     source.write_text(SOURCE)

@@ -112,6 +112,7 @@ def test_a_node_that_starts_with_a_wrong_clock_moves_no_timestamp():
         cluster.wait_for(lambda: cluster.clock_of(1)["state"] == "skewed" and not {0, 1} & cluster.leaders(), 20, "the node leads")
 
 
+@pytest.mark.deep
 def test_a_step_while_a_single_node_is_down_expires_nothing_and_reads_work_after_the_step_back():
     with Clocked(1) as cluster:
         cluster.write_history()

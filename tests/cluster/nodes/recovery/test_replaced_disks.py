@@ -25,7 +25,8 @@ def test_an_emptied_node_is_refilled_without_a_command():
         site.holds_alone(1, b"newer")
 
 
-@pytest.mark.parametrize("accident", ["emptied", pytest.param("rolled back", marks=pytest.mark.deep)])
+@pytest.mark.deep
+@pytest.mark.parametrize("accident", ["emptied", "rolled back"])
 def test_a_node_that_forgot_makes_no_quorum_with_one_that_was_away(accident):
     with Site() as site:
         site.fill(b"old")

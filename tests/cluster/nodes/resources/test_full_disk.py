@@ -69,8 +69,8 @@ BLOBS = {"key_bytes": 16, "value_bytes": 20_000, "count": 20}
 VALUE_FILES = {"key_bytes": 16, "value_bytes": 50_000, "count": 1}
 
 
-@pytest.mark.parametrize("shape", [TABLES, pytest.param(BLOBS, marks=pytest.mark.deep), pytest.param(VALUE_FILES, marks=pytest.mark.deep)],
-                         ids=["tables", "blobs", "value-files"])
+@pytest.mark.deep
+@pytest.mark.parametrize("shape", [TABLES, BLOBS, VALUE_FILES], ids=["tables", "blobs", "value-files"])
 def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
     with small_cluster(disk, tmp_path_factory) as cluster:
         client = cluster.http()

@@ -6,11 +6,13 @@ import os
 import random
 import signal
 
+import pytest
 from harness import Cluster
 
 SIZES = (0, 5, 64, 65, 511, 512, 4500, 4700, 32_767, 32_768, 100_000, 262_145, 1_100_000)
 
 
+@pytest.mark.deep
 def test_mixed_batches_survive_a_kill_and_a_stop():
     draw, values = random.Random(int(os.environ.get("SLUICE_SEED", "1"))), {}
     shapes = [[100_000] + [30_000] * 12, [100_000] + [300] * 1023, [32_768] * 100, *(draw.choices(SIZES, k=draw.randint(1, 12)) for _ in range(20))]

@@ -173,6 +173,7 @@ def run(seed, steps, folder):
         return site.counts
 
 
+@pytest.mark.deep
 def test_backups_restore_what_the_model_had(tmp_path):
     counts = run(int(os.environ.get("SLUICE_SEED", "1")), 100, tmp_path)
     assert "SLUICE_SEED" in os.environ or (counts["since"] > 0 and counts["restores"] > 1)

@@ -23,6 +23,7 @@ def test_the_page_shows_nodes_leaders_and_pools(page, three_nodes):
     page.until(lambda: page.texts("#shards .accent") == [f"{each['leader']} leader" for each in three_nodes.status()["shards"] if each["pool"] == "shown"])
 
 
+@pytest.mark.deep
 def test_a_killed_gateway_is_reported_and_the_page_catches_up(page, three_nodes):
     put(three_nodes.http(), "killed/meter", "1")
     with gateway(three_nodes) as process:

@@ -54,6 +54,7 @@ def open_river(page, cluster, query=""):
     page.until(lambda: len(page.texts(".lane")) == len(KEYS), what="all lanes are drawn")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("clock", ["Commit time", pytest.param("Event time", marks=pytest.mark.long)])
 def test_dragging_shows_only_consistent_cuts(page, three_nodes, versions, clock):
     open_river(page, three_nodes)
@@ -111,6 +112,7 @@ def test_the_keyboard_steps_through_every_change_and_plays(page, three_nodes, ve
     assert [state["tiles"] for state in states] == [expected(versions, state) for state in states]
 
 
+@pytest.mark.deep
 def test_a_typed_time_is_in_the_zone_of_the_browser(page, three_nodes, versions):
     open_river(page, three_nodes)
     at = int(versions[40]["time_ns"])

@@ -16,6 +16,7 @@ from mixed import Mixed
 FAILING = b'from sluice_lambda import on_glob\n@on_glob("in/*")\ndef run(event, context):\n    raise ValueError("bad input")\n'
 
 
+@pytest.mark.deep
 def test_it_follows_an_outage_from_one_dead_node_to_a_dead_gateway():
     with Cluster(nodes=3) as cluster:
         assert {each["check"] for each in healthy(cluster).findings} >= {"quorum", "shards", "lag", "nodes", "disks", "clocks", "lambdas", "quotas"}

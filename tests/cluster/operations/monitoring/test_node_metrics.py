@@ -47,6 +47,7 @@ def test_writes_show_in_the_histograms_and_budgets_and_pools_add_no_series(healt
     assert metrics("sluiced_info", node="1", version=status["nodes"][0]["version"]) == 1
 
 
+@pytest.mark.deep
 def test_metrics_and_the_log_follow_a_failover_and_a_lost_quorum():
     with Monitored() as site:
         shards = len(site.status()["shards"]) + 1
