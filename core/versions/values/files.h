@@ -160,6 +160,8 @@ struct value_sweep {
     struct bytes users; /* or else those of these value_users */
     struct bytes files; /* their numbers, as uint32_t */
     uint64_t freed_bytes;
+    unsigned commits;        /* of the WAL, at the beginning */
+    uint64_t paced_until_ns; /* 0: it frees at full speed */
 };
 /* One sweep runs at a time. value_sweep_end must follow, also after a failure. */
 enum sluice_status value_sweep_begin(struct value_files *self, struct value_sweep *out) SLUICE_MUST_CHECK;

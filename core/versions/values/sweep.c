@@ -8,10 +8,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
+#include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/versions/memory.h"
 #include "core/versions/values/files__.h"
+
+#define PACED_BYTES  (1u << 20)
+#define PAUSE_FACTOR 4u                /* times the duration of a step */
+#define STEP_NS_MIN  (100 * NS_PER_US) /* a shorter step has not used the disk */
+#define PAUSE_NS_MAX (10 * NS_PER_MS)
+#define PACED_NS     (2 * NS_PER_S) /* of one sweep, so that freeing keeps up with any rate of writes */
 
 static struct value_users *users_of(const struct value_file *file, uint32_t group)
 {
@@ -109,7 +117,7 @@ enum sluice_status value_sweep_begin(struct value_files *self, struct value_swee
     enum sluice_status status = SLUICE_OK;
     pthread_mutex_lock(&self->sweep_mutex);
     pthread_mutex_lock(&self->mutex);
-    *out = (struct value_sweep){.all = !self->users_known};
+    *out = (struct value_sweep){.all = !self->users_known, .commits = atomic_load(&self->commits)};
     self->users_known = true;
     self->dead_bytes = 0;
     for (size_t i = 0; i < self->file_count && status == SLUICE_OK; i++)
@@ -138,7 +146,32 @@ enum sluice_status value_sweep_mark(struct value_files *self, struct value_span 
 
 /* ---- Freeing ---- */
 
-static int punch_gaps(const struct value_device *device, const struct value_file *file)
+/* A file system that discards freed blocks keeps the disk busy, and syncs wait behind that. */
+static bool is_paced(const struct value_files *self, const struct value_sweep *sweep)
+{
+    const struct value_files_options *options = &self->options;
+    return options->threads && atomic_load(&self->commits) != sweep->commits &&
+           (options->space == NULL || options->space(options->arg, 0) == VALUE_SPACE_AMPLE);
+}
+
+static int punch(const struct value_device *device, struct value_sweep *sweep, int handle, uint64_t from, uint64_t end)
+{
+    while (from < end && sweep->paced_until_ns != 0) {
+        const uint64_t size = MIN(end - from, PACED_BYTES - from % PACED_BYTES), began_ns = clock_monotonic_ns();
+        const int error = device->punch(device->context, handle, from, size);
+        if (error != 0)
+            return error;
+        from += size;
+        const uint64_t ended_ns = clock_monotonic_ns(), took_ns = ended_ns - began_ns;
+        if (ended_ns >= sweep->paced_until_ns)
+            sweep->paced_until_ns = 0;
+        else if (took_ns >= STEP_NS_MIN)
+            (void)nanosleep(&(struct timespec){.tv_nsec = (long)MIN(PAUSE_FACTOR * took_ns, PAUSE_NS_MAX)}, NULL);
+    }
+    return from < end ? device->punch(device->context, handle, from, end - from) : 0;
+}
+
+static int punch_gaps(const struct value_device *device, struct value_sweep *sweep, const struct value_file *file)
 {
     int handle = -1, error = device->open(device->context, file->number, true, &handle);
     if (error != 0)
@@ -147,7 +180,7 @@ static int punch_gaps(const struct value_device *device, const struct value_file
         while (to < file->blocks && is_live(file, to) == is_live(file, from))
             to++;
         if (!is_live(file, from))
-            error = device->punch(device->context, handle, from * VALUE_BLOCK_BYTES, (to - from) * VALUE_BLOCK_BYTES);
+            error = punch(device, sweep, handle, from * VALUE_BLOCK_BYTES, to * VALUE_BLOCK_BYTES);
     }
     device->close(device->context, handle);
     /* A store may have been copied to a file system without holes. There, only whole files go. */
@@ -186,7 +219,10 @@ static bool sweep_file(struct value_files *self, struct value_sweep *sweep, cons
 {
     const struct value_device *device = &self->options.device;
     const uint64_t before = allocated_bytes(device, sealed->number);
-    const int error = sealed->kept ? punch_gaps(device, sealed) : device->remove(device->context, sealed->number);
+    if (!sealed->kept && sweep->paced_until_ns != 0)
+        (void)punch_gaps(device, sweep, sealed); /* a removal frees all in one step */
+    const int error =
+        sealed->kept ? punch_gaps(device, sweep, sealed) : device->remove(device->context, sealed->number);
     const uint64_t after = allocated_bytes(device, sealed->number);
     const bool swept = error == 0 || error == ENOENT;
     if (!swept)
@@ -212,6 +248,7 @@ enum sluice_status value_sweep_free(struct value_files *self, struct value_sweep
 {
     const uint32_t *numbers = (const uint32_t *)(const void *)sweep->files.data;
     enum sluice_status status = SLUICE_OK;
+    sweep->paced_until_ns = is_paced(self, sweep) ? clock_monotonic_ns() + PACED_NS : 0;
     for (int round = 0; round < 2; round++)
         for (size_t i = 0; i < sweep->files.size / sizeof(*numbers); i++) {
             struct value_file sealed;

@@ -3,6 +3,7 @@
 import json
 import random
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import Cluster
@@ -70,6 +71,19 @@ def test_each_replica_keeps_one_copy_of_a_frame_that_is_handed_on():
         for number, node in cluster.nodes.items():
             node.kill(signal.SIGTERM)
             assert len(copies(cluster, number, COUNT // 2)) == 1
+
+
+def test_frames_of_any_size_that_share_writes_are_read_back_after_a_crash():
+    sizes = [edge + beside for edge in (36 << 10, 700 << 10, 1 << 20, 1900 << 10) for beside in (-1, 0, 1)]
+    values = {f"camera/{size}": random.Random(size).randbytes(size) for size in sizes}
+    with Cluster(nodes=1) as cluster, ThreadPoolExecutor(len(values)) as pool:
+        prepare(cluster)
+        assert all(pool.map(lambda key: cluster.http().put(key, values[key]).status < 300, values))
+        cluster.nodes[1].kill()
+        assert sum(path.stat().st_size for path in cluster.directory.glob("node1/store/*.values")) >= sum(sizes)
+        cluster.nodes[1].start()
+        for key in values:
+            wait_for(lambda key=key: cluster.http().get(key).body == values[key], 60, f"{key} is wrong")
 
 
 def test_a_shared_frame_leaves_the_disk_with_its_last_key():
