@@ -12,8 +12,6 @@
 #define WINDOW_BYTES_MIN   (1u << 20)
 #define PREFETCH_REVISIONS 6u
 #define WINDOW_CACHE_SHARE 4u
-#define DISCOUNT_MIN       4u
-#define DISCOUNT_MAX       16u
 /* A packed entry and each of its versions count as so many bytes toward a flush, which bounds the time of a replay. */
 #define REPLAY_BYTES 160u
 
@@ -36,13 +34,6 @@ static uint64_t large_bytes_of(struct store *self, const struct store_item *item
     if (!values_are_final(self, item->entry.body))
         return item->cost;
     return item->cost * STORE_BATCH_BYTES_MAX / MAX(bytes_max(self) / 4 * 3, STORE_BATCH_BYTES_MAX);
-}
-
-/* Bytes in value files count so much less toward a flush. A replay reads them, into no more memory than the cache. */
-static uint64_t value_discount(const struct store *self)
-{
-    return self->packs ? MIN(MAX(self->cold.cache_bytes / STORE_FLUSH_BYTES, DISCOUNT_MIN), DISCOUNT_MAX)
-                       : DISCOUNT_MIN;
 }
 
 /* Frees the items, and returns what they add to a replay. */
@@ -89,7 +80,7 @@ static uint64_t write_records(struct store *self)
         store__fail(self, cold__error(&self->cold, "writing", failure));
     rocksdb_writebatch_clear(self->batch);
     values_publish(self);
-    return size + block_bytes + value_bytes / value_discount(self);
+    return size + block_bytes + value_bytes;
 }
 
 /* Writes the touched groups, and publishes what is readable now. */

@@ -1,4 +1,6 @@
 /* Decides which values of the index thread's batch stay in value files, and writes those that the WAL has not. */
+#include <sys/param.h>
+
 #include "core/versions/cold/store__.h"
 #include "core/versions/values/hints.h"
 
@@ -7,6 +9,9 @@
 /* RocksDB takes values that it would shrink to so many eighths. It would keep a shared one at least twice. */
 #define EIGHTHS        7u
 #define SHARED_EIGHTHS 4u
+/* Bytes in value files count so much less toward a flush: they take no memory, but hold back the WAL. */
+#define DISCOUNT            4u
+#define LOGGED_DISCOUNT_MAX 16u
 
 /* Without room beside the reserve, values go to the WAL and to RocksDB, which both wait for room. */
 static enum value_space space_for(void *arg, uint64_t bytes)
@@ -134,6 +139,13 @@ bool values_are_final(struct store *store, const struct buf *body)
     return stays;
 }
 
+/* Values that the WAL only refers to take no room there. A replay reads them into memory, so the cache bounds them. */
+static uint64_t discount_of(const struct store *store, const struct value_set *set)
+{
+    return set->findable ? MIN(MAX(store->cold.cache_bytes / STORE_FLUSH_BYTES, DISCOUNT), LOGGED_DISCOUNT_MAX)
+                         : DISCOUNT;
+}
+
 uint64_t values_write_batch(struct store *store)
 {
     uint64_t bytes = 0;
@@ -156,7 +168,7 @@ uint64_t values_write_batch(struct store *store)
             item->values = written == 0 ? NULL : item->values;
             if (item->values != NULL)
                 hints_put(store, &item->entry, item->values);
-            bytes += written;
+            bytes += written == 0 ? 0 : written / discount_of(store, item->values);
         }
     return bytes;
 }

@@ -62,7 +62,8 @@ struct value_batch {
 /* Sets store->cold.values. */
 enum sluice_status values_open(struct store *store, const struct store_options *options) SLUICE_MUST_CHECK;
 void values_close(struct store *store);
-/* Gives the batch's items their `values`: those that the WAL has written, or else new ones. Returns their bytes. */
+/* Gives the batch's items their `values`: those that the WAL has written, or else new ones. Returns the bytes
+ * that they count toward a flush. */
 uint64_t values_write_batch(struct store *store);
 /* Whether the entry's values are in files already and stay there, so that it adds little to a batch. */
 bool values_are_final(struct store *store, const struct buf *body);
