@@ -47,9 +47,14 @@ def restart_flipped(cluster, samples):
 def test_a_block_of_small_versions_costs_its_values_also_after_a_compaction_has_met_it(cluster):
     client = cluster.http()
     assert all(put(client, number).status == 201 for number in range(COUNT))
+    # The replay writes whole blocks, so no pending rewrite finds the fault before the compaction.
+    cluster.nodes[1].kill()
+    cluster.nodes[1].start()
+    cluster.wait_ready(60)
     restart_flipped(cluster, [value(300)[40:56]])
     cluster.cli("pool", "rm", "junk", "--force")
-    wait_for(lambda: client.put("farm/probe", b"x") and "a table is corrupt" in cluster.nodes[1].log.read_text(), 30, "the node does not restart")
+    wait_for(lambda: client.put("farm/probe", b"x") and "a table is corrupt" in cluster.nodes[1].log.read_text(), 30, "the node does not restart",
+             show=cluster.nodes[1].log.read_text)
     cluster.wait_ready(60)
     lost = {number: body for number in range(COUNT) if (body := client.get(f"farm/{number}").body) != value(number)}
     assert 0 < len(lost) <= 256 and all(f"of farm/{number} is corrupt".encode() in body for number, body in lost.items())
