@@ -653,6 +653,7 @@ static uint32_t compare_in_steps(enum question question)
             (void)usleep(20);
         trail.at = 0;
         const uint64_t got = answer(versions, question, world.random);
+        CHECK(!versions->fetches.waits);
         const bool complete = versions_step_end(versions, &fetch);
         CHECK(got == wanted || (!complete && got >> 32 == SLUICE_AGAIN));
         if (got == wanted) {
@@ -661,6 +662,21 @@ static uint32_t compare_in_steps(enum question question)
             return deferred;
         }
     }
+}
+
+/* RocksDB opens 16 tables at its start, and the others when they are read. */
+static void reopen_with_many_tables(void)
+{
+    rocksdb_t *db = world.stored.store->cold.db;
+    char *failure = NULL;
+    rocksdb_set_options(db, 2, (const char *[]){"target_file_size_base", "block_based_table_factory"},
+                        (const char *[]){"1000", "{block_size=256}"}, &failure);
+    cr_assert_null(failure, "%s", failure);
+    rocksdb_compact_range(db, NULL, 0, NULL, 0);
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(db);
+    cr_assert_gt(rocksdb_livefiles_count(files), 20, "%d", rocksdb_livefiles_count(files));
+    rocksdb_livefiles_destroy(files);
+    crash();
 }
 
 Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
@@ -674,6 +690,8 @@ Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
         work(4);
         tidy();
         store__flush_now(world.stored.store);
+        if (round == 5)
+            reopen_with_many_tables();
         put(below(8), 2, 5);
         catch_up();
         for (uint32_t i = 0; i < 60; i++)
