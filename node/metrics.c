@@ -119,14 +119,17 @@ static void write_peers(struct prometheus *page, const struct node_metrics_snaps
     for (uint64_t rest = snapshot->peers; rest != 0; rest &= rest - 1)
         prometheus_real(page, PROMETHEUS_LABELS({"peer", .number = __builtin_ctzll(rest)}),
                         (double)snapshot->survey.peer_lag[__builtin_ctzll(rest)]);
+    uint64_t refilled = 0;
+    for (uint16_t peer = 1; peer < PAIRS_NODES_MAX; peer++)
+        refilled |= snapshot->refills[peer].shards > 0 ? paxos_mask(peer) : 0;
     prometheus_begin(page, "sluiced_peer_refill_left_bytes",
                      "Estimated bytes that the peer lacks, in the shards led here.");
-    for (uint64_t rest = snapshot->peers; rest != 0; rest &= rest - 1)
+    for (uint64_t rest = refilled; rest != 0; rest &= rest - 1)
         prometheus_real(page, PROMETHEUS_LABELS({"peer", .number = __builtin_ctzll(rest)}),
                         (double)snapshot->refills[__builtin_ctzll(rest)].left_bytes);
     prometheus_begin(page, "sluiced_peer_refill_left_seconds",
                      "Estimated time until the peer has them; -1 while it does not gain on the writes.");
-    for (uint64_t rest = snapshot->peers; rest != 0; rest &= rest - 1) {
+    for (uint64_t rest = refilled; rest != 0; rest &= rest - 1) {
         const uint64_t left = snapshot->refills[__builtin_ctzll(rest)].seconds_left;
         prometheus_real(page, PROMETHEUS_LABELS({"peer", .number = __builtin_ctzll(rest)}),
                         left == REFILL_UNKNOWN ? -1 : (double)left);
