@@ -662,8 +662,10 @@ def members(port):
     call(port, "DELETE", "/v1/cluster/nodes/2?force=perhaps", 400)
     call(port, "POST", "/v1/cluster/recover", 409, b'{"keep":[1],"generation":7}', JSON)
     call(port, "POST", "/v1/cluster/recover", 400, b'{"keep":[]}', JSON)
-    call(port, "POST", "/v1/cluster/scrub", 200)
-    call(port, "GET", "/v1/cluster/scrub", 200)
+    for method in ("POST", "GET"):
+        call(port, method, "/v1/cluster/scrub", 200)
+        call(port, method, "/v1/cluster/scrub?shard=1", 400)
+    call(port, "POST", "/v1/cluster/scrub", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
     call(port, "POST", "/v1/cluster/transfer", 200, b'{"shard":1,"to":1}', JSON)
     call(port, "POST", "/v1/cluster/transfer", 404, b'{"shard":99999}', JSON)
     call(port, "POST", "/v1/cluster/transfer", 404, b'{"to":9}', JSON)

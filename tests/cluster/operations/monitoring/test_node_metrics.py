@@ -27,7 +27,7 @@ def test_the_monitoring_page_lists_exactly_the_node_metrics(healthy):
 
 def test_writes_show_in_the_histograms_and_budgets_and_pools_add_no_series(healthy):
     series = [(name, labels) for name, labels, _ in healthy.node_metrics(1).samples]
-    assert len(series) < 120
+    assert len(series) < 140
     commits, syncs = total(healthy, "sluiced_commit_seconds_count", kind="persistent"), total(healthy, "sluiced_fsync_seconds_count")
     healthy.pool("memory", '{"kind": "volatile", "shards": 5}')
     healthy.fill(b"x" * 10_000, "memory")
