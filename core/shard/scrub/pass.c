@@ -13,7 +13,7 @@
 #define BUSY_NS         NS_PER_S
 #define IDLE_READS      16u   /* within that time: gateways and collectors poll */
 #define BUSY_FACTOR     19u   /* beside clients, a pass works a twentieth of the time */
-#define GENTLE_FACTOR   1000u /* a scheduled pass takes this part of a processor, */
+#define GENTLE_FACTOR   2500u /* a scheduled pass takes this part of a processor, */
 #define GENTLE_PART     4u    /* for this part of the interval */
 
 static uint64_t since(struct scrub *self, uint64_t time)

@@ -21,7 +21,7 @@ def beside(options: Options, what: str, size: int, count: int) -> Iterator[Line]
     with servers.sluice(options) as ours:
         ours.pool("old", kind="persistent", shards=1)
         ours.pool(PREFIX, kind="persistent", shards=1)
-        ours.fill(prefix="old/", bytes=size, count=count)
+        ours.fill(prefix="old/", bytes=size, count=count, depth=min(256, MIB // size))
         ours.cluster.wait_for_preferred_leaders()
 
         def puts() -> Figures:
@@ -46,7 +46,7 @@ def idle(options: Options) -> Iterator[Line]:
     """The interval is the shortest that leaves the pass its slowest pace throughout the measurement."""
     seconds = 5 * options.seconds
     with servers.sluice(options, "--scrub-interval-ms", round(4000 * (seconds + 1))) as ours:
-        ours.fill(bytes=100_000, count=500)
+        ours.fill(bytes=100_000, count=500, depth=8)
         wait_for(lambda: len(running(ours)) == len(ours.pids), 10 * seconds, "no pass starts")
         used = percent_of_a_core([*ours.pids, ours.cluster.gateway.child.pid], lambda: time.sleep(seconds))
     yield Line("Three idle nodes and their gateway during a scheduled scrub, % of a core", [used], at_most=1)
