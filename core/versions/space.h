@@ -20,8 +20,6 @@ struct store_space store_space(const struct store *self);
 void store_want_space(struct store *self, bool wanted);
 /* If a corrupt table has stopped the store, has the next store_open run no compactions. False: that would not help. */
 bool store_rest_after_restart(struct store *self);
-/* Is this entry only in the cache, because the storage engine has already freed it? */
-bool versions_entry_freed(const struct versions *self, uint64_t revision);
 /* Do the shard's stored versions take about this much, or more? The cost is in proportion to `bytes`. */
 bool versions_stores_at_least(const struct versions *self, uint64_t bytes);
 /* Drops a piece of what a snapshot has brought so far, by rules that its end will have too. A store does so only if

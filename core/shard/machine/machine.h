@@ -70,10 +70,6 @@ static inline bool machine_makes_versions(const struct wire_command *command)
 enum sluice_status machine_made(struct versions *versions, const struct entry *entry,
                                 const struct wire_command *command, const struct wire_operation_view *view,
                                 uint32_t operation, bool with_value, struct version *out) SLUICE_MUST_CHECK;
-/* The same for a snapshot: also what retention keeps for others' sake alone, and what it has yet to drop. No value. */
-enum sluice_status machine_made_here(struct versions *versions, const struct entry *entry,
-                                     const struct wire_command *command, const struct wire_operation_view *view,
-                                     uint32_t operation, struct version *out) SLUICE_MUST_CHECK;
 
 /* What a shard holds from backups, beside what was written in it. */
 struct machine_restored {

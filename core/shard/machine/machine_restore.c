@@ -56,15 +56,6 @@ enum sluice_status machine_made(struct versions *versions, const struct entry *e
     return only_of(entry, operation, status, out);
 }
 
-enum sluice_status machine_made_here(struct versions *versions, const struct entry *entry,
-                                     const struct wire_command *command, const struct wire_operation_view *view,
-                                     uint32_t operation, struct version *out)
-{
-    const struct slice key = {view->key, view->operation->key_size};
-    uint64_t number = command->kind == WIRE_COMMAND_RESTORE ? view->operation->if_version : 0;
-    return only_of(entry, operation, versions_here(versions, key, number, entry->time, out), out);
-}
-
 const struct machine_restored *machine_restored(const struct machine *self)
 {
     return &self->restored;

@@ -29,13 +29,6 @@ void store_want_space(struct store *self, bool wanted)
     atomic_store(&self->space_wanted, wanted);
 }
 
-bool versions_entry_freed(const struct versions *self, uint64_t revision)
-{
-    uint64_t next = 0;
-    return self->cold != NULL && revision >= self->hot.first && revision <= self->indexed &&
-           cold_next(self->cold, self->group, revision, revision, &next) == SLUICE_NOT_FOUND;
-}
-
 bool versions_stores_at_least(const struct versions *self, uint64_t bytes)
 {
     if (self->cold == NULL)
