@@ -93,6 +93,7 @@ static void check_divergence(uint32_t group)
     if (count < 2 || version == NULL)
         return;
     diverged = true;
+    sim.cut_count = 0; /* they have passed their last check, and the replicas now depart from them */
     /* Each side then has a version whose delete only the other side may have applied. */
     for (uint64_t rest = members; which == OLD_WRITES && rest != 0; rest &= rest - 1)
         sim.nodes[__builtin_ctzll(rest)].store[group].open->retention.purged_time = version->time;
