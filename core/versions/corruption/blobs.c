@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/log/log.h"
+#include "core/versions/cold/nowait.h"
 #include "core/versions/cold/store__.h"
 
 #define KEYS_PER_WALK 1024u /* between two checks whether the store is closing */
@@ -36,7 +37,7 @@ static enum sluice_status walk(const struct cold *cold, uint8_t *key, const uint
     rocksdb_readoptions_destroy(options);
     if (failure == NULL)
         return SLUICE_OK;
-    if (!cold__is_corruption(failure) || strstr(failure, ".sst") != NULL)
+    if (nowait_missed() || !cold__is_corruption(failure) || strstr(failure, ".sst") != NULL)
         return cold__error(cold, "reading entries", failure);
     rocksdb_free(failure);
     return SLUICE_UNPROCESSABLE; /* the next value is corrupt, but the table that holds its key is not */

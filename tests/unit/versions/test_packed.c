@@ -627,12 +627,25 @@ Test(packed, another_thread_waits_for_the_disk)
 }
 
 static uint64_t miss_factor; /* chooses the blocks; 0: none */
+static struct {
+    bool on;
+    uint32_t count;
+} blob_misses;
+
+static bool is_blob_file(int fd)
+{
+    char link[32], path[PATH_MAX] = "";
+    (void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    return readlink(link, path, sizeof(path) - 1) > 0 && strstr(path, ".blob") != NULL;
+}
 
 /* Replaces the C library's, so that the kernel's cache lacks a quarter of the blocks. */
 ssize_t preadv2(int fp, const struct iovec *iovec, int count, off_t offset, int flags)
 {
     (void)flags;
-    if (((uint64_t)offset + 1) * miss_factor >> 62 != 1)
+    if (blob_misses.on && is_blob_file(fp))
+        blob_misses.count++;
+    else if (((uint64_t)offset + 1) * miss_factor >> 62 != 1)
         return preadv(fp, iovec, count, offset);
     errno = EAGAIN;
     return -1;
@@ -698,6 +711,26 @@ Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
             deferred += compare_in_steps((enum question)below(QUESTIONS));
     }
     cr_assert(deferred > 100 && !store_damaged(world.stored.store), "%u", deferred);
+    end();
+}
+
+Test(packed, a_deferred_blob_starts_no_search_for_a_corrupt_one)
+{
+    struct versions_fetch *fetch = NULL;
+    uint64_t next = 0;
+    begin(COLD_FORMAT_VALUES, 1);
+    put(0, 1, 2 * KIB);
+    catch_up();
+    tidy();
+    store__flush_now(world.stored.store);
+    struct cold cold = *world.stored.versions->cold;
+    cold.gaps = UINT64_MAX;
+    blob_misses.on = true;
+    cr_assert(versions_step_begin(world.stored.versions, NULL));
+    cr_assert_eq(cold_next(&cold, world.stored.versions->group, 1, 50, &next), SLUICE_AGAIN);
+    cr_assert_not(versions_step_end(world.stored.versions, &fetch));
+    cr_assert_eq(blob_misses.count, 1, "%u", blob_misses.count);
+    versions_fetch_release(fetch);
     end();
 }
 
