@@ -22,12 +22,11 @@ static void read_activities(struct findings *out, const json_t *node, json_t *ob
         const char *text = member_text(activity, "waits_for");
         if (!member_is(activity, "kind", "replacement"))
             continue;
-        if (json_object_get(activity, "shard") != NULL) {
+        if (json_object_get(activity, "shard") != NULL)
             add_obstacle(obstacles, text, json_object_get(activity, "shard"));
-        } else {
-            findings_add(out, FINDING_NOTE, CHECK, "node %lld waits for %s", member_number(node, "id"), text);
-            findings_advise(out, "Replicas then move by themselves, where other nodes can take them.");
-        }
+        else
+            findings_add(out, FINDING_OK, CHECK, "to move replicas, node %lld waits for %s", member_number(node, "id"),
+                         text);
     }
 }
 
