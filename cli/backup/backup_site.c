@@ -70,7 +70,9 @@ static json_t *read_tokens(const struct cli_common *common, bool with_records)
             if (!add_token(common, backup_text(json_array_get(objects, i), "key"), with_records, tokens))
                 return NULL;
     } while (json_is_string(json_object_get(page, "cursor")));
-    return page != NULL ? json_incref(tokens) : NULL;
+    if (page == NULL)
+        return NULL;
+    return with_records ? json_incref(tokens) : json_integer((json_int_t)json_array_size(tokens));
 }
 
 static json_t *read_mirrors(const struct cli_common *common, bool whole)

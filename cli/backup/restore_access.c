@@ -25,7 +25,7 @@ static int revoke_dropped(const struct restore_site *self, const json_t *begins,
             const json_t *token = json_array_get(list, k);
             const struct restore_call call = {
                 .method = "DELETE", .route = "/v1/tokens/", .name = backup_text(token, "id"), .quiet = {404, 409}};
-            if (json_object_get(token, "record") == NULL || json_object_get(done, call.name) != NULL)
+            if (json_object_get(done, call.name) != NULL)
                 continue;
             const long status = restore_site_call(self, call);
             if (status != 200 && status != 404 && status != 409)
@@ -49,19 +49,16 @@ static const json_t *next_token(json_t *pending)
     return token;
 }
 
-static const char *tokens_obstacle(const struct restore_site *self, json_t *pending)
-{
-    if (json_object_get(next_token(pending), "record") == NULL)
-        return "the backup was made without --tokens";
-    return self->no_tokens ? "--no-tokens" : self->level < RETAINED_LEVEL ? "they need cluster level 5" : NULL;
-}
-
 int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count)
 {
     json_auto_t *pending = tokens_by_id(restore_last(begins));
-    const char *why = tokens_obstacle(self, pending);
-    const bool revokes = backup_site_list(restore_last(begins), "tokens") != NULL && !self->no_tokens;
-    int code = revokes ? revoke_dropped(self, begins, pending) : CLI_OK;
+    const char *why = self->no_tokens                ? "--no-tokens"
+                      : self->level < RETAINED_LEVEL ? "they need cluster level 5"
+                                                     : NULL;
+    const json_t *tokens = backup_site_list(restore_last(begins), "tokens");
+    if (json_integer_value(tokens) > 0)
+        restore_site_omit(self, "%lld stored tokens: the backup was made without --tokens", json_integer_value(tokens));
+    int code = json_is_array(tokens) && why == NULL ? revoke_dropped(self, begins, pending) : CLI_OK;
     while (why == NULL && json_object_size(pending) > 0) {
         const json_t *token = next_token(pending);
         json_auto_t *response = NULL;

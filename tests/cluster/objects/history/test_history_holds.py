@@ -26,7 +26,7 @@ def fill(site):
         for prefix in POOLS:
             steps = {"quiet": ("ppp", "", ""), "once": ("p",) * 3, "twice": ("pp",) * 3, "busy": ("ppppp", "pppp", "pppp"), "deleted": ("p", "ppd", ""),
                      "again": ("pd", "pdp", "dpppp"), "late": ("", "", "pppp"), "any": ("p" * draw.randrange(7),) * 3}
-            for name, step in ((name, step) for name in NAMES for step in steps[name][phase]):
+            for name, step in [(each, letter) for each in NAMES for letter in steps[each][phase]]:
                 key, value = f"{prefix}/{name}", draw.randbytes(8) if step == "p" else None
                 written[key][site.put(key, value) if value else site.delete(key)] = value
         holds += [hold(site, f"hold{phase}")] if phase < 2 else []
