@@ -5,18 +5,26 @@ import functools
 import shutil
 import time
 
+import site_restored
 from harness import Empty
 from site_faults import heal
 from site_plan import FRAME_BYTES, SECOND
 from site_store import PATIENCE_S, UNREADABLE, Store
 from site_world import LAMBDAS
+from token_tools import secured
 from waiting import wait_for
 
 CHECKS = []
+LEVEL_5_CHECKS = set()
 
 
 def check(function):
     CHECKS.append(function)
+    return function
+
+
+def level_5(function):
+    LEVEL_5_CHECKS.add(function)
     return function
 
 
@@ -54,6 +62,16 @@ def a_backup_succeeds_beside_the_writers(site):
     assert error is None, error
 
 
+@level_5
+@check
+def a_backup_of_the_whole_site_succeeds(site):
+    def has_open_windows():
+        error = site.back_up(whole=True)
+        assert error is None, error
+        return any(site_restored.open_windows(site.whole_backup[0]))
+    wait_for(has_open_windows, PATIENCE_S, "no backup has an open window", interval=2)
+
+
 @check
 def every_write_ends_and_every_pool_takes_puts(site):
     site.stop_writing()
@@ -71,6 +89,12 @@ def the_source_has_what_its_policies_promise(site):
     assert len(promised) > len(site.pools), "hardly anything was written"
     none(promised - set(found), "missing")
     none(repeated(found), "applied twice")
+
+
+@level_5
+@check
+def the_hold_shows_its_time(site):
+    site_restored.check_hold(site, site.store)
 
 
 @eventually
@@ -106,6 +130,8 @@ def restored_backups_have_what_the_source_retains(site):
             assert done.returncode == 0 or any(key in done.stderr for key in site.lost), done.stderr
             found = set(store.retained(key for key in keys_of(site) if key not in site.lost))
             none({version for version in retained if version.time <= at and version.key not in site.lost} - found, f"missing in {folder.name}")
+            if store.document("holds")["holds"] or (site.hold and at == max(at for _, at in site.backups)):
+                site_restored.check_hold(site, store)
 
 
 @eventually
@@ -155,6 +181,8 @@ def the_long_run_was_applied_once(site):
 @eventually
 def disk_use_is_within_its_limits(site):
     """A quarter or 64 MiB may stay unreclaimed. The rest is for the write-ahead log and the shards' last entries."""
+    if site.hold:
+        site.store.call("DELETE", "holds/audit", accept=(404,))
     stored = site.frames_cut * FRAME_BYTES + sum(
         each["size"] for key in keys_of(site, "farm/") if key not in site.lost and site.pools[key.rpartition("/")[0]].kind == "persistent" for each in site.store.history(key))
     for node in site.nodes:
@@ -166,6 +194,34 @@ def disk_use_is_within_its_limits(site):
 def no_node_reports_a_stall(site):
     stalled = [activity for node in site.store.document("cluster")["nodes"] for activity in node.get("activities", ()) if activity["stalled"]]
     assert not stalled, stalled
+
+
+@level_5
+@check
+def every_node_has_an_equal_copy(site):
+    heal(site)
+    status = site.status()
+    short = [shard["id"] for shard in status["shards"] if len(shard["replicas"]) != len(site.nodes) and not shard["pool"].startswith("_sluice/large-")]
+    assert not short, f"these shards lack replicas: {short}"
+    done = site.cli("cluster", "scrub", status=None)
+    output = done.stdout + done.stderr
+    assert done.returncode == bool(site.lost) and all(key in output for key in site.lost), output
+    found = [(node["scrub"]["last"]["corrupt_versions"], node["scrub"]["last"]["divergent_versions"]) for node in site.status()["nodes"] if node["id"] in site.nodes]
+    assert found == [(len(site.lost), 0)] * len(site.nodes), (found, output)
+
+
+@level_5
+@check
+def a_restored_store_replaces_the_site(site):
+    with Empty(nodes=1) as restored, secured(restored) as gateway:
+        done = gateway.root.cli("restore", site.whole_backup[0], code=int(bool(site.lost)))
+        assert "restored 1 holds, 1 quotas, 1 tokens and 1 paused mirrors" in done.stderr and f"installed {len(LAMBDAS)} lambdas" in done.stderr, done.stderr
+        store = Store(restored.http())
+        site_restored.check_quotas(site, store)
+        site_restored.check_hold(site, store)
+        site_restored.check_tokens(site, gateway)
+        site_restored.check_windows(site, store)
+        site_restored.check_mirror(site, restored)
 
 
 @check

@@ -19,7 +19,7 @@ def heal(site):
     def healthy():
         site.supervise()
         state = site.status()
-        return all(map(site.settled, site.nodes)) and site.placed(site.nodes) and all(node["storage"]["state"] == "ok" for node in state["nodes"]) and \
+        return all(map(site.settled, site.nodes)) and site.placed(site.nodes) and all(node["storage"]["state"] == "ok" for node in state["nodes"] if node["id"] in site.nodes) and \
             site.http().put("probe", b"x").status in (200, 201)
     wait_for(healthy, PATIENCE_S, "the nodes have not healed", interval=0.2,
              show=lambda: [(node.get("storage"), node.get("not_ready")) for node in site.status()["nodes"]])
@@ -108,9 +108,14 @@ def backlog(site):
         kill(site)
 
 
+def value_files_have(disk, value):
+    """Is the part that `flip` changes stored intact?"""
+    return any(value[5000:5064] in path.read_bytes() for path in (disk / "data/store").glob("*.values"))
+
+
 def flip(disk, value):
     for path in (disk / "data/store").glob("*.values"):
-        with open(path, "r+b", buffering=0) as file:
+        with contextlib.suppress(FileNotFoundError), open(path, "r+b", buffering=0) as file:
             if (at := file.read().find(value[5000:5064])) >= 0:
                 file.seek(at)
                 file.write(bytes([value[5000] ^ 1]))
@@ -144,7 +149,7 @@ def full_disk(site):
 def flood(site):
     """A pool fills the disks while a lambda lags. Its new TTL, or its removal, must free them while the ballast stays."""
     large = site.random.random() < 0.3
-    reserve = wait_for(lambda: max(int(node["storage"]["min_free_bytes"]) for node in site.status()["nodes"]), PATIENCE_S, "a node does not report its disk")
+    reserve = wait_for(lambda: max(int(node["storage"]["min_free_bytes"]) for node in site.status()["nodes"] if node["id"] in site.nodes), PATIENCE_S, "a node does not report its disk")
     site.store.call("PUT", "pools/flood", {"shards": 1})
     with ballast(site, site.nodes, reserve + (200 << 20)):
         value, refusals = site.random.randbytes(LARGE_BYTES if large else 2_000_000), 0

@@ -9,29 +9,37 @@ import signal
 import subprocess
 import threading
 
-from harness import Empty
-from lab import At, Lab
+from harness import BUILD, Empty, Process
+from lab import PORT, At, Lab, Place
 from site_plan import Version, draw_pools
 from site_store import Store, digest
 from sluice_cli import run_cli
+from token_tools import secured
 from waiting import wait_for
 
 LAMBDAS = {"tally": (), "weigh": ("--cut", "origin"), "windows": (), "look": (), "detect": (), "cut": ()}
 BRIDGE_ADDRESS = "10.77.0.1"
 # Minutes and hours become seconds, so that retention acts within a round.
 NODE_OPTIONS = ("--history-ms-min", 2000, "--upload-keep-ms", 15000, "--root-shards", 2, "--cache-bytes", "16M", "--lambda-deadline-ms", 30000)
+LEVEL_5_OPTIONS = ("--scrub-interval-ms", 15000, "--replace-after", "15s")
 
 
 class Site(Lab):
     def __init__(self, seed, directory):
         self.seed, self.random = seed, random.Random(seed)
-        super().__init__(self.random.choice((1, 3)), directory, sluiced_options=NODE_OPTIONS)
+        # The released programs have no scrub, replace no nodes, and back up only objects and lambdas.
+        self.level_5 = LEVEL_5_OPTIONS[0] in subprocess.run([BUILD / "sluiced", "--help"], capture_output=True, text=True, check=True).stdout
+        self.node_options = NODE_OPTIONS + (LEVEL_5_OPTIONS if self.level_5 else ())
+        super().__init__(self.random.choice((1, 3)), directory, sluiced_options=self.node_options)
         self.pools = {pool.prefix: pool for pool in draw_pools(self.random)}
         self.written = collections.defaultdict(list)  # acknowledged versions by pool, in commit order
         self.lost = set()  # keys whose value is corrupt on every replica
         self.volatile_since = 0  # volatile pools may have lost what was written before
         self.frames_cut = 0
         self.backups = []  # (folder, time) of those that claimed to be complete
+        self.whole_backup = None  # the same, with tokens and mirrors and without history
+        self.hold = None  # its time
+        self.tokens = ()  # a live one and a revoked one
         self.errors = []  # of the background threads
         self.numbers = itertools.count()
         self.stopping = threading.Event()
@@ -65,9 +73,40 @@ class Site(Lab):
             self.cli("lambda", "put", pathlib.Path(__file__).parent / f"lambdas/{name}.py", "--isolation", isolation, *options)
         limits = self.random.choice(((), ("--hold-age", "2s"), ("--hold-bytes", "1MB")))
         self.cli("mirror", "add", "up", "--prefix", "farm/", "--into", "farm/", "--to", f"http://{BRIDGE_ADDRESS}:8080", *limits)
+        if self.level_5:
+            with secured(self) as gateway:
+                self.tokens = [gateway.root.create("write:farm/") for _ in range(2)]
+                assert gateway.root.revoke(self.tokens[1]).status == 200
         for pool in self.pools.values():
             if pool.sizes:
                 self.background(self.keep_writing, pool)
+
+    def add_node(self, through):
+        self.count += 1
+        node = self.count
+        place = self.places[node] = Place(f"n{node}", 10 + node)
+        self.addresses[node] = f"tcp:{place.address}:{PORT}"
+        self.mount_small(self.disk(node))
+        command = place.command(self.program, "--id", node, "--data", self.disk(node) / "data", "--listen", self.addresses[node], "--allow-inprocess", "yes",
+                                "--segment-bytes", 16 << 20, "--join", self.addresses[through], *self.node_options)
+        self.nodes[node] = Process(f"node{node}", command, self.directory / f"node{node}.log").start()
+        return node
+
+    def lose_node(self, node):
+        self.nodes[node].kill()
+        self.guests[node] = self.places.pop(node), self.nodes.pop(node)
+
+    def put_hold(self):
+        self.hold = int(wait_for(lambda: self.store.call("PUT", "holds/audit", {}, accept=(410,)).json["at_ns"], 60, "retention outruns the hold"))
+
+    def written_by(self, time):
+        """Each key's digest at that time, or None, in the persistent pools whose objects do not expire."""
+        digests = {}
+        for pool in self.pools.values():
+            if pool.kind == "persistent" and not {"ttl", "max_bytes"} & set(pool.policy.get("retention", ())):
+                for version in self.written[pool.prefix]:
+                    digests[version.key] = version.digest if version.time <= time else digests.get(version.key)
+        return {key: value for key, value in digests.items() if key not in self.lost}
 
     def background(self, function, *arguments):
         def run():
@@ -98,16 +137,20 @@ class Site(Lab):
         for thread in self.threads:
             thread.join()
 
-    def back_up(self):
+    def back_up(self, whole=False):
         """Returns the error if the backup failed, which it may during a fault. Corrupt values alone must not end it."""
         folder = self.directory / f"backup{next(self.numbers)}"
         lost = set(self.lost)
-        done = self.cli("backup", "--history", folder, status=None)
+        done = self.cli("backup", *(("--tokens", "--mirrors") if whole else ("--history",)), folder, status=None)
         manifests = list(folder.glob("*.json"))
         if done.returncode != 0 and not (manifests and any(key in done.stderr for key in set(self.lost))):
             return done.stderr
         assert all(done.returncode != 0 and key in done.stderr for key in lost), f"the backup does not report {lost}: {done.stderr}"
-        self.backups.append((folder, int(json.loads(manifests[0].read_text())["at_ns"])))
+        made = folder, int(json.loads(manifests[0].read_text())["at_ns"])
+        if whole:
+            self.whole_backup = made
+        else:
+            self.backups.append(made)
         return None
 
     def supervise(self):
