@@ -312,6 +312,20 @@ static bool begins_with_cut(const struct backup_link *links, size_t count)
     return cut;
 }
 
+/* A restore takes tokens and mirrors only from the last backup of a chain. Only the option adds `member` to `part`. */
+static void warn_dropped(const struct backup *self, const struct backup_link *links, size_t count, const char *part,
+                         const char *member)
+{
+    const struct backup_link **chain = cli_must(calloc(count, sizeof(*chain)));
+    bool had = false;
+    for (size_t i = backup_links_follow(links, count, count - 1, chain); i-- > 0;)
+        had = had || json_object_get(json_array_get(backup_site_list(chain[i]->begin, part), 0), member) != NULL;
+    free(chain);
+    if (had)
+        cli_complain(&self->common, "an earlier backup has %s, but a restore of this one will lack them; add --%s",
+                     part, part);
+}
+
 /* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. The full backup of --or-full gets
  * the history, unless the chain that it replaces is known to begin without. */
 static char *read_since(struct backup *self)
@@ -331,6 +345,10 @@ static char *read_since(struct backup *self)
                 cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
             next = cli_must(strdup(cli_text(&text)));
             self->history |= self->or_full && !begins_with_cut(links, count);
+            if (!self->tokens)
+                warn_dropped(self, links, count, "tokens", "record");
+            if (!self->mirrors)
+                warn_dropped(self, links, count, "mirrors", "role");
         }
         backup_links_free(links, count);
     } else if (cli_read_file(&self->common, self->since, &text)) {

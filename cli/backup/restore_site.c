@@ -163,7 +163,8 @@ int restore_site_finish(struct restore_site *self, const json_t *begins)
     if (tokens > 0)
         cli_complain(self->common, "tokens that were revoked after the backup work again; check \"sluice token ls\"");
     if (mirrors > 0)
-        cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"");
+        cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"; a mirror's "
+                                   "target can then delete the keys that its restored source lacks");
     return good ? CLI_OK : CLI_ERROR;
 }
 
