@@ -1,7 +1,10 @@
 /* The member "site" in the content of a BEGIN document. The CLI collects it, so clusters of earlier releases have it
- * too. A member is missing if the backup's token could not read it. holds, quotas   as the API lists them mirrors
- * "name"; on request, all of its status tokens          their number; on request, the "id" of each and its "record",
- * which has the hash waiting "name" and "queued" of each lambda that had unfinished events or was disabled */
+ * too. A member is missing if the backup's token could not read it.
+ *
+ * - holds, quotas: as the API lists them
+ * - mirrors: "name"; on request, all of its status
+ * - tokens: their number; on request, the "id" of each and its "record", which has the hash
+ * - waiting: "name" and "queued" of each lambda that had unfinished events or was disabled */
 #ifndef CLI_BACKUP_SITE_H
 #define CLI_BACKUP_SITE_H
 
