@@ -202,6 +202,12 @@ bool repair__lost(struct replica *self, uint64_t revision)
     return repair != NULL && repair->lost;
 }
 
+uint64_t repair__unheard(const struct replica *self, uint64_t revision)
+{
+    const struct host__repair *repair = find(self, revision);
+    return repair != NULL && repair->lost ? other_voters(self) & ~repair->lacking : 0;
+}
+
 enum sluice_status repair__entry(struct replica *self, uint64_t revision, struct entry *out)
 {
     enum sluice_status status =

@@ -12,6 +12,8 @@
 enum sluice_status repair__entry(struct replica *self, uint64_t revision, struct entry *out) SLUICE_MUST_CHECK;
 /* Is this corrupt entry lost? If not, its repair is under way. */
 bool repair__lost(struct replica *self, uint64_t revision);
+/* A mask of the voters that were silent when this entry was declared lost; 0 if it is not lost. */
+uint64_t repair__unheard(const struct replica *self, uint64_t revision);
 /* Like machine_made, for an entry from repair__entry. A lost value gives VERSION_LOST. After CORRUPT, `*awaits` is the
  * revision that is being repaired, or 0 if the index is corrupt. */
 enum sluice_status repair__made(struct replica *self, const struct entry *entry, const struct wire_command *command,

@@ -29,15 +29,18 @@ bool shrink__permits(struct replica *self, uint64_t voters)
     return shrink->next > shrink->end;
 }
 
-/* An operator gives up such a copy by removing its node. */
-static uint16_t silent_voter(const struct replica *self, uint64_t now)
+/* A voter that is silent, or has returned since the entry was declared lost, may have a good copy. An operator gives up
+ * a silent one by removing its node. */
+static uint16_t awaited_voter(const struct replica *self, uint64_t revision, uint64_t now)
 {
+    const uint64_t unheard = repair__unheard(self, revision);
     const struct host *host = self->host;
     const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
     for (uint64_t rest = self->paxos.members.voters; rest != 0; rest &= rest - 1) {
         const uint16_t node = (uint16_t)__builtin_ctzll(rest);
         const struct map_node *member = map == NULL ? NULL : map_node_find(map, node);
-        if (!pairs_alive(&host->pairs, node, 0, now) && (member == NULL || member->state == MAP_NODE_UP))
+        const bool expected = member == NULL || member->state == MAP_NODE_UP;
+        if (pairs_alive(&host->pairs, node, 0, now) ? (unheard & paxos_mask(node)) != 0 : expected)
             return node;
     }
     return 0;
@@ -60,7 +63,7 @@ static enum sluice_status check_next(struct replica *self, uint64_t now)
     if (status == SLUICE_OK)
         buf_unref(entry.body);
     const bool corrupt = status == SLUICE_CORRUPT || (status == SLUICE_OK && entry.lost);
-    shrink->awaited = corrupt ? silent_voter(self, now) : 0;
+    shrink->awaited = corrupt ? awaited_voter(self, found, now) : 0;
     if (shrink->awaited != 0)
         return SLUICE_CORRUPT;
     if (status != SLUICE_OK && status != SLUICE_GONE)

@@ -213,6 +213,33 @@ Test(repair, a_shrinking_shard_keeps_a_silent_voter_that_may_have_the_only_good_
     cr_assert_eq(host_group_members(small.nodes[2].host, 1), 0x4);
 }
 
+static bool with_denials_from_node_1(struct small_frame *frame)
+{
+    if (!without_repairs_from_node_1(frame))
+        frame->size = sizeof(struct peer_header) + sizeof(struct peer_repair);
+    return true;
+}
+
+static bool has_declared_a_loss(void)
+{
+    return small.nodes[2].host->figures.repairs_failed > 0;
+}
+
+Test(repair, a_shrinking_shard_repairs_a_lost_entry_from_a_voter_that_returns)
+{
+    host_group_transfer(small.nodes[small_wait_leader()].host, 1, 2);
+    small_run(300 * SMALL_MS);
+    small.filter = with_denials_from_node_1;
+    small_cut_off(3);
+    host_group_shrinking(small.nodes[2].host, 1, true);
+    host_group_want(small.nodes[2].host, 1, &(struct host_wanted){.node = 2}, 1, 5, 5);
+    cr_assert(small_until(has_declared_a_loss, 100000 * SMALL_MS));
+    memset(small.cut, 0, sizeof(small.cut));
+    small_run(15000 * SMALL_MS);
+    cr_assert_eq(host_group_members(small.nodes[2].host, 1), 0x4);
+    cr_assert_eq(repairs(), 1);
+}
+
 Test(repair, where_nobody_can_help_the_read_says_so_and_nothing_wrong_is_served)
 {
     struct small_link link = {0};
