@@ -178,8 +178,6 @@ $(out)/tests/unit-verbs: $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certific
 $(unit_programs): LDLIBS += -lcriterion
 # Optimizing the tests themselves would take a third of the build's time.
 unit_flags := $(if $(filter release asan tsan,$(MODE)),-O0)
-# GCC spends another fifth on recording where Criterion's macros expand.
-unit_flags += $(if $(findstring clang,$(shell $(CC) --version 2>/dev/null)),,-ftrack-macro-expansion=0)
 $(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
 $(out)/tests/unit/%.so: CXXFLAGS += $(filter -O0,$(unit_flags))
 $(foreach u,$(units),$(eval $(out)/tests/unit-$(u): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))
