@@ -91,7 +91,7 @@ void store__run_discard(struct store *self, struct store_group *group)
         store__fail(self, status);
         return;
     }
-    for (const char *kind = "DET"; *kind != '\0'; kind++) /* of entries that had no version */
+    for (const char *kind = "DETU"; *kind != '\0'; kind++) /* of entries that have no version */
         rocksdb_writebatch_delete_range(self->batch, (const char *)from,
                                         cold__revision_key(from, *kind, group->group, group->written + 1),
                                         (const char *)end, cold__revision_key(end, *kind, group->group, UINT64_MAX));
