@@ -264,8 +264,12 @@ static const char gone_text[] =
 static const char purged_text[] =
     "a purge has removed versions that come after this cursor; list again and watch from there";
 
-static const char unplaced_text[] =
-    "the shard no longer keeps its log back to that time; list again and watch from there";
+static const char *unplaced_text(enum sluice_status status)
+{
+    return status == SLUICE_GONE
+               ? "the shard no longer keeps its log back to that time; list again and watch from there"
+               : "the node could not read its log at that time; run sluice doctor";
+}
 
 static void add_purge(struct host__reader *reader, struct gap *gap)
 {
@@ -327,7 +331,7 @@ static bool finish_placing(struct host__reader *reader)
     struct gap gap = {0};
     const enum sluice_status status = place_by_time(reader, &gap);
     if (status != SLUICE_OK && status != SLUICE_AGAIN)
-        reader_end(reader, status, unplaced_text);
+        reader_end(reader, status, unplaced_text(status));
     return status == SLUICE_OK && pass_gap(reader, &gap);
 }
 
@@ -608,8 +612,8 @@ static enum sluice_status place(struct host__reader *reader, const struct wire_q
     /* The time may be one that is not closed yet: what was on its way then has an earlier one. */
     reader->after_time = query->from;
     reader->next_revision = 1;
-    snprintf(error, error_size, "%s", unplaced_text);
     const enum sluice_status status = place_by_time(reader, gap);
+    snprintf(error, error_size, "%s", unplaced_text(status));
     return status == SLUICE_AGAIN ? SLUICE_OK : status;
 }
 
