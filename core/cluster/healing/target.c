@@ -44,6 +44,7 @@ uint16_t target_choose(const struct map *map, const struct target_loads *loads, 
     const uint64_t matching = spare & map_selected(map, selector);
     uint64_t best_cost = UINT64_MAX;
     uint16_t best = 0;
+    const bool list_full = request.from != 0 && request.shard->leaving_count == MAP_REPLICAS_MAX;
     bool spreads = false;
     for (uint64_t rest = matching; rest != 0; rest &= rest - 1) {
         const uint16_t node = healing__first(rest);
@@ -51,6 +52,8 @@ uint16_t target_choose(const struct map *map, const struct target_loads *loads, 
         if (request.from != 0 && crowding > topology_crowding(&loads->topology, request.from, others))
             continue;
         spreads = true;
+        if (list_full && map_replica_find(request.shard, node) == NULL) /* a node that is leaving frees its place */
+            continue;
         if (has_room(targets->space[node], loads->reserved_bytes[node], request.bytes) &&
             cost(loads, request.shard, node, crowding) < best_cost) {
             best_cost = cost(loads, request.shard, node, crowding);
@@ -63,6 +66,9 @@ uint16_t target_choose(const struct map *map, const struct target_loads *loads, 
         (void)snprintf(lacking, TARGET_TEXT_BYTES, "another healthy node that matches the selector \"%s\"", selector);
     else if (!spreads)
         (void)snprintf(lacking, TARGET_TEXT_BYTES, "a healthy node outside the zones and hosts of the other replicas");
+    else if (list_full)
+        (void)snprintf(lacking, TARGET_TEXT_BYTES, "the end of earlier moves (%d replicas are still leaving)",
+                       MAP_REPLICAS_MAX);
     else
         (void)snprintf(lacking, TARGET_TEXT_BYTES, "a node with enough free disk space");
     return best;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "core/cluster/cluster.h"
+#include "core/cluster/healing/target.h"
 #include "protocol/large.h"
 #include "tests/unit/cluster/applied.h"
 
@@ -129,6 +130,21 @@ Test(healing, moves_reserve_their_space_and_stop_when_the_node_returns)
     cr_assert_eq(map_node_find(map, 1)->absence, MAP_NODE_RETURNED);
     cr_assert_eq(replace(first + 1, 1, 4), SLUICE_CONFLICT);
     cr_assert_eq(change("{'change':'nodes_observed','epoch':%u,'dead':2}", (unsigned)map->epoch - 1), SLUICE_CONFLICT);
+}
+
+Test(healing, a_shard_with_too_many_leaving_replicas_can_only_take_one_of_them_back)
+{
+    char lacking[TARGET_TEXT_BYTES];
+    struct target_loads loads;
+    const struct targets targets = {.healthy = BIT(2), .space[2] = {.room_bytes = 9}};
+    struct map_shard shard = {.replica_count = 1, .replicas = {{.node = 1}}, .leaving_count = MAP_REPLICAS_MAX};
+    const struct target_request request = {.shard = &shard, .from = 1};
+    found(5);
+    target_loads_init(&loads, map);
+    cr_assert_eq(target_choose(map, &loads, &targets, request, lacking), 0);
+    cr_assert_not_null(strstr(lacking, "still leaving"), "%s", lacking);
+    shard.leaving[0].node = 2;
+    cr_assert_eq(target_choose(map, &loads, &targets, request, lacking), 2);
 }
 
 Test(healing, a_lower_count_keeps_the_sound_replicas_or_is_refused)
