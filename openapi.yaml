@@ -2542,6 +2542,7 @@ components:
         interval_ms: {description: 0 if the node scrubs only on request., type: integer}
         shards: {description: The number of replicas on the node., type: integer}
         corrupt_shards: {description: Shards with a known corrupt value on this node., type: array, items: {type: integer}}
+        divergent_shards: {description: Shards in which this node has found divergent versions., type: array, items: {type: integer}}
         running: {$ref: "#/components/schemas/ScrubPass"}
         last: {$ref: "#/components/schemas/ScrubPass"}
     ScrubPass:
@@ -2560,6 +2561,7 @@ components:
         corrupt_versions: {description: Versions that could not be repaired., type: integer}
         divergent_versions: {description: Versions that are missing or different on another replica., type: integer}
         incomplete_shards: {description: Shards of which not all replicas could be checked., type: integer}
+        unreadable_tables: {description: Tables that could not be read for another reason than corruption., type: integer}
         database_corrupt: {description: The pass ended early because the index is corrupt., type: boolean}
         findings:
           description: About the first 1,000 problems, with at most 100 incomplete shards.
@@ -2573,6 +2575,7 @@ components:
               nodes: {description: "The nodes whose copy is corrupt, different or unchecked.", type: array, items: {type: integer}}
               key: {type: string}
               version: {type: integer}
+              revision: {description: Names a corrupt log entry that has no version. It counts as one corrupt version., type: integer}
               chunk_of: {description: The key under which the large object with this chunk was uploaded., type: string}
     NodeAddresses:
       description: The node's addresses. A node reports them itself when it joins.

@@ -214,6 +214,8 @@ static void write_scrub(struct prometheus *page, const struct node *node, const 
                       "Versions that the last scrub found missing or different on another replica.");
     prometheus_single(page, "sluiced_scrub_incomplete_shards", last->incomplete_shards,
                       "Shards of which the last scrub could not check all replicas.");
+    prometheus_single(page, "sluiced_scrub_unreadable_tables", last->unreadable_tables,
+                      "Tables that the last scrub could not read.");
 }
 
 static void write_memory(struct prometheus *page, const struct node_metrics_snapshot *snapshot)

@@ -115,7 +115,8 @@ static const char *verdict(const struct scrub_command *self, const json_t *node)
         return "corrupt";
     if (member_number(pass, "divergent_versions") > 0)
         return "divergent";
-    return member_number(pass, "incomplete_shards") > 0 ? "incomplete" : "ok";
+    return member_number(pass, "incomplete_shards") + member_number(pass, "unreadable_tables") > 0 ? "incomplete"
+                                                                                                   : "ok";
 }
 
 static void print_finding(size_t node, const json_t *finding)
@@ -133,6 +134,8 @@ static void print_finding(size_t node, const json_t *finding)
     }
     if (chunk)
         printf("a chunk of ");
+    else if (json_object_get(finding, "revision") != NULL)
+        printf("revision %lld", member_number(finding, "revision"));
     else
         printf("version %lld of ", member_number(finding, "version"));
     cli_print_text(stdout, key, strlen(key));
@@ -155,6 +158,9 @@ static void print_details(const struct scrub_command *self, const json_t *node)
     }
     if (unlisted > 0)
         printf("node %zu: %lld more versions are not listed; its log names all corrupt ones\n", id_of(node), unlisted);
+    const long long tables = member_number(pass, "unreadable_tables");
+    if (tables > 0)
+        printf("node %zu: could not read %lld table%s; its log says why\n", id_of(node), tables, plural(tables));
     if (self->status_only && running != NULL)
         printf("node %zu: a pass is running: %lld of %lld replicas, %s verified\n", id_of(node),
                member_number(running, "shards_done"), member_number(node, "shards"),

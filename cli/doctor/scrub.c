@@ -32,6 +32,9 @@ static void check_node(struct findings *out, const json_t *node, const json_t *s
         findings_add(out, FINDING_WARNING, "scrub", "node %lld has finished no scrub for %lld h", id,
                      age_ms(node, last) / HOUR_MS);
         findings_advise(out, "See `sluice cluster scrub --status`. Raise --scrub-rate or --scrub-interval-ms.");
+    } else if (member_number(last, "unreadable_tables") > 0) {
+        findings_add(out, FINDING_WARNING, "scrub", "node %lld: the last scrub could not read all tables", id);
+        findings_advise(out, "The log of node %lld says why. Then run `sluice cluster scrub`.", id);
     } else if (incomplete > 0) {
         findings_add(out, FINDING_NOTE, "scrub",
                      "node %lld: the last scrub could not check all replicas of %lld shard%s", id, incomplete,

@@ -37,14 +37,19 @@ static const json_t *replica_of(const struct gather_node *node, json_int_t shard
     return NULL;
 }
 
-/* The voters that follow the leader and know of no corruption. */
+/* The voters that follow the leader and know of no corruption. Among divergent replicas, any may hold the only copy of
+ * a write, so none can stand in for the others. */
 static uint64_t sound_voters(const struct gather *gather, json_int_t shard, const json_t *leader)
 {
     uint64_t sound = 0;
     for (size_t i = 0; i < gather->count; i++) {
         const struct gather_node *node = &gather->nodes[i];
-        if (!is_healthy(node) || !contains(json_object_get(leader, "members"), node->node) ||
-            contains(json_object_get(json_object_get(node->json, "scrub"), "corrupt_shards"), shard))
+        const json_t *scrub = json_object_get(node->json, "scrub");
+        if (!contains(json_object_get(leader, "members"), node->node))
+            continue;
+        if (contains(json_object_get(scrub, "divergent_shards"), shard))
+            return 0;
+        if (!is_healthy(node) || contains(json_object_get(scrub, "corrupt_shards"), shard))
             continue;
         const json_t *replica = replica_of(node, shard);
         if (json_is_true(json_object_get(replica, "votes")) && json_is_true(json_object_get(replica, "led")))

@@ -150,6 +150,7 @@ struct replica {
     bool order_said;             /* leader, with ahead_said: its log tracks the order of object times */
     uint64_t lateness_said;      /* where this replica leads: what its log says at its end */
     struct host__surveyed surveyed;
+    uint64_t scrub_flushed; /* what it had applied when the scrub last flushed the store; 0: unknown */
     struct shrink shrink;
 };
 

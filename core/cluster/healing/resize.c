@@ -56,7 +56,7 @@ static void shrink(struct resizing *self, struct map_shard *shard, uint64_t soun
     }
     if (2 * (uint32_t)__builtin_popcountll(placement_nodes(&placement) & sound) <= placement.count)
         refuse(self, shard, "could lose its quorum or its only good copy, because too many of its replicas are ",
-               "down, corrupt or still being filled; see sluice doctor");
+               "down, corrupt, divergent or still being filled; see sluice doctor");
     else if (!replicas__give(map, &placement, shard))
         refuse(self, shard, "needs the end of its earlier moves", "");
     shard->shrinking = pool->kind == MAP_POOL_PERSISTENT;

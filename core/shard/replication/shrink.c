@@ -1,10 +1,14 @@
 #include "core/shard/replication/shrink.h"
 
 #include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
+#include "core/shard/scrub/scrub.h"
+#include "core/shard/scrub/survivor.h"
 
 #define STEP_NS     (500 * NS_PER_US)
 #define PAUSE_TIMES 3u /* as long as the step took */
 #define RETRY_NS    (20 * NS_PER_MS)
+#define REREAD_NS   (250 * NS_PER_MS) /* after the disk has failed a read */
 
 void host_group_shrinking(struct host *self, uint32_t group, bool shrinking)
 {
@@ -24,6 +28,9 @@ bool shrink__permits(struct replica *self, uint64_t voters)
         shrink->next = 1;
         shrink->end = versions_applied(self->versions, NULL);
         shrink->running = true;
+        shrink->awaited = 0;
+        if (survivor__has_disk(self))
+            survivor__begin(self);
         host__busy(self);
     }
     return shrink->next > shrink->end;
@@ -72,6 +79,26 @@ static enum sluice_status check_next(struct replica *self, uint64_t now)
     return SLUICE_OK;
 }
 
+/* Returns the time until the next step. A repaired entry counts only once it has been read back. */
+static uint64_t check_disk(struct replica *self, uint64_t now)
+{
+    struct shrink *shrink = &self->shrink;
+    if (repair__pending(self, shrink->next)) {
+        shrink->awaited = awaited_voter(self, shrink->next, now);
+        return RETRY_NS;
+    }
+    const enum sluice_status status = survivor__verify(self);
+    if (status == SLUICE_OK)
+        return RETRY_NS;
+    if (status != SLUICE_CORRUPT || scrub__rewrite(self, shrink->next))
+        return REREAD_NS;
+    const bool lost = repair__lost(self, shrink->next);
+    shrink->awaited = awaited_voter(self, shrink->next, now);
+    if (lost && shrink->awaited == 0)
+        shrink->next++;
+    return shrink->awaited == 0 ? RETRY_NS : REREAD_NS;
+}
+
 void shrink__pump(struct replica *self, uint64_t now)
 {
     struct shrink *shrink = &self->shrink;
@@ -84,6 +111,10 @@ void shrink__pump(struct replica *self, uint64_t now)
     }
     if (now < shrink__next_ns(self))
         return;
+    if (survivor__has_disk(self)) {
+        shrink->due_ns = now + check_disk(self, now);
+        return;
+    }
     const uint64_t began_ns = host__now(self->host);
     enum sluice_status status = SLUICE_OK;
     versions_read_as(self->versions, &versions_patient);
@@ -109,11 +140,14 @@ uint64_t shrink__next_ns(const struct replica *self)
 void shrink__sample(const struct replica *self, struct activities *out)
 {
     const struct shrink *shrink = &self->shrink;
+    const uint64_t shared = shrink->awaited == 0 && survivor__has_disk(self) ? survivor__position(self) : 0;
     const struct activity_sample sample = {
-        .kind = ACTIVITY_SHRINK, .shard = self->group, .part = shrink->moving, .position = shrink->next};
+        .kind = ACTIVITY_SHRINK, .shard = self->group, .part = shrink->moving, .position = shrink->next + shared};
     if (shrink->running && shrink->awaited != 0)
         activities_note(out, sample, "node %u, which may have the only good copy of revision %llu", shrink->awaited,
                         (unsigned long long)shrink->next);
+    else if (shrink->running && survivor__has_disk(self) && survivor__awaits_tables(self))
+        activities_note(out, sample, "the node's tables to be verified, before it drops a replica");
     else if (shrink->running)
         activities_note(out, sample, "revision %llu of %llu to be verified, before it drops a replica",
                         (unsigned long long)shrink->next, (unsigned long long)shrink->end);

@@ -21,6 +21,9 @@ struct shrink {
     uint64_t next, end;      /* revisions */
     uint64_t due_ns;
     struct versions_fetch *fetch;
+    /* For scrub/survivor.c */
+    uint64_t round;            /* of verifying the tables, which must end first */
+    enum sluice_status result; /* of its last job, until the check takes it */
 };
 
 /* May the leader propose these voters? If not, the check is running. */

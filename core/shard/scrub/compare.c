@@ -64,27 +64,27 @@ void scrub__await_digests(struct scrub *self, struct verify_job *job)
     scrub__judge(self, job);
 }
 
-/* Does the ascending list have the number, apart from its lowest `ignored_bits`? */
-static bool contains(const struct bytes *list, uint64_t number, unsigned ignored_bits)
+/* The item of the ascending list that equals the number, apart from its lowest `ignored_bits`; or NULL. */
+static uint64_t *find(const struct bytes *list, uint64_t number, unsigned ignored_bits)
 {
-    const uint64_t *items = (const uint64_t *)(const void *)list->data;
+    uint64_t *items = (uint64_t *)(void *)list->data;
     for (size_t low = 0, high = list->size / sizeof(*items); low < high;) {
         const size_t middle = low + (high - low) / 2;
         if (items[middle] >> ignored_bits == number >> ignored_bits)
-            return true;
+            return &items[middle];
         if (items[middle] < number)
             low = middle + 1;
         else
             high = middle;
     }
-    return false;
+    return NULL;
 }
 
 static uint64_t peers_without(const struct scrub *self, const struct verify_row *row, unsigned ignored_bits)
 {
     uint64_t found = 0;
     for (uint64_t rest = self->visit.differing; rest != 0; rest &= rest - 1)
-        if (!contains(&self->peers[__builtin_ctzll(rest)].digests, row->digest, ignored_bits))
+        if (find(&self->peers[__builtin_ctzll(rest)].digests, row->digest, ignored_bits) == NULL)
             found |= rest & -rest;
     return found;
 }
@@ -134,9 +134,9 @@ static enum sluice_status judge_rows(struct scrub *self, const struct verify_job
         if (visit->differing != 0 && !verify_is_before(key, row->number, &self->request.to))
             break;
         const uint64_t lacking = peers_without(self, row, 0);
-        const bool corrupt = contains(&self->corrupt, row->revision, 0);
+        uint64_t *corrupt = find(&self->corrupt, row->revision << 1, 1);
         const bool suspect = lacking != 0 && (visit->consented || !same_key(key, removed));
-        if ((suspect || corrupt) && lookups++ == LOOKUPS_MAX)
+        if ((suspect || corrupt != NULL) && lookups++ == LOOKUPS_MAX)
             return SLUICE_AGAIN;
         const enum sluice_status status = suspect ? look_up(visit, key, row) : SLUICE_NOT_FOUND;
         if (status == SLUICE_OK)
@@ -145,10 +145,35 @@ static enum sluice_status judge_rows(struct scrub *self, const struct verify_job
             removed = key;
         else if (suspect)
             return status;
-        if (corrupt)
+        if (corrupt != NULL) {
+            *corrupt |= SCRUB_NAMED;
             scrub__note_corrupt(self, key, row->number);
+        }
     }
     return SLUICE_OK;
+}
+
+/* Reads the corrupt entries that no version has named again, since retention may have removed them meanwhile. */
+static void next_unnamed(struct scrub *self, struct verify_job *job)
+{
+    while (self->corrupt.size > 0) {
+        uint64_t item;
+        self->corrupt.size -= sizeof(item);
+        memcpy(&item, self->corrupt.data + self->corrupt.size, sizeof(item));
+        if ((item & SCRUB_NAMED) == 0) {
+            job->next = job->last = item >> 1;
+            scrub__read(self, VERIFY_ENTRIES, STEP_UNNAMED);
+            return;
+        }
+    }
+    scrub__conclude(self);
+}
+
+void scrub__take_unnamed(struct scrub *self, struct verify_job *job)
+{
+    if (job->status == SLUICE_CORRUPT)
+        scrub__note_corrupt_entry(self, job->next);
+    next_unnamed(self, job);
 }
 
 void scrub__judge(struct scrub *self, struct verify_job *job)
@@ -172,6 +197,6 @@ void scrub__judge(struct scrub *self, struct verify_job *job)
     } else if (self->request.to.key_size > 0) {
         list_from(self, &self->request.to);
     } else {
-        scrub__conclude(self);
+        next_unnamed(self, job);
     }
 }

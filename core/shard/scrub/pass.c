@@ -7,6 +7,7 @@
 
 #define FIRST_PASS_NS   (600 * NS_PER_S)   /* after the node's start */
 #define RETRY_NS        (86400 * NS_PER_S) /* the longest interval after a pass that left problems */
+#define RECENT_NS       (60 * NS_PER_S)    /* a requested pass may leave out writes that are this new */
 #define LOOK_NS         (250 * NS_PER_MS)
 #define STEP_PAUSE_NS   NS_PER_MS
 #define REPAIR_PAUSE_NS (100 * NS_PER_MS) /* the reactor waits for the flush of each repair */
@@ -119,7 +120,8 @@ void scrub_request(struct host *host)
 
 static bool has_problems(const struct scrub_pass *pass)
 {
-    return pass->database_corrupt || pass->corrupt_versions + pass->divergent_versions + pass->incomplete_shards > 0;
+    return pass->database_corrupt ||
+           pass->corrupt_versions + pass->divergent_versions + pass->incomplete_shards + pass->unreadable_tables > 0;
 }
 
 static bool is_damaged(const struct scrub *self)
@@ -160,6 +162,8 @@ static void begin_reading(struct scrub *self, struct verify_job *job)
         scrub__enter(self, STEP_OPEN);
         return;
     }
+    for (struct replica *replica = self->host->replicas; replica != NULL; replica = replica->next)
+        replica->scrub_flushed = replica->paxos.options.amnesiac ? 0 : scrub__applied(replica);
     store_flush(self->options.store); /* what only the WAL has had for long is written anew */
     scrub__read(self, VERIFY_EVICT, STEP_EVICT);
 }
@@ -191,7 +195,8 @@ static void await_restart(struct scrub *self, struct verify_job *job)
 
 void scrub__end_visit(struct scrub *self)
 {
-    self->visit.replica->scrubbed = !self->visit.flawed && !self->visit.incomplete;
+    self->visit.replica->scrubbed =
+        !self->visit.flawed && !self->visit.incomplete && self->now.pass.unreadable_tables == 0;
     leave_replica(self);
     self->now.pass.shards_done++;
     self->now.group++;
@@ -204,6 +209,8 @@ void scrub__forget(struct replica *replica)
 {
     struct scrub *self = replica->host->scrub;
     scrub__drop_requests(self, replica);
+    if (self->survivors.owner == replica)
+        self->survivors.owner = NULL;
     if (self->visit.replica != replica)
         return;
     scrub__roll_back(self);
@@ -212,6 +219,14 @@ void scrub__forget(struct replica *replica)
     self->checkpoint = self->now;
     leave_replica(self);
     scrub__enter(self, STEP_OPEN);
+}
+
+/* Newer writes would make a short pass wait at each shard, until every voter's storage engine has taken them. */
+static uint64_t last_to_cover(struct scrub *self, const struct replica *replica)
+{
+    const bool recent = self->now.pass.requested && since(self, self->now.pass.started_ns) < RECENT_NS;
+    const uint64_t applied = scrub__applied(replica);
+    return recent && replica->scrub_flushed != 0 ? MIN(replica->scrub_flushed, applied) : applied;
 }
 
 static void open_replica(struct scrub *self, struct verify_job *job)
@@ -233,7 +248,7 @@ static void open_replica(struct scrub *self, struct verify_job *job)
     if (self->now.epoch != replica->epoch || self->now.revision == 0)
         self->now.revision = 1;
     self->now.epoch = replica->epoch;
-    self->visit = (struct scrub__visit){.replica = replica, .upto = scrub__applied(replica)};
+    self->visit = (struct scrub__visit){.replica = replica, .upto = last_to_cover(self, replica)};
     if (fills)
         scrub__note_incomplete(self, paxos_mask(host->options.pairs.node));
     scrub__read(self, VERIFY_STATE, STEP_STATE);
@@ -254,20 +269,26 @@ static void next_entries(struct scrub *self, struct verify_job *job)
         scrub__enter(self, STEP_STORED);
 }
 
+bool scrub__rewrite(struct replica *replica, uint64_t revision)
+{
+    struct entry cached;
+    if (versions_on_disk_only(replica->versions, revision) ||
+        versions_entry(replica->versions, revision, &cached) != SLUICE_OK)
+        return false;
+    LOG_WARN("scrub", "group=%u revision %llu is corrupt on disk; rewriting it from memory", replica->group,
+             (unsigned long long)revision);
+    replica->host->figures.repairs += versions_repair(replica->versions, &cached) == SLUICE_OK;
+    buf_unref(cached.body);
+    return true;
+}
+
 static void start_repair(struct replica *replica, uint64_t revision)
 {
-    struct host *host = replica->host;
-    struct entry cached;
+    const struct host *host = replica->host;
     if (host->disk.pressure[host->options.pairs.node] >= DISK_NO_LAMBDAS) {
         LOG_ERROR("scrub", "group=%u revision %llu is corrupt, and the disk is too full to repair it", replica->group,
                   (unsigned long long)revision);
-    } else if (!versions_on_disk_only(replica->versions, revision) &&
-               versions_entry(replica->versions, revision, &cached) == SLUICE_OK) {
-        LOG_WARN("scrub", "group=%u revision %llu is corrupt on disk; rewriting it from memory", replica->group,
-                 (unsigned long long)revision);
-        host->figures.repairs += versions_repair(replica->versions, &cached) == SLUICE_OK;
-        buf_unref(cached.body);
-    } else {
+    } else if (!scrub__rewrite(replica, revision)) {
         (void)repair__want(replica, revision);
     }
 }
@@ -286,7 +307,8 @@ static void take_entries(struct scrub *self, struct verify_job *job)
         return;
     }
     if (job->status == SLUICE_CORRUPT) {
-        if (bytes_append(&self->corrupt, &job->next, sizeof(job->next)) != SLUICE_OK)
+        const uint64_t unnamed = job->next << 1;
+        if (bytes_append(&self->corrupt, &unnamed, sizeof(unnamed)) != SLUICE_OK)
             scrub__note_incomplete(self, paxos_mask(self->host->options.pairs.node));
         self->now.revision++;
     }
@@ -317,17 +339,23 @@ static const struct {
     [STEP_INDEX] = {scrub__take_index, "the disk, to verify the index", true},
     [STEP_DIGESTS] = {scrub__await_digests, "the digests of the other replicas", false},
     [STEP_JUDGE] = {scrub__judge, "the replica to catch up", false},
+    [STEP_UNNAMED] = {scrub__take_unnamed, "the disk, to verify values", true},
     [STEP_CONSENT] = {scrub__await_consent, "the other replicas to be verified, before it rebuilds this one", false},
     [STEP_ERASE] = {scrub__await_erasure, "the divergent replica to be erased", false},
     [STEP_DATABASE] = {await_restart, "the rebuild of the corrupt database", false},
 };
 
-static void skip_unreadable(struct scrub *self, enum sluice_status status)
+static void skip_unreadable(struct scrub *self, struct verify_job *job)
 {
-    LOG_ERROR("scrub", "skipping data that cannot be read now: %s", sluice_status_text(status));
-    scrub__note_incomplete(self, paxos_mask(self->host->options.pairs.node));
-    if (self->visit.replica != NULL)
+    LOG_ERROR("scrub", "skipping data that cannot be read now: %s", sluice_status_text(job->status));
+    if (self->visit.replica != NULL) {
+        scrub__note_incomplete(self, paxos_mask(self->host->options.pairs.node));
         scrub__end_visit(self);
+        return;
+    }
+    self->now.pass.unreadable_tables++;
+    if (self->step == STEP_TABLE)
+        next_table(self, job);
     else
         scrub__enter(self, STEP_OPEN);
 }
@@ -356,7 +384,7 @@ void scrub__turn(struct host *host, uint64_t now)
         leave_replica(self);
         scrub__enter(self, STEP_DATABASE);
     } else if (steps[self->step].takes_results && job->status != SLUICE_OK && job->status != SLUICE_CORRUPT) {
-        skip_unreadable(self, job->status);
+        skip_unreadable(self, job);
     } else {
         steps[self->step].run(self, job);
     }
@@ -393,8 +421,10 @@ enum sluice_status scrub_enable(struct host *host, const struct scrub_options *o
                            .findings = json_array(),
                            .last_findings = json_array(),
                            .verifier = verifier_create(options->store),
+                           .survivors.verifier = verifier_create(options->store),
                            .responder = verifier_create(options->store)};
-    if (self->findings == NULL || self->last_findings == NULL || self->verifier == NULL || self->responder == NULL) {
+    if (self->findings == NULL || self->last_findings == NULL || self->verifier == NULL || self->responder == NULL ||
+        self->survivors.verifier == NULL) {
         scrub__destroy(host);
         return SLUICE_MEMORY;
     }
@@ -410,6 +440,7 @@ void scrub__destroy(struct host *host)
     scrub__drop_requests(self, NULL);
     verifier_destroy(self->verifier);
     verifier_destroy(self->responder);
+    verifier_destroy(self->survivors.verifier);
     json_decref(self->findings);
     json_decref(self->last_findings);
     free(self);

@@ -6,7 +6,7 @@
 #include "core/shard/scrub/scrub__.h"
 #include "protocol/large.h"
 
-#define FINDINGS_MAX 1000u /* beyond these, a pass lists only the first corrupt version of each shard */
+#define FINDINGS_MAX 1000u /* beyond these, a pass lists only the first of each kind in a shard */
 
 /* ---- Findings ---- */
 
@@ -49,20 +49,36 @@ static void name_version(struct scrub *self, json_t *finding, struct slice key, 
     json_object_set_new(finding, "chunk_of", owner_of(self->visit.replica->versions, key));
 }
 
-void scrub__note_corrupt(struct scrub *self, struct slice key, uint64_t number)
+/* NULL: it is only counted. */
+static json_t *add_corrupt(struct scrub *self)
 {
     const bool first = self->now.pass.corrupt_versions++ == self->checkpoint.pass.corrupt_versions;
     self->visit.flawed = true;
+    if (!first && self->now.finding_count >= FINDINGS_MAX)
+        return NULL;
+    return add_finding(self, "corrupt", paxos_mask(self->host->options.pairs.node));
+}
+
+void scrub__note_corrupt(struct scrub *self, struct slice key, uint64_t number)
+{
+    json_t *finding = add_corrupt(self);
     LOG_ERROR("scrub", "group=%u version %llu of %.*s is corrupt, and could not be repaired",
               self->visit.replica->group, (unsigned long long)number, (int)key.size, (const char *)key.data);
-    if (first || self->now.finding_count < FINDINGS_MAX)
-        name_version(self, add_finding(self, "corrupt", paxos_mask(self->host->options.pairs.node)), key, number);
+    if (finding != NULL)
+        name_version(self, finding, key, number);
+}
+
+void scrub__note_corrupt_entry(struct scrub *self, uint64_t revision)
+{
+    LOG_ERROR("scrub", "group=%u revision %llu is corrupt, and could not be repaired", self->visit.replica->group,
+              (unsigned long long)revision);
+    json_object_set_new(add_corrupt(self), "revision", json_integer((json_int_t)revision));
 }
 
 void scrub__note_divergent(struct scrub *self, struct slice key, uint64_t number, uint64_t lacking)
 {
-    self->now.pass.divergent_versions++;
-    if (self->now.finding_count >= FINDINGS_MAX)
+    const bool first = self->now.pass.divergent_versions++ == self->checkpoint.pass.divergent_versions;
+    if (!first && self->now.finding_count >= FINDINGS_MAX)
         return;
     LOG_WARN("scrub", "group=%u version %llu of %.*s is missing or different on %u other replicas",
              self->visit.replica->group, (unsigned long long)number, (int)key.size, (const char *)key.data,
@@ -107,7 +123,8 @@ struct field {
 static const struct field pass_fields[] = {
     PASS(number, false), PASS(started_ns, true), PASS(ended_ns, true), PASS(bytes, false), PASS(versions, false),
     PASS(shards_done, false), PASS(repaired_entries, false), PASS(rebuilt_replicas, false),
-    PASS(corrupt_versions, false), PASS(divergent_versions, false), PASS(incomplete_shards, false), {0}};
+    PASS(corrupt_versions, false), PASS(divergent_versions, false), PASS(incomplete_shards, false),
+    PASS(unreadable_tables, false), {0}};
 static const struct field place_fields[] = {PLACE(table), PLACE(group), PLACE(epoch), PLACE(revision), {0}};
 /* clang-format on */
 
@@ -170,7 +187,7 @@ void scrub__restore(struct scrub *self, const json_t *saved)
 }
 
 /* Findings are in the order of their shards. */
-static bool lists_corrupt(const json_t *findings, json_int_t group)
+static bool lists(const json_t *findings, json_int_t group, const char *wanted)
 {
     size_t low = 0;
     for (size_t high = json_array_size(findings); low < high;) {
@@ -185,9 +202,15 @@ static bool lists_corrupt(const json_t *findings, json_int_t group)
     while (low < json_array_size(findings) &&
            json_unpack(json_array_get(findings, low++), "{s:s, s:I}", "kind", &kind, "shard", &shard) == 0 &&
            shard == group)
-        if (strcmp(kind, "corrupt") == 0)
+        if (strcmp(kind, wanted) == 0)
             return true;
     return false;
+}
+
+/* The last pass counts until the running one has finished the shard. */
+static bool has_found(const struct scrub *self, uint32_t group, const char *kind)
+{
+    return lists(self->findings, group, kind) || (group >= self->now.group && lists(self->last_findings, group, kind));
 }
 
 bool scrub_knows_corrupt(const struct host *host, uint32_t group)
@@ -197,19 +220,23 @@ bool scrub_knows_corrupt(const struct host *host, uint32_t group)
     if (replica == NULL || self == NULL)
         return replica != NULL && replica->repair_count > 0;
     return replica->repair_count > 0 || (self->visit.replica == replica && self->corrupt.size > 0) ||
-           lists_corrupt(group < self->now.group ? self->findings : self->last_findings, group);
+           has_found(self, group, "corrupt");
 }
 
 json_t *scrub_status(const struct host *host, bool findings)
 {
     const struct scrub *self = host->scrub;
-    json_t *corrupt = json_array();
+    json_t *corrupt = json_array(), *divergent = json_array();
     json_int_t shards = 0;
-    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next, shards++)
+    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next, shards++) {
         if (scrub_knows_corrupt(host, replica->group))
             json_array_append_new(corrupt, json_integer(replica->group));
-    return json_pack("{s:I, s:I, s:o, s:o*, s:o*}", "interval_ms", (json_int_t)(self->options.interval_ns / NS_PER_MS),
-                     "shards", shards, "corrupt_shards", corrupt, "running",
+        if (has_found(self, replica->group, "divergent"))
+            json_array_append_new(divergent, json_integer(replica->group));
+    }
+    return json_pack("{s:I, s:I, s:o, s:o, s:o*, s:o*}", "interval_ms",
+                     (json_int_t)(self->options.interval_ns / NS_PER_MS), "shards", shards, "corrupt_shards", corrupt,
+                     "divergent_shards", divergent, "running",
                      pass_json(&self->now.pass, findings ? self->findings : NULL), "last",
                      pass_json(&self->last, findings ? self->last_findings : NULL));
 }

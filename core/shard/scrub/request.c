@@ -65,11 +65,13 @@ bool scrub__gather(struct scrub *self)
     return visit->awaited == 0;
 }
 
-/* The range shrinks to what every peer has covered. */
+/* The range shrinks to what every peer has covered. An empty one would be compared forever. */
 static bool take_digests(struct scrub *self, uint16_t from, const struct scrub_message *response)
 {
     struct bytes *digests = &self->peers[from].digests;
-    const struct verify_place *end = &response->to;
+    const struct verify_place *start = &self->request.from, *end = &response->to;
+    if (!verify_is_before((struct slice){start->key, start->key_size}, start->number, end))
+        return false;
     digests->size = 0;
     if (response->digests.size > 0 &&
         bytes_append(digests, response->digests.data, response->digests.size) != SLUICE_OK)

@@ -25,6 +25,7 @@ struct scrub_pass {
     uint64_t repaired_entries, rebuilt_replicas;
     uint64_t corrupt_versions, divergent_versions;
     uint64_t incomplete_shards; /* not read in full, or not compared with every voter */
+    uint64_t unreadable_tables; /* for another reason than corruption */
     bool requested, database_corrupt;
 };
 
@@ -49,5 +50,7 @@ void scrub__message(struct replica *replica, uint16_t from, const void *data, si
 void scrub__forget(struct replica *replica);
 void scrub__sample(const struct host *host, struct activities *out);
 void scrub__destroy(struct host *host);
+/* Rewrites an entry that is corrupt on the disk. False: it is not in memory. */
+bool scrub__rewrite(struct replica *replica, uint64_t revision);
 
 #endif

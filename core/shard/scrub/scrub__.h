@@ -22,6 +22,7 @@ enum scrub__step {
     STEP_INDEX,
     STEP_DIGESTS,
     STEP_JUDGE,
+    STEP_UNNAMED,
     STEP_CONSENT,
     STEP_ERASE,
     STEP_DATABASE,
@@ -35,6 +36,7 @@ struct scrub__progress {
     uint64_t finding_count;
 };
 #define SCRUB_TABLES_DONE INT64_MAX
+#define SCRUB_NAMED       1u /* a version of this corrupt entry has been reported */
 
 /* The pass's work on one replica. Nodes are in masks. */
 struct scrub__visit {
@@ -74,7 +76,7 @@ struct scrub {
     bool reading;                 /* the verifier has a job */
     struct verifier *verifier;
     struct scrub__visit visit;
-    struct bytes corrupt; /* the visit's unrepaired revisions, ascending */
+    struct bytes corrupt; /* the visit's unrepaired revisions, ascending, each above a bit for SCRUB_NAMED */
     struct scrub_message request;
     uint64_t requested_ns;
     struct scrub__peer {
@@ -86,6 +88,14 @@ struct scrub {
     struct verifier *responder;
     struct scrub__request *requests;
     bool serving;
+
+    /* survivor.c. A round verifies all tables. */
+    struct scrub__survivors {
+        struct verifier *verifier;
+        struct replica *owner; /* of the job, if that verifies entries */
+        uint64_t rounds_begun, rounds_done, table;
+        uint64_t position, retry_ns;
+    } survivors;
 };
 
 static inline uint64_t scrub__applied(const struct replica *replica)
@@ -107,6 +117,7 @@ void scrub__compare(struct scrub *self);
 void scrub__take_index(struct scrub *self, struct verify_job *job);
 void scrub__await_digests(struct scrub *self, struct verify_job *job);
 void scrub__judge(struct scrub *self, struct verify_job *job);
+void scrub__take_unnamed(struct scrub *self, struct verify_job *job);
 uint32_t scrub__range_versions(const struct scrub *self, const struct replica *replica);
 
 /* request.c */
@@ -131,6 +142,8 @@ enum scrub_message_type scrub__consent(struct scrub *self, const struct replica 
 
 /* report.c */
 void scrub__note_corrupt(struct scrub *self, struct slice key, uint64_t number);
+/* For an entry without a version in the index. */
+void scrub__note_corrupt_entry(struct scrub *self, uint64_t revision);
 void scrub__note_divergent(struct scrub *self, struct slice key, uint64_t number, uint64_t lacking);
 /* `nodes`: those that could not take part. */
 void scrub__note_incomplete(struct scrub *self, uint64_t nodes);

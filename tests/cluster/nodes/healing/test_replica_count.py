@@ -58,6 +58,21 @@ def test_the_last_replica_is_repaired_before_the_others_are_dropped():
         assert all(cluster.http().get(f"farm/{number}").body == frame for number, frame in enumerate(frames))
 
 
+def test_the_cache_does_not_hide_that_the_last_replica_is_corrupt_on_disk():
+    frame = random.Random(0).randbytes(100_000)
+    with Cluster(sluiced_options=SMALL) as cluster:
+        cluster.cli("pool", "put", "farm", "--shards", 1)
+        assert cluster.http().put("farm/frame", frame).status == 201
+        cluster.cli("cluster", "scrub")
+        for node in cluster.nodes:
+            cluster.wait_for(lambda node=node: rot(cluster, node, [frame]))
+        assert set_replicas(cluster, "farm", 1).status == 200
+        (last,) = voters(wait_for_replicas(cluster, 1, "farm")[0])
+        cluster.nodes[last].kill(signal.SIGTERM)
+        cluster.nodes[last].start()
+        assert cluster.http().get("farm/frame", Sluice_Timeout="25s").body == frame
+
+
 @pytest.mark.deep
 def test_chunks_get_the_new_count_and_an_upload_continues():
     value = content(1)

@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 import signal
 
 import pytest
@@ -104,6 +105,30 @@ def test_a_paced_pass_resumes_after_a_restart():
 
 
 @pytest.mark.deep
+def test_an_unreadable_table_and_a_corrupt_entry_without_a_version_are_reported():
+    rejected = noise(0, 100_000)
+    with Cluster(nodes=1, sluiced_options=("--root-shards", 1)) as cluster:
+        put_all(cluster, {"cam/a": b"a"})
+        assert cluster.http().put("cam/a", rejected, If_None_Match="*").status == 412
+        put_all(cluster, {"cam/b": b"b"})
+        restart(cluster, 1)
+        scrub(cluster)
+        # The storage engine keeps its tables open, so only the scrub meets these loops.
+        tables = list(cluster.directory.glob("node1/store/*.sst"))
+        assert len(tables) > 1
+        for table in tables:
+            table.rename(table.with_suffix(".aside"))
+            table.symlink_to(table)
+        output = cluster.cli("cluster", "scrub", status=1).stdout
+        assert f"could not read {len(tables)} tables" in output and "shard 0" not in output
+        for table in tables:
+            table.with_suffix(".aside").rename(table)
+
+        flip(cluster, 1, rejected)
+        assert re.search(r"shard 1: revision \d+ is corrupt", cluster.cli("cluster", "scrub", status=1).stdout)
+
+
+@pytest.mark.deep
 def test_a_corrupt_table_is_rebuilt_and_a_missing_node_is_reported():
     with Cluster(sluiced_options=("--root-shards", 1)) as cluster:
         put_all(cluster, {f"sensor/{number}": noise(number, 40) for number in range(50)})
@@ -191,6 +216,14 @@ def test_a_replica_that_the_first_release_let_diverge_is_rebuilt(released):
         for node in cluster.nodes.keys() - {stale}:
             cluster.replace(node, BUILD / "sluiced", LEVEL)
         cluster.wait_level(LEVEL)
+
+        # While a peer is down, the scrub keeps the divergent replica, and so must a lower replica count.
+        down = min(cluster.nodes.keys() - {stale})
+        cluster.nodes[down].kill(signal.SIGTERM)
+        assert scrub(cluster, status=1)[stale]["divergent_versions"] > 0
+        cluster.nodes[down].start()
+        wait_for(lambda: all(shard["state"] == "ok" for shard in cluster.status()["shards"]), 60, "the node does not return")
+        assert "divergent" in cluster.cli("pool", "set", "cam", "--replicas", 1, status=1).stderr
 
         assert counts(scrub(cluster), "rebuilt_replicas") == [node == stale for node in cluster.nodes]
         assert "version 1 of cam/deleted is missing or different on 2 other replicas" in cluster.log(stale)
