@@ -169,7 +169,7 @@ def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
                 if rng.random() < 0.8:
                     client.put(key, rng.randbytes(rng.choice((20, 2000, 9000, 40_000))))
                 else:
-                    client.call("DELETE", f"/v1/objects/{key}{rng.choice(('', '?purge=true'))}")
+                    client.call(*rng.choice((("DELETE", f"/v1/objects/{key}"), ("POST", f"/v1/purge/{key}"))))
 
         for pool, policy in pools.items():
             make_pool(cluster, pool, **{"kind": "persistent", "shards": 1} | policy)
