@@ -440,8 +440,8 @@ static int run_resume(int argc, char **argv)
                                      .children = cli_common_child,
                                      .args_doc = "NAME",
                                      .doc = "Starts a mirror again after either of its clusters was restored.\v"
-                                            "A restored store takes the mirror over from its original. The target can "
-                                            "delete keys that a restored source lacks. --timeout defaults to 30 here.\n"
+                                            "A restored store takes the mirror over from its original. The target "
+                                            "keeps keys that a restored source lacks. --timeout defaults to 30 here.\n"
                                             "Example:\n"
                                             "  sluice mirror resume frames\n" CLI_EXIT_DOC};
     struct mirror_command self = {.common.timeout_ms = REMOTE_TIMEOUT_MS, .wants_name = true};

@@ -10,8 +10,7 @@ void doctor_check_mirrors(struct findings *out, const json_t *response)
         const char *name = member_text(mirror, "name"), *state = member_text(mirror, "state");
         if (strcmp(state, "paused") == 0) {
             findings_add(out, FINDING_WARNING, "mirrors", "%s is paused and copies nothing", name);
-            findings_advise(out, "If this store replaces the one that was backed up, run `sluice mirror resume`. "
-                                 "The target can then delete the keys that a restored source lacks.");
+            findings_advise(out, "If this store replaces the one that was backed up, run `sluice mirror resume`.");
             continue;
         }
         if (strcmp(state, "failing") == 0)

@@ -63,16 +63,24 @@ static bool read_definition(struct local_store *store, const char *name, json_t 
            remote__check(store, json_object_get(out->document, "remote"));
 }
 
-/* `*linked` is what ends__linked says there. */
+/* `*linked` is what ends__linked says there. If the end has "keep", the target of a restored source keeps its keys. */
 static bool open_remote(struct local_store *store, const struct map_mirror *end, bool exists, bool *linked)
 {
+    const bool keep = member_flag(end->document, "keep"), keep_there = keep && !end->target && ends__restored(store);
     json_auto_t *request =
-        json_pack("{s:s, s:O, s:b, s:b, s:b}", "peer_prefix", end->prefix, "options",
+        json_pack("{s:s, s:O, s:b, s:b, s:b, s:b}", "peer_prefix", end->prefix, "options",
                   json_object_get(end->document, "options"), "resume", member_flag(end->document, "resume"), "exists",
-                  exists, "linked", ends__linked(store, end->prefix, end->target));
+                  exists, "linked", ends__linked(store, end->prefix, end->target), "keep", keep_there);
     json_auto_t *response = remote__call(store, end, "open", request);
     *linked = member_flag(response, "linked");
-    return response != NULL;
+    if (response == NULL)
+        return false;
+    if (keep_there && !member_flag(response, "keeps"))
+        return local__fail(store, SLUICE_INVALID,
+                           "the target's release would delete the keys that this restored store lacks; upgrade it, or "
+                           "repeat \"sluice mirror add\" with --resume --events put");
+    return !keep || !end->target || json_is_false(json_object_get(response, "restored")) ||
+           target__keep(store, end->name);
 }
 
 static bool close_remote(struct local_store *store, const struct map_mirror *end)
@@ -191,11 +199,20 @@ static bool add_paused(struct local_store *store, const struct map_mirror *end, 
     return open_local(store, end, end->document);
 }
 
-static bool add(struct local_store *store, const struct map_mirror *end)
+/* `stored`: the definition is the stored one, as with "sluice mirror resume". */
+static bool add(struct local_store *store, const struct map_mirror *end, bool stored)
 {
     const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
     bool linked, exists = known != NULL && json_object_get(known->document, "remote") != NULL;
-    if (known != NULL && mirror_is_paused(known) && !take_over(store, end, known))
+    const bool paused = known != NULL && mirror_is_paused(known);
+    const bool keep =
+        (stored || paused) && json_object_get(json_object_get(end->document, "options"), "events") == NULL;
+    if (json_object_set_new(end->document, "keep", json_boolean(keep)) != 0)
+        return local__no_memory(store);
+    if (paused && !take_over(store, end, known))
+        return false;
+    /* A running pull continues as soon as the source has its end again. */
+    if (keep && exists && end->target && !target__keep(store, end->name))
         return false;
     /* With "resume", the other cluster may have lost its end in a restore. */
     bool displaced,
@@ -224,8 +241,6 @@ static void drop_nulls(json_t *object)
 static bool complete(struct local_store *store, const char *name, json_t *definition)
 {
     struct map_mirror end = {0};
-    if (json_object_size(definition) != 1 || !member_flag(definition, "resume"))
-        return true;
     if (!local__find_end(store, name, &end))
         return false;
     json_auto_t *document = json_deep_copy(end.document), *remote = json_deep_copy(mirror_remote(&end));
@@ -263,9 +278,10 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
     const char *name = member_text(task->arguments, "name");
     json_auto_t *paused = json_incref(json_object_get(definition, "paused"));
     json_auto_t *replaces = json_incref(json_object_get(definition, "replaces"));
-    bool good = check_pause(store, paused, replaces) && complete(store, name, definition) &&
+    const bool stored = json_object_size(definition) == 1 && member_flag(definition, "resume");
+    bool good = check_pause(store, paused, replaces) && (!stored || complete(store, name, definition)) &&
                 read_definition(store, name, definition, &end) &&
-                (json_is_true(paused) ? add_paused(store, &end, replaces) : add(store, &end));
+                (json_is_true(paused) ? add_paused(store, &end, replaces) : add(store, &end, stored));
     json_decref(end.document);
     return good && status__get(store, task);
 }

@@ -9,6 +9,12 @@ bool ends__linked(const struct local_store *store, const char *prefix, bool targ
     return mirror_overlapping(sluice__map(store->client), !target, prefix) != NULL;
 }
 
+bool ends__restored(const struct local_store *store)
+{
+    const enum map_history_cause cause = sluice__map(store->client)->history.cause;
+    return cause == MAP_HISTORY_RESTORED || cause == MAP_HISTORY_RECOVERED;
+}
+
 bool ends__refuse_cycle(struct local_store *store)
 {
     return local__fail(store, SLUICE_CONFLICT,
@@ -126,8 +132,13 @@ bool ends__is_foreign_name(const char *name)
     return map_lambda_name_error(plain) == NULL && map_lambda_name_error(at + 1) == NULL;
 }
 
-static bool refuse_removed(struct local_store *store, const char *name)
+static bool refuse_removed(struct local_store *store, const char *name, const char *prefix, bool target)
 {
+    if (target && mirror_overlapping(sluice__map(store->client), true, prefix) != NULL)
+        return local__fail(store, SLUICE_CONFLICT,
+                           "this cluster has no mirror %s, and another now writes its prefix; remove the mirror "
+                           "where it was added, or remove the other one here before you resume it",
+                           name);
     return local__fail(store, SLUICE_CONFLICT,
                        "this cluster has no mirror %s; where it was added, run \"sluice mirror resume\", or remove it "
                        "and add it again with --resume",
@@ -151,9 +162,11 @@ static bool serve_open(struct local_store *store, struct mirror_task *task, cons
     if (request == NULL || (!target && !task->admin && !may_hold(store, request)))
         return false;
     if (member_flag(request, "exists") && mirror_find(sluice__map(store->client), name) == NULL)
-        return refuse_removed(store, name);
-    return ends__open(store, name, prefix, target, request, task->subject) &&
-           respond(task, json_pack("{s:b}", "linked", ends__linked(store, prefix, target)));
+        return refuse_removed(store, name, prefix, target);
+    const bool keeps = target && member_flag(request, "keep");
+    return ends__open(store, name, prefix, target, request, task->subject) && (!keeps || target__keep(store, name)) &&
+           respond(task, json_pack("{s:b, s:b, s:b}", "linked", ends__linked(store, prefix, target), "keeps", keeps,
+                                   "restored", ends__restored(store)));
 }
 
 static bool serve_source(struct local_store *store, struct mirror_task *task, const struct map_mirror *end)
@@ -219,7 +232,8 @@ bool ends__serve(struct local_store *store, struct mirror_task *task)
     if (strcmp(step, "close") == 0)
         good = (!found || ends__close(store, &end)) && respond(task, json_object());
     else
-        good = found ? serve_page(store, task, &end) : refuse_removed(store, name);
+        good = found ? serve_page(store, task, &end)
+                     : refuse_removed(store, name, prefix, task->operation == MIRROR_CALL_TARGET);
     json_decref(end.document);
     return good;
 }

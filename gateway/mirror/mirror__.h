@@ -49,8 +49,11 @@ bool source__acknowledge(struct local_store *store, const struct map_mirror *end
  *   start, start_pools  the source time before which the history was incomplete, and in which pools
  *   gaps, gap_count     see gaps.c
  *   ahead               the most by which a source time exceeded the local time of its arrival; usually negative
+ *   keep                listings delete no key whose latest version arrived by this local time
  *   upload              of the large version that is arriving */
 json_t *target__store(struct local_store *store, const struct map_mirror *end, struct slice bytes);
+/* Sets "keep" to the present. The target may have the last copy of keys that a restored source lacks. */
+bool target__keep(struct local_store *store, const char *name);
 uint64_t state__closed(const json_t *state);
 
 /* --- gaps.c --- */
@@ -85,6 +88,8 @@ bool ends__open(struct local_store *store, const char *name, const char *prefix,
                 const char *subject);
 /* Does a target feed another mirror, or does a source receive one? */
 bool ends__linked(const struct local_store *store, const char *prefix, bool target);
+/* May this cluster lack keys that it never deleted, after a restore or a forced recovery? */
+bool ends__restored(const struct local_store *store);
 bool ends__is_foreign_name(const char *name);
 bool ends__refuse_cycle(struct local_store *store);
 bool ends__close(struct local_store *store, const struct map_mirror *end);

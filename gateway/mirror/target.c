@@ -35,6 +35,7 @@ struct sweep {
     const struct map_mirror *end;
     const struct page *page;
     struct settings settings;
+    uint64_t keep_ns;
     size_t offset; /* of the page's first record that is not before the current key */
     char after[PREFIX_BYTES + WIRE_KEY_BYTES_MAX];
     bool done;
@@ -71,7 +72,8 @@ static bool delete_unlisted(struct local_store *store, struct sweep *self, const
             self->done = true;
             break;
         }
-        if (!local->objects[i].deleted && !is_listed(self, key) && is_selected(self, key))
+        if (!local->objects[i].deleted && local->objects[i].time_ns > self->keep_ns && !is_listed(self, key) &&
+            is_selected(self, key))
             deletes[count++] = (struct sluice_object){.key = key,
                                                       .key_size = strlen(key),
                                                       .deleted = true,
@@ -82,9 +84,9 @@ static bool delete_unlisted(struct local_store *store, struct sweep *self, const
     return writes__store(store, self->end->prefix, deletes, count);
 }
 
-static bool sweep(struct local_store *store, const struct map_mirror *end, const struct page *page)
+static bool sweep(struct local_store *store, const struct map_mirror *end, const struct page *page, uint64_t keep_ns)
 {
-    struct sweep self = {.end = end, .page = page};
+    struct sweep self = {.end = end, .page = page, .keep_ns = keep_ns};
     bool good = settings__read(store, json_object_get(end->document, "options"), &self.settings);
     (void)snprintf(self.after, sizeof(self.after), "%s%s", end->prefix, page->from.key);
     while (good && !self.done && !self.settings.filter.no_deletes) {
@@ -128,7 +130,7 @@ static bool apply(struct local_store *store, const struct map_mirror *end, struc
     } else {
         return false;
     }
-    if (page->from.cut != 0 && page->gap == 0 && !sweep(store, end, page))
+    if (page->from.cut != 0 && page->gap == 0 && !sweep(store, end, page, member_number(state, "keep")))
         return false;
     bool noted = gaps__note(state, page) && note_ahead(state, &page->to, local_ns) &&
                  add_to(state, "versions", count) && add_to(state, "bytes", page->records.size) &&
@@ -168,4 +170,23 @@ json_t *target__store(struct local_store *store, const struct map_mirror *end, s
     return state != NULL && local__has_end(store, end) && advance(store, end, bytes, state, version)
                ? json_incref(state)
                : NULL;
+}
+
+bool target__keep(struct local_store *store, const char *name)
+{
+    struct map_mirror end = {0};
+    if (!local__find_end(store, name, &end))
+        return false;
+    json_decref(end.document);
+    do {
+        uint64_t version;
+        json_auto_t *state = local__load(store, end.id, "state", &version);
+        if (state == NULL)
+            return false;
+        if (!member_set_number(state, "keep", MAX(sluice_now_ns(store->client), sluice_time_ns(store->client))))
+            return local__no_memory(store);
+        if (local__save(store, end.id, "state", state, version))
+            return true;
+    } while (store->status == SLUICE_CONDITION_FAILED && local__has_time(store));
+    return false;
 }
