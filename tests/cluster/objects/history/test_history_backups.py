@@ -110,7 +110,7 @@ def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(options
     with hasty("--volatile-bytes", "200MB") as source, Site() as target:
         pool(source, "video", kind="volatile")
         keys = [f"video/{number}" for number in range(3 if options else 30)]
-        for number in range(30):
+        for number in range(66 if options else 30):  # a stalled backup can have read two pages of 8 MiB, and 36 MiB in sockets
             source.put(keys[number % len(keys)], FRAME)
         for key in keys:
             source.put(key, b"last" if options else b"last" + FRAME)
