@@ -85,12 +85,13 @@ static void add_group(void *arg, const struct host_group_status *status)
 {
     json_t *groups = arg;
     json_array_append_new(
-        groups, json_pack("{s:i, s:I, s:s, s:i, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:b, s:b}", "id", (int)status->group,
-                          "epoch", (json_int_t)status->epoch, "role", status->role, "leader", (int)status->leader,
-                          "ballot", number_text(status->ballot), "stable", number_text(status->stable), "last",
-                          number_text(status->last), "applied", number_text(status->applied), "watches",
-                          (json_int_t)status->watches, "members", mask_json(status->members), "learners",
-                          mask_json(status->learners), "votes", status->votes, "led", status->led));
+        groups,
+        json_pack("{s:i, s:I, s:s, s:i, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:b, s:b, s:o*}", "id", (int)status->group,
+                  "epoch", (json_int_t)status->epoch, "role", status->role, "leader", (int)status->leader, "ballot",
+                  number_text(status->ballot), "stable", number_text(status->stable), "last", number_text(status->last),
+                  "applied", number_text(status->applied), "watches", (json_int_t)status->watches, "members",
+                  mask_json(status->members), "learners", mask_json(status->learners), "votes", status->votes, "led",
+                  status->led, "purged_keys", status->purged_keys > 0 ? number_text(status->purged_keys) : NULL));
 }
 
 static json_t *peers_json(struct node *self)

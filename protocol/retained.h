@@ -51,6 +51,9 @@
  * the hold. The next version makes the stand-in unreadable. */
 #define RESTORED_STAND_IN_TYPE "application/vnd.sluice.stand-in"
 
+/* A held key with a gap counts as a purged key. A shard that has this many drops its older history instead. */
+#define RESTORED_HELD_GAPS_MAX 24576U
+
 static inline bool wire_restored_in_order(const struct wire_restored *head)
 {
     return head->cut == 0 || (head->flags & WIRE_RESTORED_ORDERED) != 0;

@@ -48,6 +48,7 @@ struct backup {
     struct backup_reader marked;
     json_t *begin, *end;
     struct backup_lambdas lambdas;
+    bool site_incomplete;
     struct backup_notes notes;
     json_t *held_notes; /* of `held` */
     struct backup_progress progress;
@@ -147,7 +148,7 @@ static bool add_site(struct backup *self, const struct backup_block *block)
                                               .lambdas = backup_lambdas_list(&self->lambdas, "lambdas") != NULL};
     json_t *site, *content = json_object_get(self->begin, "content");
     CURL *download = http_swap_handle(NULL);
-    self->failed = backup_site_read(&self->common, wanted, &site) != CLI_OK;
+    self->failed = backup_site_read(&self->common, wanted, &site, &self->site_incomplete) != CLI_OK;
     curl_easy_cleanup(http_swap_handle(download));
     if (json_object_set_new(content, "site", site) != 0 || self->failed)
         return !self->failed;
@@ -476,6 +477,10 @@ static int make(struct backup *self, const char *since)
     partial_guard(NULL);
     if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
         code = CLI_ERROR;
+    if (code == CLI_OK && self->site_incomplete) {
+        cli_complain(&self->common, "the backup is written, but lacks its list of quotas or holds; make another");
+        code = CLI_ERROR;
+    }
     bytes_free(&partial);
     return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the backup") : code;
 }

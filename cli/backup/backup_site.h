@@ -14,8 +14,9 @@ struct backup_site_wanted {
     bool tokens, mirrors, lambdas;
 };
 
-/* Returns an exit code, which is a failure only if a part with secrets was wanted and cannot be read. */
-int backup_site_read(const struct cli_common *common, struct backup_site_wanted wanted, json_t **out);
+/* Returns an exit code, which is a failure only if a part with secrets was wanted and cannot be read. Sets
+ * `*incomplete` if listing holds or quotas fails, unless the token or an earlier release is the cause. */
+int backup_site_read(const struct cli_common *common, struct backup_site_wanted wanted, json_t **out, bool *incomplete);
 /* One of the arrays above, borrowed; NULL: the backup does not say. */
 json_t *backup_site_list(const json_t *begin, const char *name);
 /* The item whose `member` is that of `like`, borrowed; NULL: none. */

@@ -7,6 +7,9 @@
 #include "core/base/clock.h"
 
 #define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
+/* It exists while pools wait for their retention. Without it, a repeated restore could not tell them from pools whose
+ * retention the operator has removed. */
+#define DEFERRAL_KEY "_sluice/restore"
 
 enum {
     OPTION_AT = 256,
@@ -36,7 +39,8 @@ struct restore {
     struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
     struct backup_notes notes;
     struct restore_site site;
-    bool known; /* the current backup is a link of the chain, not one of a stream */
+    bool finishing; /* an earlier run has left only the lambdas and deferred retention; implies only_lambdas */
+    bool known;     /* the current backup is a link of the chain, not one of a stream */
     struct backup_progress progress;
 };
 
@@ -93,6 +97,24 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
     }
 }
 
+/* --- Deferred retention --- */
+
+static long call_deferral(const struct restore *self, const char *method, const json_t *body, json_t **out)
+{
+    return restore_site_call(&self->site, (struct restore_call){.method = method,
+                                                                .route = "/v1/objects/",
+                                                                .name = DEFERRAL_KEY,
+                                                                .body = body,
+                                                                .quiet = {404, body == NULL ? 403 : 0},
+                                                                .out = out});
+}
+
+static json_t *deferral_of(const struct restore *self)
+{
+    return cli_must(
+        json_pack("{s:s, s:I}", "backup", backup_text(restore_last(self->begins), "id"), "at", (json_int_t)self->at));
+}
+
 /* --- Runs --- */
 
 static uint64_t until(const struct restore *self, uint64_t backup_at)
@@ -112,8 +134,11 @@ static int send_step(struct restore *self, const char *step, uint64_t until_ns, 
                                  final ? "true" : "false"));
     cli_query(&path, "backup", self->run);
     cli_query(&path, name, id[0] != '\0' ? id : NULL);
-    struct http_request request = {
-        .method = "POST", .path = cli_text(&path), .repeatable = true, .silence_s = SILENCE_SECONDS, .quiet = {400}};
+    struct http_request request = {.method = "POST",
+                                   .path = cli_text(&path),
+                                   .repeatable = true,
+                                   .silence_s = SILENCE_SECONDS,
+                                   .quiet = {400, 409}};
     int code = http_call(&self->common, &request, &answer);
     if (answer.status == 400 && strstr(cli_text(&answer.body), "step") != NULL) {
         cli_complain(&self->common, "this gateway is of an earlier release and cannot check that the store is empty");
@@ -121,6 +146,14 @@ static int send_step(struct restore *self, const char *step, uint64_t until_ns, 
         code = CLI_OK;
     } else if (answer.status == 400) {
         cli_complain(&self->common, "the gateway refuses the restore: %s", cli_text(&answer.body));
+    } else if (answer.status == 409) {
+        /* The overdue windows of an earlier run may have written. */
+        self->finishing = json_array_size(self->begins) == 0 && call_deferral(self, "GET", NULL, NULL) == 200;
+        self->only_lambdas = self->finishing;
+        if (self->finishing)
+            code = CLI_OK;
+        else
+            http_complain(&self->common, &request, &answer, CURLE_OK);
     }
     http_answer_free(&answer);
     bytes_free(&path);
@@ -199,6 +232,8 @@ static int begin_files(struct restore *self)
     json_auto_t *begins = cli_must(json_array());
     /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
     int code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
+    if (self->finishing)
+        return code;
     for (void *at = json_object_iter(chain->replaced); code == CLI_OK && at != NULL;
          at = json_object_iter_next(chain->replaced, at))
         if (json_object_iter_key(at)[0] != '\0')
@@ -217,7 +252,7 @@ static int begin_streamed(struct restore *self, const json_t *begin)
     int code = self->run[0] != '\0' ? end_run(self, false) : CLI_OK;
     if (code == CLI_OK)
         code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), false);
-    return code == CLI_OK ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
+    return code == CLI_OK && !self->finishing ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
 }
 
 static int take_begin(struct restore *self, const json_t *original)
@@ -245,7 +280,7 @@ static int take_note(struct restore *self, const json_t *note)
     if (backup_note_is(note, "unheld") && self->site.hold_count > 0)
         restore_site_omit(&self->site, "held objects of the pool \"%s\", which the original store had lost",
                           backup_text(note, "prefix"));
-    if (!backup_note_is(note, "replaced") || self->known)
+    if (!backup_note_is(note, "replaced") || self->known || self->finishing)
         return CLI_OK;
     if (pool[0] != '\0') {
         /* The run may have begun hours ago. As a final step, this also refuses a store that has a later backup. */
@@ -270,7 +305,7 @@ static int take_blocks(struct restore *self)
             continue; /* the rest of a stream is later than --at */
         if (file->block.kind == BACKUP_BEGIN)
             code = take_begin(self, file->begin);
-        else if (backup_chain_note(&self->chain) != NULL && !self->only_lambdas)
+        else if (backup_chain_note(&self->chain) != NULL && (!self->only_lambdas || self->finishing))
             code = take_note(self, file->note);
         else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
             backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
@@ -350,29 +385,71 @@ static void list_lambdas_omitted(struct restore *self)
         restore_site_omit(&self->site, "any runs of lambdas that were unfinished at the time of the backup");
 }
 
-/* Lambdas come last, because the same command cannot be repeated once they have written. `deferred`: pools still lack
+/* Retention stays deferred until all lambdas are installed. */
+static int finish_lambdas(struct restore *self, bool deferred)
+{
+    int code = self->no_lambdas ? CLI_OK : install_lambdas(self);
+    if (code != CLI_OK)
+        restore_timers_list_pending(&self->site, chosen_lambdas(self));
+    if (code == CLI_OK && deferred) {
+        restore_timers_await(&self->site, chosen_lambdas(self));
+        code = restore_pools_finish(&self->chain, self->begins, NULL);
+    }
+    self->site.lacks_retention = code != CLI_OK && deferred;
+    if (self->site.lacks_retention)
+        restore_site_omit(&self->site, "the retention of pools with a lateness, until you repeat the restore");
+    else if (call_deferral(self, "GET", NULL, NULL) == 200 && call_deferral(self, "DELETE", NULL, NULL) != 200)
+        code = CLI_ERROR;
+    return code;
+}
+
+static int conclude(struct restore *self, bool deferred, bool lacks_history)
+{
+    const int code = finish_lambdas(self, deferred);
+    const int pools = restore_pools_compare(&self->chain, self->begins, &self->site);
+    if (self->notes.incomplete || self->notes.unreadable > 0)
+        restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
+    list_lambdas_omitted(self);
+    restore_site_print_omitted(&self->site);
+    return code != CLI_OK ? code : lacks_history ? CLI_ERROR : pools;
+}
+
+static int finish_only_lambdas(struct restore *self)
+{
+    json_auto_t *stored = NULL, *own = deferral_of(self);
+    const long status = call_deferral(self, "GET", NULL, &stored);
+    if (status != 200 && status != 404 && status != 403)
+        return CLI_ERROR;
+    if (!json_equal(json_object_get(stored, "of"), own)) {
+        if (!self->finishing)
+            return install_lambdas(self);
+        cli_complain(&self->common, "the store has an unfinished restore of another backup or time; repeat that one, "
+                                    "or restore into an empty store");
+        return CLI_ERROR;
+    }
+    cli_complain(&self->common, "an earlier run has restored the versions; finishing its lambdas and retention");
+    json_decref(self->site.left_out);
+    self->site.left_out = json_incref(json_object_get(stored, "left_out"));
+    return conclude(self, true, json_is_true(json_object_get(stored, "lacks_history")));
+}
+
+/* Lambdas come last, because no version can be restored once they have written. `deferred`: pools still lack
  * their retention, which could remove the versions of overdue windows. */
 static int finish(struct restore *self, bool deferred)
 {
     printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
+    const bool lacks_history = restore_holds_check(&self->site, self->begins) != CLI_OK;
     int code = restore_site_finish(&self->site, self->begins);
+    json_auto_t *deferral = cli_must(json_pack("{s:o, s:O*, s:b}", "of", deferral_of(self), "left_out",
+                                               self->site.left_out, "lacks_history", lacks_history));
+    if (code == CLI_OK && deferred && call_deferral(self, "PUT", deferral, NULL) != 200)
+        code = CLI_ERROR;
     if (code != CLI_OK) {
         cli_complain(&self->common, "the restore has stopped before the lambdas; fix the cause and run it again");
         restore_site_print_omitted(&self->site);
         return code;
     }
-    if (!self->no_lambdas)
-        code = install_lambdas(self);
-    if (deferred && code == CLI_OK)
-        restore_timers_await(&self->site, chosen_lambdas(self));
-    int pools = deferred ? restore_pools_finish(&self->chain, self->begins, NULL) : CLI_OK;
-    if (pools == CLI_OK)
-        pools = restore_pools_compare(&self->chain, self->begins, &self->site);
-    if (self->notes.incomplete || self->notes.unreadable > 0)
-        restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
-    list_lambdas_omitted(self);
-    restore_site_print_omitted(&self->site);
-    return code != CLI_OK ? code : pools;
+    return conclude(self, deferred, lacks_history);
 }
 
 static int restore(struct restore *self)
@@ -393,7 +470,7 @@ static int restore(struct restore *self)
                                         : "the restore is incomplete; fix the cause and run the same command again");
         return code;
     }
-    code = self->only_lambdas ? install_lambdas(self) : finish(self, deferred);
+    code = self->only_lambdas ? finish_only_lambdas(self) : finish(self, deferred);
     return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the restored store") : code;
 }
 

@@ -31,6 +31,8 @@ int restore_timers_start(const struct cli_common *common, const struct backup_la
 /* Has a window closed since the backup? The second call waits until those have run. */
 bool restore_timers_overdue(const struct backup_lambdas *backup);
 void restore_timers_await(struct restore_site *site, const struct backup_lambdas *backup);
+/* Lists the lambdas that have such windows and are not installed. */
+void restore_timers_list_pending(struct restore_site *site, const struct backup_lambdas *backup);
 /* Installs signing keys, lambdas, graphs and parked events. It leaves alone what already matches the backup, and
  * continues after a failure. */
 int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup);

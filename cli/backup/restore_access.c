@@ -57,7 +57,8 @@ int restore_tokens(struct restore_site *self, const json_t *begins, size_t *coun
                                                      : NULL;
     const json_t *tokens = backup_site_list(restore_last(begins), "tokens");
     if (json_integer_value(tokens) > 0)
-        restore_site_omit(self, "%lld stored tokens: the backup was made without --tokens", json_integer_value(tokens));
+        restore_site_omit(self, "%lld stored token%s: the backup was made without --tokens", json_integer_value(tokens),
+                          restore_plural((size_t)json_integer_value(tokens)));
     int code = json_is_array(tokens) && why == NULL ? revoke_dropped(self, begins, pending) : CLI_OK;
     while (why == NULL && json_object_size(pending) > 0) {
         const json_t *token = next_token(pending);
@@ -79,7 +80,8 @@ int restore_tokens(struct restore_site *self, const json_t *begins, size_t *coun
         json_object_del(pending, call.name);
     }
     if (json_object_size(pending) > 0)
-        restore_site_omit(self, "%zu stored tokens: %s", json_object_size(pending), why);
+        restore_site_omit(self, "%zu stored token%s: %s", json_object_size(pending),
+                          restore_plural(json_object_size(pending)), why);
     return code;
 }
 
@@ -94,6 +96,14 @@ static const char *mirror_obstacle(const struct restore_site *self, const json_t
     if (json_object_get(mirror, "url") == NULL)
         return "adding it had not finished";
     return self->no_mirrors ? "--no-mirrors" : self->level < RETAINED_LEVEL ? "it needs cluster level 5" : NULL;
+}
+
+static bool is_running(const struct restore_site *self, const char *name)
+{
+    json_auto_t *status = NULL;
+    const struct restore_call call = {
+        .method = "GET", .route = "/v1/mirrors/", .name = name, .quiet = {404}, .out = &status};
+    return restore_site_call(self, call) == 200 && strcmp(backup_text(status, "state"), "paused") != 0;
 }
 
 static json_t *definition_of(const json_t *mirror, const json_t *remote)
@@ -118,6 +128,8 @@ int restore_mirrors(struct restore_site *self, const json_t *begin, size_t *coun
         const char *name = backup_text(mirror, "name"), *why = mirror_obstacle(self, mirror);
         json_auto_t *definition = definition_of(mirror, json_object_get(remotes, name));
         const struct restore_call call = {.method = "PUT", .route = "/v1/mirrors/", .name = name, .body = definition};
+        if (why == NULL && is_running(self, name))
+            why = "this store already runs it";
         if (why == NULL && restore_site_call(self, call) != 200) {
             why = "see the error above, or use --no-mirrors";
             code = CLI_ERROR;

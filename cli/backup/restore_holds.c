@@ -1,6 +1,7 @@
 /* Holds are placed before the versions, so that the shards keep what they need. */
 #include <string.h>
 
+#include "cli/backup/backup_chain.h"
 #include "cli/backup/restore_site.h"
 #include "cli/common/http.h"
 #include "protocol/retained.h"
@@ -109,5 +110,40 @@ int restore_holds(struct restore_site *self, const json_t *begins)
         code = check_existing(self, begins, json_array_get(json_object_get(here, "holds"), i));
     for (size_t i = 0; code == CLI_OK && i < json_array_size(wanted); i++)
         code = place(self, begins, json_array_get(wanted, i));
+    return code;
+}
+
+/* Other policies have themselves removed all that was superseded before a gap. */
+static bool has_history_before_gaps(const json_t *pool)
+{
+    const json_t *retention = json_object_get(pool, "retention");
+    return json_object_size(retention) == 0 || backup_time(retention, "count") > 1;
+}
+
+static bool is_at_limit(const json_t *shard)
+{
+    const json_t *replicas = json_object_get(shard, "replicas");
+    for (size_t i = 0; i < json_array_size(replicas); i++)
+        if (backup_time(json_array_get(replicas, i), "purged_keys") >= RESTORED_HELD_GAPS_MAX)
+            return true;
+    return false;
+}
+
+int restore_holds_check(struct restore_site *self, const json_t *begins)
+{
+    json_auto_t *cluster = NULL;
+    int code = restore_site_takes_held(self) ? http_get_json(self->common, "/v1/cluster", NULL, &cluster) : CLI_OK;
+    const json_t *shards = json_object_get(cluster, "shards");
+    for (size_t i = 0; i < json_array_size(shards); i++) {
+        const char *pool = backup_text(json_array_get(shards, i), "pool");
+        if (!is_at_limit(json_array_get(shards, i)) ||
+            !has_history_before_gaps(backup_pool(restore_last(begins), pool)))
+            continue;
+        restore_site_omit(self,
+                          "older versions in the pool %s: a shard reached its limit of %u held keys with a gap; "
+                          "restore into an empty store in which the pool has more shards, or with --no-holds",
+                          pool[0] != '\0' ? pool : "/", RESTORED_HELD_GAPS_MAX);
+        code = CLI_ERROR;
+    }
     return code;
 }

@@ -216,8 +216,9 @@ int restore_pools_compare(const struct backup_chain *chain, const json_t *begins
         const json_t *existing = backup_pool(here, backup_text(pool, "prefix")),
                      *wanted = wanted_pool(chain, begins, pool);
         struct bytes names = {0};
+        const bool deferred = site->lacks_retention && json_object_size(json_object_get(existing, "retention")) == 0;
         for (const char *const *name = all_members; existing != NULL && *name != NULL; name++)
-            if (!same_member(existing, wanted, *name) &&
+            if (!same_member(existing, wanted, *name) && (strcmp(*name, "retention") != 0 || !deferred) &&
                 (strcmp(*name, "replicas") != 0 || !follows_replicas(site, existing, wanted, begins)))
                 cli_must_status(bytes_printf(&names, "%s%s", names.size > 0 ? ", " : "", *name));
         if (names.size > 0)

@@ -158,13 +158,13 @@ int restore_site_finish(struct restore_site *self, const json_t *begins)
     good = restore_tokens(self, begins, &tokens) == CLI_OK && good;
     good = restore_mirrors(self, last, &mirrors) == CLI_OK && good;
     if (self->hold_count + quotas + tokens + mirrors > 0)
-        (void)fprintf(stderr, "restored %zu holds, %zu quotas, %zu tokens and %zu paused mirrors\n", self->hold_count,
-                      quotas, tokens, mirrors);
+        (void)fprintf(stderr, "restored %zu hold%s, %zu quota%s, %zu token%s and %zu paused mirror%s\n",
+                      self->hold_count, restore_plural(self->hold_count), quotas, restore_plural(quotas), tokens,
+                      restore_plural(tokens), mirrors, restore_plural(mirrors));
     if (tokens > 0)
         cli_complain(self->common, "tokens that were revoked after the backup work again; check \"sluice token ls\"");
     if (mirrors > 0)
-        cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"; a mirror's "
-                                   "target can then delete the keys that its restored source lacks");
+        cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"");
     return good ? CLI_OK : CLI_ERROR;
 }
 

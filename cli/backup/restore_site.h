@@ -11,10 +11,11 @@ struct restore_site {
     uint64_t at; /* 0: the latest backup */
     bool no_holds, no_tokens, no_mirrors;
 
-    json_int_t level;  /* of the cluster */
-    json_t *holds;     /* by name: true, or why it is left out */
-    size_t hold_count; /* of those that are placed */
-    json_t *left_out;  /* lines, as keys */
+    json_int_t level;     /* of the cluster */
+    json_t *holds;        /* by name: true, or why it is left out */
+    size_t hold_count;    /* of those that are placed */
+    json_t *left_out;     /* lines, as keys */
+    bool lacks_retention; /* it stays deferred after this run */
 };
 
 /* Before the versions, once the pools exist: places the holds, and lifts the quotas of an earlier run. */
@@ -39,9 +40,16 @@ long restore_site_call(const struct restore_site *self, struct restore_call call
 
 /* restore_holds.c */
 int restore_holds(struct restore_site *self, const json_t *begins);
+/* After the versions: lists the pools in which holds have cost history, and fails if there are any. */
+int restore_holds_check(struct restore_site *self, const json_t *begins);
 /* restore_access.c. They add the number of restored items to `*count`. */
 int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count);
 int restore_mirrors(struct restore_site *self, const json_t *begin, size_t *count);
+
+static inline const char *restore_plural(size_t count)
+{
+    return count == 1 ? "" : "s";
+}
 
 static inline json_t *restore_last(const json_t *begins)
 {

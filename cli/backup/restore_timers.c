@@ -66,7 +66,8 @@ static void list_omitted(struct restore_site *site, const struct backup_lambdas 
         restore_site_omit(site, "the unfinished fan-ins of the lambda %s", backup_text(owner, "name"));
     else if (owner != NULL && timer_view_is(&timer->view, "window") && !has_windows &&
              backup_time(backup->begin, "cut_ns") >= timer->view.head.since)
-        restore_site_omit(site, "older versions in the open windows of the lambda %s, which may be parked",
+        restore_site_omit(site,
+                          "older versions in the open windows of the lambda %s, which may go to its dead-letter queue",
                           backup_text(owner, "name"));
 }
 
@@ -164,6 +165,17 @@ bool restore_timers_overdue(const struct backup_lambdas *backup)
         if (is_overdue_window(backup, &timer))
             return true;
     return false;
+}
+
+void restore_timers_list_pending(struct restore_site *site, const struct backup_lambdas *backup)
+{
+    json_auto_t *here = NULL;
+    struct timer timer;
+    (void)http_get_json(site->common, "/v1/lambdas", NULL, &here); /* without it, all are listed */
+    for (void *at = json_object_iter(backup->state); next_timer(backup->state, &at, &timer);)
+        if (is_overdue_window(backup, &timer) && owner_of(json_object_get(here, "lambdas"), &timer) == NULL)
+            restore_site_omit(site, "the overdue windows of the lambda %s, until it is installed",
+                              backup_text(owner_of(backup_lambdas_list(backup, "lambdas"), &timer), "name"));
 }
 
 static bool has_run(const struct cli_common *common, const struct timer *timer)

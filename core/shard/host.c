@@ -14,6 +14,7 @@
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/export.h"
+#include "core/versions/floors.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 
@@ -491,6 +492,7 @@ void host_each_group(const struct host *self, void (*each)(void *arg, const stru
             .ballot = replica->paxos.promised,
             .stable = replica->paxos.stable,
             .last = replica->paxos.last,
+            .purged_keys = floors_count(replica->versions),
         };
         status.members = replica->paxos.members.voters;
         status.settled = paxos_settled(&replica->paxos) && replica->members_map >= replica->moving;

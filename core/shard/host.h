@@ -363,7 +363,7 @@ struct host_group_status {
     const char *role;
     uint16_t leader;
     uint64_t ballot, stable, last, applied, time;
-    uint64_t watches;
+    uint64_t watches, purged_keys;
     bool settled;         /* see paxos_settled and host_group_want */
     bool votes;           /* it has forgotten nothing, or has been taken in again since */
     bool led;             /* it leads, or hears its leader */

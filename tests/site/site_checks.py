@@ -215,7 +215,7 @@ def every_node_has_an_equal_copy(site):
 def a_restored_store_replaces_the_site(site):
     with Empty(nodes=1) as restored, secured(restored) as gateway:
         done = gateway.root.cli("restore", site.whole_backup[0], code=int(bool(site.lost)))
-        assert "restored 1 holds, 1 quotas, 1 tokens and 1 paused mirrors" in done.stderr and f"installed {len(LAMBDAS)} lambdas" in done.stderr, done.stderr
+        assert "restored 1 hold, 1 quota, 1 token and 1 paused mirror" in done.stderr and f"installed {len(LAMBDAS)} lambdas" in done.stderr, done.stderr
         store = Store(restored.http())
         site_restored.check_quotas(site, store)
         site_restored.check_hold(site, store)

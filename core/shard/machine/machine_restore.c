@@ -9,8 +9,7 @@
 #include "core/versions/floors.h"
 #include "protocol/retained.h"
 
-/* Restored holds leave room for purges. */
-#define HELD_FLOORS_MAX (FLOORS_MAX / 4 * 3)
+_Static_assert(RESTORED_HELD_GAPS_MAX < FLOORS_MAX, "restored holds leave capacity for purges");
 
 struct version machine_version_restored(const struct wire_operation_view *view, const struct entry *entry,
                                         uint32_t operation)
@@ -203,7 +202,7 @@ static enum sluice_status drop_earlier(struct machine *self, const struct versio
     if (taking->held)
         return SLUICE_OK;
     if (!wire_restored_in_order(taking->head) ||
-        (machine_restored_hold(self, 0, version->time) && floors_count(self->versions) >= HELD_FLOORS_MAX)) {
+        (machine_restored_hold(self, 0, version->time) && floors_count(self->versions) >= RESTORED_HELD_GAPS_MAX)) {
         machine__drop_history(self, version->time, facts);
         return SLUICE_OK;
     }

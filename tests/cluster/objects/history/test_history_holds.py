@@ -176,3 +176,19 @@ def test_a_hold_keeps_a_large_object_and_many_keys(tmp_path):
                 target.cli("restore", tmp_path)
                 assert target.ask("GET", f"objects/herd/film?at={at}").body == film
                 assert target.values("herd/cows/", at) == site.values("herd/cows/", at)
+
+
+@pytest.mark.long
+def test_a_restore_names_the_history_that_too_many_held_keys_cost(tmp_path):
+    with hasty() as site, Site() as target:
+        pool(site, "herd", kind="volatile", retention={"count": 2})
+        for number in range(5):
+            for first in range(0, 25_000, 1000):
+                site.ok("POST", "batch", {"operations": [{"op": "put", "key": f"herd/{first + cow}", "data": "YQ=="} for cow in range(1000)]})
+            if number == 0:
+                at = hold(site, "audit")
+        wait_until_trimmed(site, {"herd/24999": 2})
+        site.cli("backup", "--history", tmp_path)
+        assert "older versions in the pool herd" in target.cli("restore", tmp_path, status=1, timeout=600).stderr
+        for key in "herd/0", "herd/24999":
+            assert [target.http().get(key, query).headers["Sluice-Version"] for query in (f"?at={at}", "")] == ["1", "5"]

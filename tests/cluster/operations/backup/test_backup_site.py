@@ -7,6 +7,8 @@ import pytest
 from backup_tools import Store, stream_of
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
+from nginx import Nginx
+from sluice_cli import run_cli
 from token_tools import secured
 from waiting import wait_for
 
@@ -70,6 +72,28 @@ def test_an_open_window_runs_once_with_all_its_versions(tmp_path, ahead):
         wait_for(lambda: target.http().get(f"copied/counts/{start}").body == b"5", what="the next lambda misses the window")
         target.cli("restore", "--only-lambdas", tmp_path)
         assert not open_windows(target) and target.http().get(f"counts/{start}").headers["Sluice-Version"] == "1"
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("way", ["files", "stream", "only-lambdas"])
+def test_retention_waits_for_a_failed_upload_until_the_restore_is_repeated(tmp_path, way):
+    with Site() as source, Site() as target, Nginx(target.url, directives="location = /v1/lambdas { limit_except GET { deny all; } proxy_pass %s; }" % target.url) as proxy:
+        source.ok("PUT", "pools/scales", {"shards": 1, "lateness": 2 * SECOND, "retention": {"age": "1h"}})
+        install_lambda(source, "windows", WINDOWS)
+        start = source.put("scales/cow", b"x") // SECOND * SECOND
+        source.cli("backup", "--at", wait_for(lambda: open_windows(source))[0]["time_ns"], tmp_path)
+        wait_for(lambda: time.time_ns() > start + 4 * SECOND)
+        assert "the overdue windows of the lambda windows" in run_cli("restore", tmp_path, url=proxy.url, status=range(1, 9)).stderr
+        assert not target.ok("GET", "pools/scales").get("retention")
+        target.put("result", b"x")
+        again = {"files": [tmp_path], "stream": ["-"], "only-lambdas": ["--only-lambdas", tmp_path]}[way]
+        target.cli("restore", *again, input=stream_of(tmp_path))
+        assert target.ok("GET", "pools/scales") == source.ok("GET", "pools/scales") and target.http().get(f"counts/{start}").body == b"1"
+
+        target.ok("PUT", "pools/scales", {"retention": {}})
+        assert "not from the backup" in target.cli("restore", tmp_path, status=1).stderr
+        target.cli("restore", "--only-lambdas", tmp_path)
+        assert not target.ok("GET", "pools/scales").get("retention")
 
 
 @pytest.mark.deep
@@ -154,6 +178,7 @@ def test_a_mirror_comes_back_paused_and_takes_over_when_it_is_resumed(tmp_path):
         assert len(centre.ok("GET", "mirrors")["mirrors"]) == 2
         assert len(centre.histories("farm/")["before"]) == len(restored.ok("GET", "history/models/before")["versions"]) == 1
         wait_for(lambda: edge.ok("GET", "mirrors/farm")["state"] == "failing")
+        wait_for(lambda: "remove the other one here before you resume it" in edge.ok("GET", "mirrors/farm")["error"])
 
 
 @pytest.mark.deep
@@ -187,7 +212,7 @@ def test_the_site_of_a_released_cluster_is_restored_or_listed(release, tmp_path)
         old.cli("backup", tmp_path / "cut")
         old.cli("backup", "--history", "--tokens", "--mirrors", tmp_path / "history")
         old.works("backup", "--verify", tmp_path / "history")
-    for name, listed in ("own", "any quotas: the backup does not record them"), ("cut", "the hold audit: the backup lacks"), ("history", "restored 1 holds"):
+    for name, listed in ("own", "any quotas: the backup does not record them"), ("cut", "the hold audit: the backup lacks"), ("history", "restored 1 hold,"):
         with Site() as target:
             assert listed in target.cli("restore", tmp_path / name).stderr
             assert quotas(target) == ({"farm": {"objects": 5}} if level_4 and name != "own" else {})

@@ -1,6 +1,10 @@
-"""Warnings before an operator's next step loses tokens, mirrors or mirrored keys."""
+"""Backups and restores do not silently lose quotas, tokens, mirrors or mirrored keys."""
 
+import pytest
+from backup_tools import Store
 from mirror_sites import Site
+from nginx import Nginx
+from sluice_cli import run_cli
 from token_tools import secured
 from waiting import wait_for
 
@@ -16,16 +20,55 @@ def test_a_backup_warns_if_it_drops_the_secrets_of_its_chain(tmp_path):
             assert [option for option in both if f"add {option}" in warnings] == missed
 
 
-def test_a_target_can_keep_the_keys_that_its_restored_source_lacks(tmp_path):
-    with Site() as edge, Site() as centre, Site() as restored:
-        add = "mirror", "add", "up", "--prefix", "farm/", "--to", centre.url
-        edge.cli(*add)
+def test_a_backup_fails_if_it_cannot_list_the_quotas(tmp_path):
+    with Site() as site:
+        for response, status in (500, 1), (403, 0):
+            with Nginx(site.url, directives="location = /v1/quotas { return %d; }" % response) as proxy:
+                run_cli("backup", tmp_path / str(response), url=proxy.url, status=status)
+            site.cli("backup", "--verify", tmp_path / str(response))
+
+
+@pytest.mark.parametrize("direction", ["to", pytest.param("from", marks=pytest.mark.deep)])
+def test_a_target_keeps_the_keys_that_its_restored_source_lacks(tmp_path, direction):
+    with Site() as edge, Site() as centre:
+        owner, other = (edge, centre) if direction == "to" else (centre, edge)
+
+        def mirrored():
+            now = edge.now()
+            wait_for(lambda: int(centre.ok("GET", "mirrors")["mirrors"][0]["closed_ns"]) > now + 300_000_000)
+            return set(centre.values("farm/"))
+
+        owner.cli("mirror", "add", "up", "--prefix", "farm/", f"--{direction}", other.url, "--heartbeat", "100ms")
         edge.put("farm/before", b"x")
         edge.cli("backup", "--mirrors", tmp_path)
         edge.put("farm/between", b"x")
-        wait_for(lambda: "between" in centre.values("farm/"))
-        assert "can then delete the keys" in restored.cli("restore", tmp_path).stderr
+        assert mirrored() == {"before", "between"}
+        edge.stop()
+        (edge.directory / "node1").rename(edge.directory / "lost")
+        edge.start()
+        edge.cli("restore", tmp_path)
+        owner.cli("mirror", "resume", "up")
+        assert mirrored() == {"before", "between"}
+        assert ("already runs it" in edge.cli("restore", tmp_path).stderr) == (owner is edge)
+
+        edge.delete("farm/before")
+        edge.ok("PUT", "pools/farm/barn", {"shards": 1})
+        edge.put("farm/barn/after", b"x")
+        assert mirrored() == {"between", "barn/after"}
+        edge.ok("DELETE", "pools/farm/barn?force=true")
+        wait_for(lambda: mirrored() == {"between"}, what="a later gap deletes the wrong keys")
+
+
+@pytest.mark.deep
+def test_a_push_does_not_resume_into_a_release_that_would_delete_keys(released_4, tmp_path):
+    with Site() as edge, Store(released_4) as centre, Site() as restored:
+        add = "mirror", "add", "up", "--prefix", "farm/", "--to", centre.url
+        edge.cli(*add)
+        edge.cli("backup", "--mirrors", tmp_path)
+        edge.put("farm/between", b"x")
+        wait_for(centre.contents)
+        restored.cli("restore", tmp_path)
+        assert "--events put" in restored.cli("mirror", "resume", "up", status=range(1, 9)).stderr
         restored.cli(*add, "--resume", "--events", "put")
         restored.put("farm/after", b"x")
-        wait_for(lambda: "after" in centre.values("farm/") and restored.ok("GET", "mirrors/up")["state"] == "current")
-        assert set(centre.values("farm/")) == {"before", "between", "after"}
+        wait_for(lambda: set(centre.contents()) == {"farm/between", "farm/after"})
