@@ -1019,8 +1019,8 @@ paths:
       description: >-
         The body is a JSON merge patch (RFC 7396) of a `Policy`: `retention` and `deltas` are merged member by member, and
         null returns a member to its default. Concurrent patches do not undo each other. Needs cluster level 5.
-        Only a patch changes `replicas`. The copies move after the response, which is 409 if too few nodes have room for
-        them, or if a shard could lose its quorum or its only good copy.
+        Only a patch changes `replicas`. The copies move after the response, which is 409 if too few nodes have free
+        space for them, or if a shard could lose its quorum or its only good copy.
       requestBody:
         required: true
         content:
@@ -2461,7 +2461,7 @@ components:
         from: {description: The URL of the source's gateway. This cluster is the target., type: string}
         token: {description: A token of the other cluster., type: string, writeOnly: true}
         ca: {description: "CA certificates to trust for the URL, in PEM. The default is the system's.", type: string, maxLength: 16384, writeOnly: true}
-        resume: {description: "Accept a target prefix that has objects of the same source. As the only member, it starts an existing mirror again after a restore.", type: boolean, default: false}
+        resume: {description: "Accept a target prefix that has objects of the same source. As the only member, it starts an existing mirror again after a restore, and the target keeps the keys that a restored source lacks.", type: boolean, default: false}
         paused: {description: "Store a new mirror without calling the other cluster, as a restore does. Needs cluster level 5.", type: boolean, default: false}
         replaces: {description: "With `paused`: the other cluster's end, NAME@ID, that resuming removes.", type: string, writeOnly: true}
         history: {description: "If false, begin with the present objects.", type: boolean, default: true}
@@ -2614,6 +2614,7 @@ components:
               stable: {type: string}
               last: {type: string}
               applied: {type: string}
+              purged_keys: {description: "The keys that count toward the shard's limit of 32,768 purged keys, if any.", type: string}
               lag: {description: The number of committed entries that this replica lacks., type: integer}
     Membership:
       type: object
