@@ -77,7 +77,7 @@ def test_an_open_window_runs_once_with_all_its_versions(tmp_path, ahead):
 @pytest.mark.deep
 @pytest.mark.parametrize("way", ["files", "stream", "only-lambdas"])
 def test_retention_waits_for_a_failed_upload_until_the_restore_is_repeated(tmp_path, way):
-    with Site() as source, Site() as target, Nginx(target.url, directives="location = /v1/lambdas { limit_except GET { deny all; } proxy_pass %s; }" % target.url) as proxy:
+    with Site() as source, Site() as target, Nginx(target.url, directives=f"location = /v1/lambdas {{ limit_except GET {{ deny all; }} proxy_pass {target.url}; }}") as proxy:
         source.ok("PUT", "pools/scales", {"shards": 1, "lateness": 2 * SECOND, "retention": {"age": "1h"}})
         install_lambda(source, "windows", WINDOWS)
         start = source.put("scales/cow", b"x") // SECOND * SECOND

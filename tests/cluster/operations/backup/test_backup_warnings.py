@@ -23,7 +23,7 @@ def test_a_backup_warns_if_it_drops_the_secrets_of_its_chain(tmp_path):
 def test_a_backup_fails_if_it_cannot_list_the_quotas(tmp_path):
     with Site() as site:
         for response, status in (500, 1), (403, 0):
-            with Nginx(site.url, directives="location = /v1/quotas { return %d; }" % response) as proxy:
+            with Nginx(site.url, directives=f"location = /v1/quotas {{ return {response}; }}") as proxy:
                 run_cli("backup", tmp_path / str(response), url=proxy.url, status=status)
             site.cli("backup", "--verify", tmp_path / str(response))
 
