@@ -134,6 +134,7 @@ def test_a_refusal_names_the_hold(disk, tmp_path_factory):
 
 @pytest.mark.deep
 def test_sluice_up_restarts_after_a_flush_without_space(disk, tmp_path_factory, preload):
+    subprocess.run(["mount", "-o", "remount,size=400m", disk], check=True)  # a flush comes after 128 MiB of frames
     folder, (port, grpc) = tmp_path_factory.mktemp("logs"), free_ports(2)
     command = [BUILD / "sluice", "up", "--data", disk / "data", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", "--segment-bytes", 2 * MIB]
     up = Process("up", command, folder / "up.log", {"LD_PRELOAD": preload("failing_files"), "NO_SPACE_FILE": str(folder / "full")}).start()
