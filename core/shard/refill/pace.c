@@ -11,6 +11,7 @@
 
 #define DEFAULT_RATE    (16u << 20)
 #define CLIENTS_WORK_NS NS_PER_S
+#define PAUSE_NS_MAX    NS_PER_S
 #define REACTOR_PAUSE   3u    /* times as long as the reactor took for a page or chunk */
 #define ENTRY_COST      1024u /* under a rate, an entry counts as at least so many bytes */
 
@@ -56,7 +57,8 @@ static void charge_rate(struct host *self, uint64_t began_ns, uint64_t bytes, ui
     const uint64_t rate =
         (self->options.catch_up_rate != 0 ? self->options.catch_up_rate : DEFAULT_RATE) + 2 * pace->written_rate;
     const uint64_t by_bytes = MAX(bytes, entries * ENTRY_COST) * NS_PER_MS / (rate / 1000 + 1);
-    self->pace.due_ns = MAX(self->pace.due_ns, began_ns) + MAX((now - began_ns) * REACTOR_PAUSE, by_bytes);
+    const uint64_t by_time = MIN((now - began_ns) * REACTOR_PAUSE, PAUSE_NS_MAX);
+    self->pace.due_ns = MAX(self->pace.due_ns, began_ns) + MAX(by_time, by_bytes);
 }
 
 /* Pages go one at a time, and through the receiver's WAL. A voter that is only a moment behind stays with them, and so
@@ -74,7 +76,9 @@ static bool wants_snapshot(const struct replica *self, uint16_t node, uint64_t n
 void pace__page_sent(struct replica *self, uint16_t node, uint64_t began_ns, uint64_t first, uint32_t entries,
                      uint64_t bytes)
 {
-    charge_rate(self->host, began_ns, bytes, entries);
+    /* Pages that a quorum needs do not wait for their turn, so their cost could add up to minutes. */
+    if (self->host->pace.due_ns <= began_ns + PAUSE_NS_MAX)
+        charge_rate(self->host, began_ns, bytes, entries);
     if (self->paxos.role != PAXOS_LEADER || entries == 0)
         return;
     progress__sent(self, node, first, first + entries, entries, bytes + (uint64_t)entries * REFILL_ENTRY_BYTES);
