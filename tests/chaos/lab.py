@@ -41,10 +41,19 @@ def missing():
     return None
 
 
+def release_loop_disks():
+    """This namespace's copy of another test's mount would keep that disk shut down after a power cut (loop_disk.py)."""
+    for line in pathlib.Path("/proc/self/mounts").read_text().splitlines():
+        device, folder = line.split()[:2]
+        if device.startswith("/dev/loop") and os.path.isfile(f"{folder}.ext4"):
+            subprocess.run(["umount", "--lazy", folder], check=False)
+
+
 def enter():
     """Goes on in namespaces of its own. What can't be done here counts as neither passed nor failed."""
     if os.environ.get(INSIDE):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+        release_loop_disks()
         sh("mount -t tmpfs none /run/netns 2>/dev/null || { mkdir -p /run/netns && mount -t tmpfs none /run/netns; }")
         sh("ip link set lo up && ip link add name lab type bridge && ip addr add 10.77.0.1/24 dev lab && ip link set lab up")
         return
