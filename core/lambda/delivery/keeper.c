@@ -155,9 +155,12 @@ static void report(struct lambda_host *self, struct lambda_feed *feed, uint64_t 
     feed->report_at_ns = now + feed->report_pause_ns;
 }
 
-/* True: the lock was let go, look at everything again. */
+/* Moves the cursor that has waited longest, because with slow commits some cursor is always due.
+ * True: the lock was let go, look at everything again. */
 static bool move_cursors(struct lambda_host *self, uint64_t now, uint64_t *until)
 {
+    struct lambda_feed *next = NULL;
+    uint64_t next_cursor = 0;
     for (struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next) {
         uint64_t cursor = reportable(feed);
         if (!feed->stop_seen)
@@ -172,14 +175,18 @@ static bool move_cursors(struct lambda_host *self, uint64_t now, uint64_t *until
         if (last && feed->last_tried)
             continue; /* one attempt is owed to a stopped feed; the next leader handles again what is behind the cursor
                        */
-        feed->last_tried = last;
-        if (last || now >= feed->report_at_ns) {
-            report(self, feed, cursor);
-            return true;
+        if (!last && now < feed->report_at_ns) {
+            earlier(until, feed->report_at_ns);
+        } else if (next == NULL || feed->report_at_ns < next->report_at_ns) {
+            next = feed;
+            next_cursor = cursor;
         }
-        earlier(until, feed->report_at_ns);
     }
-    return false;
+    if (next == NULL)
+        return false;
+    next->last_tried = next->stop_seen && next->held == 0;
+    report(self, next, next_cursor);
+    return true;
 }
 
 static void log_missed(const struct lambda_feed *feed, uint64_t count, bool exact)

@@ -462,6 +462,42 @@ Test(dispatch, a_cursors_own_move_does_not_move_it_again)
     bench_destroy(&bench);
 }
 
+struct slow_log {
+    struct lambda_feed *feeds[4]; /* by shard */
+    atomic_bool quiet;
+};
+
+/* A commit takes so long that the cursor of another shard is due again. */
+static void commit_slowly(void *arg, uint32_t shard, uint64_t revision)
+{
+    struct slow_log *log = arg;
+    if (shard != 1 && !atomic_load(&log->quiet))
+        lambda_feed_passed(log->feeds[shard], revision + 10000);
+    usleep(120 * 1000);
+}
+
+Test(dispatch, slow_commits_of_other_cursors_starve_no_cursor)
+{
+    struct record record = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    struct slow_log log = {0};
+    struct bench bench = bench_create(record_and_fail, &record, NULL);
+    bench.fake->on_cursor_arg = &log;
+    bench.fake->on_cursor = commit_slowly;
+    for (uint32_t shard = 2; shard <= 3; shard++) {
+        log.feeds[shard] = feed_of(bench.host, bench.lambda, shard, 1);
+        lambda_feed_passed(log.feeds[shard], 10000);
+    }
+    EVENTUALLY(fake_cursor(bench.fake, 2) > 0 && fake_cursor(bench.fake, 3) > 0, "both move");
+    lambda_feed_passed(bench.feed, 10000);
+    EVENTUALLY(fake_cursor(bench.fake, 1) == 10000, "the oldest subscription gets its turn");
+    atomic_store(&log.quiet, true);
+    lambda_feed_passed(bench.feed, 20000);
+    EVENTUALLY(fake_cursor(bench.fake, 1) == 20000, "no earlier commit uses the others any more");
+    for (uint32_t shard = 2; shard <= 3; shard++)
+        lambda_feed_stop(log.feeds[shard]);
+    bench_destroy(&bench);
+}
+
 Test(dispatch, the_cursor_follows_at_once_where_retention_waits_for_it)
 {
     struct record record = {.lock = PTHREAD_MUTEX_INITIALIZER};
