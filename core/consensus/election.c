@@ -219,7 +219,8 @@ void election__tick(struct step *step)
         if (pairs_alive(self->pairs, self->leader, self->leader_incarnation, step->now)) {
             leader_lives(self);
             /* A leader that is not wanted may drop its replica at any time, and its heartbeats would go on. */
-            if (self->wanted != 0 && (self->wanted & self->members.voters & paxos_mask(self->leader)) == 0)
+            const bool needed = ((self->members.voters | self->wanted) & paxos_mask(self->options.node)) != 0;
+            if (needed && self->wanted != 0 && (self->wanted & self->members.voters & paxos_mask(self->leader)) == 0)
                 follower__ask(step);
             return;
         }
