@@ -89,7 +89,7 @@ def test_retention_frees_frames_around_an_object_that_stays():
             assert cluster.http().put(f"model/{first}", frame(-first)).status == 201
             put_frames(cluster, range(first, first + 100))
         cluster.wait_for(lambda: 0 < disk_bytes(cluster, 1) < 90 << 20, 60, "160 MB of frames stay on the disk")
-        assert "deleting values freed" in cluster.nodes[1].log.read_text()
+        cluster.wait_for(lambda: "deleting values freed" in cluster.nodes[1].log.read_text(), 60, "the collection does not end")
         cluster.nodes[1].kill(signal.SIGKILL)
         cluster.nodes[1].start()
         assert_frames(cluster, range(796, 801))
