@@ -407,6 +407,13 @@ static enum sluice_status rewrite_identity(struct node *self, char *error, size_
     return status;
 }
 
+enum sluice_status data__restart_marks(struct node *self, char *error, size_t error_size)
+{
+    /* If the directory is also an older copy, the marks no longer show that its incarnation was used before. */
+    self->identity.life = self->identity.incarnation = rebuild__incarnation_above(self->identity.incarnation);
+    return rewrite_identity(self, error, error_size);
+}
+
 enum sluice_status data__rebuild_begun(struct node *self, char *error, size_t error_size)
 {
     if (!self->identity.rebuild)

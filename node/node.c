@@ -325,6 +325,7 @@ bool node__post(struct node *self, void (*run)(struct node *node, void *arg), vo
 struct recovery {
     struct node *node;
     enum sluice_status status;
+    bool damaged;
 };
 
 static const struct map *env_map(void *arg)
@@ -347,7 +348,8 @@ static uint64_t stored(void *arg, uint32_t group, uint64_t epoch)
 
 static void damaged(void *arg, const struct wal_damage *damage)
 {
-    (void)arg;
+    struct recovery *recovery = arg;
+    recovery->damaged = true;
     LOG_ERROR("node",
               "the WAL is corrupt (segment %llu, offset %llu: %s): this node's replicas do not vote until they are "
               "repaired from their peers",
@@ -461,6 +463,10 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
         snprintf(error, error_size, "the WAL in %s cannot be replayed: %s", log_path,
                  sluice_status_text(recovery.status));
         status = recovery.status;
+    }
+    if (status == SLUICE_OK && recovery.damaged) {
+        status = data__restart_marks(self, error, error_size);
+        host_set_incarnation(self->host, self->identity.incarnation);
     }
     if (status == SLUICE_OK)
         status = store_settle(self->store);

@@ -224,6 +224,10 @@ void data__keep_peers(struct node *self);
 enum sluice_status data__keep_founders(struct node *self, uint64_t founders) SLUICE_MUST_CHECK;
 /* node.json says from now on that it has this format, if that is later than the one until now. */
 enum sluice_status data__use_format(struct node *self, uint32_t format) SLUICE_MUST_CHECK;
+/* A corrupt WAL may have lost progress marks, so the node starts a new series. Otherwise a peer that connects later
+ * would take the repaired directory for an older copy. Call it once the WAL has recorded the loss. Raises the
+ * incarnation. */
+enum sluice_status data__restart_marks(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* The log has noted that it lost records, so the next start need not be told. */
 enum sluice_status data__rebuild_begun(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* Writes the identity of the next process; this one writes none after it. */

@@ -133,6 +133,12 @@ enum sluice_status host_create(const struct host_options *options, const struct 
     return SLUICE_OK;
 }
 
+void host_set_incarnation(struct host *self, uint64_t incarnation)
+{
+    ASSERT(!self->started);
+    self->options.pairs.incarnation = incarnation;
+}
+
 void host_start(struct host *self)
 {
     pairs_init(&self->pairs, &self->options.pairs, host__now(self), self->ceilings_max);

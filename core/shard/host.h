@@ -155,6 +155,8 @@ void host_destroy(struct host *self);
 
 /* Before the groups are added: what the log's segments held, in order. */
 enum sluice_status host_recover(struct host *self, const struct wal_record *record) SLUICE_MUST_CHECK;
+/* Only before host_start. */
+void host_set_incarnation(struct host *self, uint64_t incarnation);
 /* After the last record: beats and ceilings begin. */
 void host_start(struct host *self);
 

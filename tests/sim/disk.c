@@ -287,7 +287,9 @@ static void check_damage(const struct sim_node *node)
 
 static void found(void *arg, const struct wal_damage *damage)
 {
-    const struct sim_node *node = arg;
+    struct sim_node *node = arg;
+    node->life = node->incarnation;
+    node->rolled_back = false;
     sim_say("node %u finds segment %llu damaged at %llu: %s", node->id, (unsigned long long)damage->segment,
             (unsigned long long)damage->offset, damage->what);
 }
@@ -302,7 +304,7 @@ static void lie(struct sim_node *node, enum sim_lie kind)
                                         "has lost a segment"};
     if (kind == SIM_LIE_NONE)
         return;
-    node->disk.lied = node->marks_in_doubt = true;
+    node->disk.lied = true;
     if (node->copy.unread)
         sim_copy_free(node); /* this log no longer tells which marks the copy has */
     for (uint32_t group = 0; group <= sim.group_count; group++) {
@@ -365,7 +367,7 @@ void sim_disk_open(struct sim_node *node)
     sim_disk_opened(node);
     if (node->rebuild) {
         node->life = node->incarnation;
-        node->rebuild = node->rolled_back = node->marks_in_doubt = false;
+        node->rebuild = node->rolled_back = false;
     }
 }
 

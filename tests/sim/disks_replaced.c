@@ -103,27 +103,6 @@ bool sim_rollback_unnoticed(void)
     return false;
 }
 
-static bool compared_with_all(const struct sim_node *node)
-{
-    for (uint32_t id = 1; id <= sim.node_count; id++)
-        if (id != node->id && (!node->up || participant_checked(node->participant, (uint16_t)id) == 0))
-            return false;
-    return true;
-}
-
-bool sim_other_in_doubt(const struct sim_node *node)
-{
-    for (uint32_t id = 1; id <= sim.node_count; id++) {
-        struct sim_node *other = &sim.nodes[id];
-        if (other == node || !other->marks_in_doubt)
-            continue;
-        if (!compared_with_all(other))
-            return true;
-        other->marks_in_doubt = false;
-    }
-    return false;
-}
-
 void sim_perhaps_replace_disk(struct sim_node *node)
 {
     if (sim.faults.lie == 0 || sim.healing || node->rebuild || node->rolled_back ||
@@ -151,7 +130,7 @@ static void rebuild(struct sim_event *event)
 void sim_restart_stale(void *arg, const struct participant_restart *how)
 {
     struct sim_node *node = arg;
-    if (how->why != PARTICIPANT_STALE || (!node->rolled_back && !node->disk.lied && !node->rebuild))
+    if (how->why != PARTICIPANT_STALE || (!node->rolled_back && !node->rebuild))
         sim_fail("node %u is told to rebuild a disk that is sound", node->id);
     sim_say("node %u learns that its disk is stale", node->id);
     node->rebuild = true;

@@ -155,8 +155,6 @@ bool sim_may_lie(const struct sim_node *node)
 {
     if (sim_rollback_unnoticed())
         return false; /* those who know of it must not forget */
-    if (sim_other_in_doubt(node))
-        return false;
     if (sim.map->epoch == 0)
         return false; /* what a quorum has never had, it can't mend */
     for (uint32_t group = 0; group <= sim.group_count; group++) {

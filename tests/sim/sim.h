@@ -136,13 +136,12 @@ struct sim_node {
     bool unsound[SIM_GROUPS_MAX + 1];  /* as it ended, it had forgotten something, or members were changing */
     bool compute;                      /* the role and labels of its next process; see labels.c */
     const char *labels;
-    bool empty;          /* it is not of those that began the cluster: it was made empty later */
-    uint64_t joined;     /* epoch of the map that took it in then; 0: none yet */
-    uint64_t founders;   /* whom it knows to have begun the cluster */
-    uint64_t life;       /* as in participant_options */
-    bool rebuild;        /* its next start opens the log as one that has lost records */
-    bool rolled_back;    /* and it has not been rebuilt since */
-    bool marks_in_doubt; /* its log was corrupted, and some peer has not compared marks with it since */
+    bool empty;        /* it is not of those that began the cluster: it was made empty later */
+    uint64_t joined;   /* epoch of the map that took it in then; 0: none yet */
+    uint64_t founders; /* whom it knows to have begun the cluster */
+    uint64_t life;     /* as in participant_options */
+    bool rebuild;      /* its next start opens the log as one that has lost records */
+    bool rolled_back;  /* and it has not been rebuilt since */
     struct sim_copy copy;
     uint64_t map_seen;   /* epoch of the newest map that it has shown */
     uint32_t level_kept; /* as the format of node.json records it */
@@ -506,8 +505,6 @@ void sim_perhaps_replace_disk(struct sim_node *node);
 void sim_disk_opened(struct sim_node *node);
 /* Does a node run on an earlier copy that it has not given up yet? */
 bool sim_rollback_unnoticed(void);
-/* May a node other than this one still be told to rebuild, because corruption has taken a progress mark? */
-bool sim_other_in_doubt(const struct sim_node *node);
 /* As participant_env.restart. */
 void sim_restart_stale(void *arg, const struct participant_restart *how);
 void sim_copy_free(struct sim_node *node);

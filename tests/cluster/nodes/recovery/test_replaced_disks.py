@@ -1,6 +1,7 @@
 """A node whose data directory is empty, rolled back or cloned never votes as its former self."""
 
 import shutil
+import signal
 import time
 
 import pytest
@@ -71,6 +72,22 @@ def test_an_old_copy_does_not_become_current_by_restarting_alone():
         site.resume(1, 2, 3)
         site.until_logged(3, "older copy or a clone")
         site.until_voting([1, 2, 3])
+        site.holds_alone(3, b"new")
+
+
+@pytest.mark.deep
+def test_a_node_that_lost_its_wal_is_not_taken_for_an_old_copy():
+    with Site() as site:
+        site.fill(b"old")
+        site.halt(3, sign=signal.SIGTERM)
+        for segment in (site.data(3) / "log").glob("segment-*"):
+            segment.unlink()
+        site.resume(3)
+        site.until_logged(3, "the WAL is corrupt")
+        site.until_ready(3)
+        site.fill(b"new")
+        site.until_voting([1, 2, 3])
+        assert "older copy or a clone" not in site.log(3)
         site.holds_alone(3, b"new")
 
 
