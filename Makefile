@@ -70,6 +70,9 @@ programs := $(if $(call sources,cli),$(out)/sluice) $(if $(call sources,node/mai
             $(if $(call sources,gateway/main),$(out)/sluice-gateway) $(out)/fabric-perf
 modules := $(patsubst %,$(out)/lambdas/%.so,$(lambdas) python)
 unit_programs := $(patsubst %,$(out)/tests/unit-%,$(units))
+# The same tests under tests/unit/runner.c, which starts them much faster.
+forking_programs := $(unit_programs:=-forking)
+unit = $(out)/tests/unit-$(1) $(out)/tests/unit-$(1)-forking
 fixtures := $(addprefix $(out)/,$(addsuffix .so,$(basename $(wildcard tests/unit/*/fixtures/*.c tests/unit/*/fixtures/*.cc)))) # shared objects that tests load
 sim_program := $(if $(call sources,tests/sim),$(out)/tests/sim/sim)
 sim_paxos := $(out)/tests/sim/paxos/sim_paxos
@@ -84,10 +87,11 @@ test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linea
 all: libraries $(programs) $(modules) ## build the programs and the example lambdas (the default)
 libraries: $(libraries)
 tests: $(test_programs) ## build every test program
-.PHONY: test-helpers
+.PHONY: test-helpers units-forking
 # What the pytest tests of `make test` run, besides the product.
 test-helpers: $(next_release) $(addprefix $(out)/,$(filter tests/cluster/%,$(single))) $(out)/tests/unit/lambda/fixtures/hostile.so
 units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
+units-forking: $(forking_programs)
 
 # --- Rules -------------------------------------------------------------------------------------------------------
 
@@ -149,7 +153,7 @@ $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=versions_entry,--wrap=versions_read_
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=versions_deferred,--wrap=versions_await,--wrap=versions_awaited,--wrap=versions_fetch_done,--wrap=versions_fetch_release,--wrap=versions_load_key,--wrap=versions_next,--wrap=versions_revision_after
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=versions_destroy,--wrap=versions_erase,--wrap=store_erase,--wrap=store_erase_later,--wrap=store_erasing,--wrap=store_next_group,--wrap=store_flush
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=export_start,--wrap=export_start_facts,--wrap=export_result,--wrap=export_release
-$(out)/tests/unit-check: $(call objects,tests/unit/check) $(check_library)
+$(call unit,check): $(call objects,tests/unit/check) $(check_library)
 $(out)/tests/chaos/load: $(out)/tests/chaos/load.c.o $(out)/tests/chaos/http.c.o
 $(out)/tests/chaos/weather: $(out)/tests/chaos/weather.c.o
 $(out)/tests/chaos/weather: LDLIBS += -lnetfilter_queue
@@ -157,41 +161,42 @@ $(foreach p,$(single),$(eval $(out)/$(p): $(out)/$(p).c.o))
 $(out)/tests/bench/micro/lambda_bench: | $(out)/tests/unit/lambda/fixtures/stamp.so $(out)/tests/unit/lambda/fixtures/tally.so $(out)/tests/unit/lambda/fixtures/empty.so
 # A folder's unit tests see its archive and those that the linker finds below it.
 from = $(if $(filter %/lib$(1).a,$(firstword $(2))),$(2),$(if $(2),$(call from,$(1),$(wordlist 2,99,$(2)))))
-$(foreach u,$(units),$(eval $(out)/tests/unit-$(u): $(call objects,tests/unit/$(u)) $(or $(call from,$(u),$(libraries)),$(libraries))))
+$(foreach u,$(units),$(eval $(call unit,$(u)): $(call objects,tests/unit/$(u)) $(or $(call from,$(u),$(libraries)),$(libraries))))
 # Whole nodes in simulated time.
 $(out)/tests/bench/put_cost: LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=clock_realtime_ns,--wrap=random_os
 # libsluice is tested in simulated time.
-$(out)/tests/unit-client: LDFLAGS += -Wl,--wrap=clock_monotonic_ns
+$(call unit,client): LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 # tests/unit/shard/test_repair.c decides when a read of the fetch thread ends.
-$(out)/tests/unit-shard: LDFLAGS += -Wl,--wrap=rocksdb_release_snapshot
+$(call unit,shard): LDFLAGS += -Wl,--wrap=rocksdb_release_snapshot
 # tests/unit/shard/test_retention.c counts these reads.
-$(out)/tests/unit-shard: LDFLAGS += -Wl,--wrap=versions_header
-$(out)/tests/unit-versions $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o
+$(call unit,shard): LDFLAGS += -Wl,--wrap=versions_header
+$(call unit,versions) $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o
 # A sweep deletes between two steps of a read (test_sweep_races.c).
-$(out)/tests/unit-versions: LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
+$(call unit,versions): LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
 # The CLI is a program and no archive: its tests see what its commands share.
-$(out)/tests/unit-cli: $(patsubst %,$(out)/cli/%.c.o,common/common lambda/draw common/show common/sse remote/layout)
+$(call unit,cli): $(patsubst %,$(out)/cli/%.c.o,common/common lambda/draw common/show common/sse remote/layout)
 # So is fabric-perf.
-$(out)/tests/unit-rdma: $(out)/core/rdma/main/judge.c.o
+$(call unit,rdma): $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
-$(out)/tests/unit-verbs: $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certificates)
-$(unit_programs): LDLIBS += -lcriterion
+$(call unit,verbs): $(patsubst %,$(out)/tests/unit/rdma/%.c.o,peer certificates)
+$(unit_programs) $(forking_programs): LDLIBS += -lcriterion
 # Optimizing the tests themselves would take a third of the build's time.
 unit_flags := $(if $(filter release asan tsan,$(MODE)),-O0)
 $(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
 $(out)/tests/unit/%.so: CXXFLAGS += $(filter -O0,$(unit_flags))
-$(foreach u,$(units),$(eval $(out)/tests/unit-$(u): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))
+$(foreach u,$(units),$(eval $(call unit,$(u)): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))
 # The example lambdas are loaded like any other; their tests make images.
-$(out)/tests/unit-lambdas: LDLIBS += -ljpeg
-$(out)/tests/unit-lambdas: | $(modules)
-$(out)/tests/unit-lambda: | $(out)/lambdas/python.so
+$(call unit,lambdas): LDLIBS += -ljpeg
+$(call unit,lambdas): | $(modules)
+$(call unit,lambda): | $(out)/lambdas/python.so
 $(out)/tests/unit/%.so: tests/unit/%.c $(out)/flags api/sluice_lambda.h
 	$(call say,FIXTURE,$<)mkdir -p $(@D); $(CC) $(filter-out -MMD -MP,$(cflags)) -fPIC -fvisibility=hidden -shared -o $@ $<
 $(out)/tests/unit/%.so: tests/unit/%.cc $(out)/flags api/sluice_lambda.h api/sluice_lambda.hpp
 	$(call say,FIXTURE,$<)mkdir -p $(@D); $(CXX) $(filter-out -MMD -MP,$(cxxflags)) -fPIC -fvisibility=hidden -fno-gnu-unique -shared -o $@ $<
 $(unit_programs): $(out)/tests/unit/$(if $(filter-out release,$(MODE)),runner,report).c.o
+$(forking_programs): $(out)/tests/unit/runner.c.o
 $(programs) $(filter-out $(unit_programs),$(test_programs)): $(libraries)
-$(programs) $(test_programs): $(out)/sources
+$(programs) $(test_programs) $(forking_programs): $(out)/sources
 	$(call say,LINK,$@)$(link)
 
 # A lambda is a shared object of the public ABI; flags.mk in its folder may set LDLIBS.

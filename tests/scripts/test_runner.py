@@ -107,10 +107,11 @@ def test_only_idle_steps_run_beside_a_step_of_the_lane_alone(run, tmp_path):
     assert (tmp_path / "order").read_text().split() == list("abbcd")
 
 
-def test_unit_programs_name_their_skips_and_fail_if_no_test_matches():
+@pytest.mark.parametrize("program", ["unit-rdma", "unit-rdma-forking"])
+def test_unit_programs_name_their_skips_and_fail_if_no_test_matches(program):
     def unit(pattern):
         environment = {name: value for name, value in os.environ.items() if name != "SLUICE_VERBS"}
-        done = subprocess.run([BUILD / "tests/unit-rdma", "--filter", pattern], env=environment, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run([BUILD / "tests" / program, "--filter", pattern], env=environment, capture_output=True, text=True, timeout=60, check=False)
         return done.returncode, done.stderr
 
     status, output = unit("stress/no_wake_up_is_lost_over_verbs")

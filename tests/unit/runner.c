@@ -1,6 +1,7 @@
 /* Runs Criterion's tests in builds with sanitizers: the same macros, each test in a forked child. Criterion's own
  * runner starts each test over memory at a fixed address, which ThreadSanitizer's shadow takes, and overlooks the exit
- * status by which LeakSanitizer reports. */
+ * status by which LeakSanitizer reports. `make test` uses this runner too, because Criterion's loads the program and
+ * its libraries again for each test, which takes longer than most tests do. */
 #include <criterion/criterion.h>
 #include <criterion/logging.h>
 #include <fcntl.h>
@@ -158,6 +159,19 @@ static void refuse_fork_with_threads(void)
 #endif
 }
 
+/* A test's own limit does not allow for sanitizers. */
+static unsigned timeout_s(const struct criterion_test *test)
+{
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+    (void)test;
+    return TEST_TIMEOUT_S;
+#else
+    const struct criterion_test_extra_data *suite = suite_of(test);
+    const double own = test->data->timeout > 0 || suite == NULL ? test->data->timeout : suite->timeout;
+    return own >= 1 ? (unsigned)own : TEST_TIMEOUT_S;
+#endif
+}
+
 static bool start(struct job *job, const struct criterion_test *test)
 {
     fflush(NULL);
@@ -173,7 +187,7 @@ static bool start(struct job *job, const struct criterion_test *test)
         (void)dup2(job->said, STDERR_FILENO);
         current = test;
         (void)pthread_atfork(refuse_fork_with_threads, NULL, NULL);
-        alarm(getenv("SLUICE_STRESS") == NULL ? TEST_TIMEOUT_S : 0);
+        alarm(getenv("SLUICE_STRESS") == NULL ? timeout_s(test) : 0);
         test->test();
         exit(EXIT_SUCCESS);
     }
