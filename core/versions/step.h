@@ -34,4 +34,7 @@ static inline bool versions_step_end(struct versions *self, struct versions_fetc
  * so one step can have many keys fetched at once. False: it is being fetched. */
 bool versions_load_key(struct versions *self, struct slice key);
 
+/* How many of this thread's reads have met a corrupt table. */
+uint64_t versions_corrupt_reads(void);
+
 #endif

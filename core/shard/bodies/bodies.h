@@ -30,6 +30,8 @@ void source__serve(struct replica *self, void *link, const struct wire_header *h
 
 /* For each entry that leaves the queue. */
 void refer__proposing(struct replica *self, const struct entry *entry);
+/* Instead, if the first one leaves it without being proposed. */
+void refer__refusing(struct replica *self, const struct buf *body);
 /* What can take the place of the end of the entry's body for one of these nodes; NULL: nothing. */
 const struct wire_reference *refer__of(const struct replica *self, const struct entry *entry, uint64_t nodes);
 

@@ -104,6 +104,12 @@ static void drop_first(const struct replica *self, struct refer__queued **list)
     free(first);
 }
 
+void refer__refusing(struct replica *self, const struct buf *body)
+{
+    if (self->bodies->queued != NULL && self->bodies->queued->body == body)
+        drop_first(self, &self->bodies->queued);
+}
+
 void refer__pump(struct replica *self)
 {
     while (self->bodies->spent != NULL && !awaits_commit(self, self->bodies->spent))

@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/crc.h"
 #include "core/shard/bodies/bodies.h"
@@ -536,8 +537,13 @@ void replica__propose(struct replica *self)
     uint32_t done = 0;
     while (done < self->queued_count) {
         uint32_t room = self->paxos.role == PAXOS_LEADER ? paxos_room(&self->paxos) : PAXOS_MESSAGE_ENTRIES_MAX;
+        bool corrupt = false;
         if (room > 0)
-            room = lookahead__queued(self, done, room < PAXOS_MESSAGE_ENTRIES_MAX ? room : PAXOS_MESSAGE_ENTRIES_MAX);
+            room = lookahead__queued(self, done, MIN(room, PAXOS_MESSAGE_ENTRIES_MAX), &corrupt);
+        if (corrupt) {
+            lookahead__refuse(self, &self->queued[done++]);
+            continue;
+        }
         if (room == 0)
             break;
         clock__before_proposing(self, done);

@@ -14,6 +14,7 @@
 #include "core/versions/cold/nowait.h"
 #include "core/versions/cold/records.h"
 #include "core/versions/packed/span.h"
+#include "core/versions/step.h"
 #include "core/versions/values/values.h"
 
 #define CACHE_BYTES        (128u << 20)
@@ -29,6 +30,13 @@
 #define RUNS_STOP          60  /* … and wait */
 #define BUFFERS_MAX        8   /* written, and not yet flushed: the same when there are as many */
 #define BLOOM_BITS         10
+
+static _Thread_local uint64_t corrupt_reads;
+
+uint64_t versions_corrupt_reads(void)
+{
+    return corrupt_reads;
+}
 
 bool cold__is_corruption(const char *error)
 {
@@ -50,8 +58,10 @@ enum sluice_status cold__error(const struct cold *self, const char *what, char *
         status = SLUICE_CORRUPT;
     else if (strstr(error, "No space left") != NULL || strncmp(error, "IO error: No space", 18) == 0)
         status = SLUICE_STORAGE_FULL;
-    if (status == SLUICE_CORRUPT && table)
+    if (status == SLUICE_CORRUPT && table) {
+        corrupt_reads++;
         said = atomic_exchange(self->damaged, true); /* it is met again and again */
+    }
     log_write(said ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR, "store", "%s: %s", what, error);
     rocksdb_free(error);
     return status;

@@ -3,6 +3,7 @@
 import random
 import signal
 import statistics
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import Cluster
@@ -70,3 +71,26 @@ def test_an_idempotency_record_costs_the_retries_of_its_neighbors(cluster):
     assert cluster.nodes[1].running()
     assert int(put(client, number + 120).json["time_ns"]) == times[number + 120]
     assert client.put("farm/other", b"x").status == 201
+
+
+def test_an_index_record_costs_the_writes_to_its_neighbors(cluster):
+    client = cluster.http()
+    # These values lie in value files, so only the index has the keys.
+    names = [random.Random(number).randbytes(16).hex() for number in range(COUNT)]
+    assert all(client.put(f"farm/{name}", bytes(1000)).status == 201 for name in names)
+    victim = names[restart_flipped(cluster, [name[8:24].encode() for name in names])]
+    starts = cluster.nodes[1].log.read_text().count("listening on")
+
+    with ThreadPoolExecutor(8) as pool:
+        responses = dict(zip(names, pool.map(lambda name: cluster.http().put(f"farm/{name}", b"new"), names), strict=True))
+    refused = {name for name, response in responses.items() if response.status != 200}
+    assert victim in refused and len(refused) < COUNT / 4
+    assert all(responses[name].status == 422 and b"index record" in responses[name].body for name in refused)
+    assert client.put(f"farm/{victim}", bytes(2_000_000)).status == 422
+    assert client.call("DELETE", f"/v1/objects/farm/{victim}").status == 422
+    assert cluster.nodes[1].log.read_text().count("listening on") == starts
+
+    cluster.nodes[1].kill()
+    cluster.nodes[1].start()
+    cluster.wait_ready(60)
+    assert all(client.get(f"farm/{name}").body == b"new" for name in set(names) - refused)
