@@ -183,6 +183,11 @@ $(unit_programs) $(forking_programs): LDLIBS += -lcriterion
 # Optimizing the tests themselves would take a third of the build's time.
 unit_flags := $(if $(filter release asan tsan,$(MODE)),-O0)
 $(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
+# Tracking Criterion's macros takes another fifth. Without it they cause warnings, which are left to the sanitizer builds.
+ifeq ($(MODE),release)
+$(out)/tests/unit/%.c.o: CFLAGS += -g1 $(if $(findstring clang,$(shell $(CC) --version)),,-ftrack-macro-expansion=0 -w)
+endif
+$(forking_programs): LDFLAGS += $(if $(shell command -v ld.gold),-fuse-ld=gold)
 $(out)/tests/unit/%.so: CXXFLAGS += $(filter -O0,$(unit_flags))
 $(foreach u,$(units),$(eval $(call unit,$(u)): | $(filter $(out)/tests/unit/$(u)/%,$(fixtures))))
 # The example lambdas are loaded like any other; their tests make images.
@@ -231,7 +236,7 @@ test: ## build, and test every feature in a few minutes (ONLY="unit sim" picks s
 	@scripts/deps build test
 	@set -f; exec scripts/test $(ONLY)
 
-test-deep: ## the remaining tests: sanitizers, the RDMA machine, chaos, fuzzers, fault scenarios (ONLY=)
+test-deep: ## the remaining tests: simulators, sanitizers, the RDMA machine, chaos, fuzzers, fault scenarios (ONLY=)
 	@scripts/deps build test deep
 	@set -f; exec scripts/test --deep $(ONLY)
 

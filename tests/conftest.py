@@ -1,5 +1,6 @@
 """Shared setup of the pytest tests: the import path and common fixtures."""
 
+import gc
 import os
 import pathlib
 import subprocess
@@ -13,6 +14,8 @@ addsitedir(str(pathlib.Path(__file__).resolve().parent / "lib"))
 import skips
 from harness import BUILD, ROOT, Cluster, Skip
 from mixed import RELEASES
+
+gc.freeze()  # or each of the many pytest processes scans its modules again and again
 
 # A new node fills a WAL segment with zeros, which at the default size is a quarter of the cost of its start.
 Cluster.default_options = ("--segment-bytes", 16 << 20)

@@ -189,6 +189,7 @@ def test_every_setting_in_the_configuration_files_exists(prefix):
     assert "ExecStart=/opt/sluice/bin/sluiced --config /opt/sluice/etc/sluice/sluiced.conf\n" in unit
 
 
+@pytest.mark.deep
 def test_an_edited_configuration_survives_install_and_uninstall(make, tmp_path):
     where = [f"DESTDIR={tmp_path}/a stage", "PREFIX=/usr"]
     edited = tmp_path / "a stage/etc/sluice/sluiced.conf"

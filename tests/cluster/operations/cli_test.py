@@ -682,6 +682,7 @@ def test_up_starts_nodes_and_a_gateway_that_know_each_other_and_stops_them_all()
             assert "\x1b" not in up.output()
 
 
+@pytest.mark.deep
 def test_up_works_in_a_directory_of_any_name():
     with tempfile.TemporaryDirectory() as directory:
         for name in ("a,b = c", "long-" * 30):
@@ -690,6 +691,7 @@ def test_up_works_in_a_directory_of_any_name():
                 assert len(addresses) == 3 and all(re.fullmatch(r"shm:sluice-up-[0-9a-f]{16}-[0-9a-f]{8}-[123]", address) for address in addresses), addresses
 
 
+@pytest.mark.deep
 def test_up_over_tcp_takes_free_ports_and_the_same_ones_again():
     seen = []
     with tempfile.TemporaryDirectory() as directory:

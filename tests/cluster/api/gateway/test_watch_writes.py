@@ -66,6 +66,7 @@ def test_a_client_whose_socket_fills_up_gets_every_event_once(shared_store, edge
         assert [next_version(slow) for _ in versions] == versions
 
 
+@pytest.mark.deep
 def test_a_client_that_stopped_reading_does_not_hold_up_the_shutdown(shared_store, edge):
     _, gone, quick = (edge.watch(edge.key) for _ in range(3))
     put_each(shared_store, edge.key, quick, [9000] * 24)

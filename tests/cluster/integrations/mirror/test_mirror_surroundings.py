@@ -98,6 +98,7 @@ def test_an_end_belongs_to_the_subject_that_opened_it(two_sites, tmp_path):
             assert centre.ok("GET", "mirrors", **root) == {"mirrors": []}
 
 
+@pytest.mark.deep
 def test_a_backlog_passes_a_body_limit_under_a_sub_path(mirror):
     for number in range(30):
         mirror.put(f"k{number}", bytes(5000))

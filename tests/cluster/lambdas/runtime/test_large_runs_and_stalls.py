@@ -48,6 +48,7 @@ def move_leader(cluster, shard):
 
 
 @pytest.mark.parametrize("clips", [[35], pytest.param([66, 35, 35, 1], marks=pytest.mark.deep)], ids=["one", "several"])
+@pytest.mark.deep
 def test_runs_that_exceed_the_room_for_outboxes_commit(clips):
     with Cluster(nodes=1) as cluster:
         make_pool(cluster, "clips", shards=1)

@@ -223,6 +223,7 @@ def test_lines_from_any_thread_reach_the_log_of_their_lambda(code, cluster):
         assert not [line for line in lines if line.startswith(other.name + "/")]
 
 
+@pytest.mark.deep
 def test_threads_that_print_much_lose_and_mix_no_line(code):
     lines = code.start("""
         import threading

@@ -87,6 +87,7 @@ def test_a_pass_repairs_each_kind_of_value_and_names_those_without_a_good_copy()
         assert all(cluster.http().get(key).body == value for key, value in (values | small).items())
 
 
+@pytest.mark.deep
 def test_a_paced_pass_resumes_after_a_restart():
     with Cluster(nodes=1, sluiced_options=("--root-shards", 1, "--scrub-rate", "64K")) as cluster:
         put_all(cluster, {f"cam/{number}": noise(number, 40_000) for number in range(100)})

@@ -71,6 +71,7 @@ def random_json(chance, depth=0):
     return chance.choice(kinds + 2 * nested * (depth < 4))()
 
 
+@pytest.mark.deep
 def test_json_keeps_every_number_and_the_order_of_members(apply, chance):
     documents = [{"b": random_json(chance), '"a"': random_json(chance)} for _ in range(300)] + [{}]
     texts = [json.dumps(each, indent=chance.choice([None, 1, "\t"]), ensure_ascii=False) for each in documents]
@@ -85,6 +86,7 @@ def test_a_file_is_read_in_its_encoding_or_refused(apply):
         *[text] * 4, {"error": "Error: The file is not valid UTF-8. Save it as UTF-8."}]
 
 
+@pytest.mark.deep
 def test_lines_do_not_depend_on_how_a_stream_is_cut(apply, chance):
     cases = [["".join(chance.choices("ab é🐄\u2028", k=chance.randrange(6))) for _ in range(chance.randrange(8))] for _ in range(200)]
     inputs = []
@@ -96,6 +98,7 @@ def test_lines_do_not_depend_on_how_a_stream_is_cut(apply, chance):
       start(stream) { input.forEach((chunk) => stream.enqueue(new Uint8Array(chunk))); stream.close(); }}))))""", inputs) == cases
 
 
+@pytest.mark.deep
 def test_netpbm_pictures_and_arbitrary_values(apply, chance):
     files = []
     for mode in ("L", "RGB") * 20:
@@ -111,6 +114,7 @@ def test_netpbm_pictures_and_arbitrary_values(apply, chance):
                  mutated) == [True] * len(mutated)
 
 
+@pytest.mark.deep
 def test_keys_are_ordered_as_in_the_store(apply, chance):
     cases = [["".join(chance.choices("a/Z\uffee🐄", k=chance.randrange(4))) for _ in range(8)] for _ in range(100)]
     assert apply("base/format.js", "input.sort(module.compareKeys)", cases) == [sorted(each, key=str.encode) for each in cases]

@@ -133,6 +133,7 @@ def test_a_typed_time_is_in_the_zone_of_the_browser(page, three_nodes, versions)
     see_cut(page, at)
 
 
+@pytest.mark.deep
 def test_the_labels_of_the_axis_stay_on_a_narrow_screen(page, three_nodes):
     for microseconds in (9_200, 30_800):  # the round times 10 ms and 30 ms are close to the ends
         put(three_nodes.http(), "axis/meter", "1", Sluice_Object_Time=str(EVENT_START + microseconds * 1000))
