@@ -22,6 +22,7 @@ static const struct {
 } metrics[] = {
     {"sluice_camera_connected", "1 while the camera sends frames.", AT(connected)},
     {"sluice_camera_uses_rtcp", "1 while event times follow the camera's RTCP reports.", AT(uses_rtcp)},
+    {"sluice_camera_standing_by", "1 while another writer has the key.", AT(standing_by)},
     {"sluice_camera_store_waiting", "Requests that wait for the store to become available.", AT(store_waiting)},
     {"sluice_camera_buffer_bytes", "Memory of the frames that wait to be stored.", AT(frames.bytes)},
     {"sluice_camera_frames_total", "Frames stored.", AT(stored)},

@@ -15,6 +15,7 @@ struct camera {
     atomic_bool stopping;   /* read no more, but store the backlog */
     atomic_bool abandoning; /* store no more either */
     atomic_bool failed;
+    _Atomic uint64_t standing_by; /* another writer has the key */
     _Atomic uint64_t connected, uses_rtcp, disconnects, stored, stored_bytes, stored_pictures, gaps, store_waiting;
 };
 

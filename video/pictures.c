@@ -66,7 +66,7 @@ static void store_picture(struct pictures *self, const AVFrame *picture)
                                .format.codec = AV_CODEC_ID_MJPEG,
                                .time_ns = picture->pts};
     if (jpeg.data != NULL)
-        (void)store_put(camera, camera->options->pictures, &jpeg, NULL, &camera->stored_pictures);
+        (void)store_put_picture(camera, &jpeg);
     else
         camera_refused(camera, camera->stored_pictures == 0, camera->options->pictures,
                        "cannot convert a frame to JPEG");
@@ -85,7 +85,7 @@ static void receive(struct pictures *self)
     const int64_t period_ns = rate > 0 ? (int64_t)(NS_PER_S / rate) : 0;
     AVFrame *picture = cli_must(av_frame_alloc());
     while (avcodec_receive_frame(self->decoder, picture) >= 0) {
-        if (!is_due(self, picture->pts) || picture->decode_error_flags != 0)
+        if (!is_due(self, picture->pts) || picture->decode_error_flags != 0 || self->camera->standing_by)
             continue;
         self->due_ns = (picture->pts - self->due_ns < period_ns ? self->due_ns : picture->pts) + period_ns;
         store_picture(self, picture);

@@ -13,6 +13,7 @@ struct recorder {
     int64_t group_ns, latest_ns;
     uint64_t count; /* of the group's frames so far */
     uint64_t singly_until_ns;
+    struct expectation expected;
 };
 
 static void add_label(json_t *labels, const char *name, json_t *value)
@@ -57,6 +58,15 @@ static void report(struct recorder *self, const struct frame *frame)
     self->camera->stored_bytes += frame->data->size;
 }
 
+/* The other writer has recorded that time. */
+static void drop_backlog(struct backlog *backlog)
+{
+    for (struct frame frame; backlog_pop(backlog, false, &frame); backlog->gap = "store") {
+        backlog->dropped++;
+        buf_unref(frame.data);
+    }
+}
+
 /* Takes the frames' data. */
 static void store_frames(struct recorder *self, const struct frame *frames, size_t count)
 {
@@ -68,8 +78,9 @@ static void store_frames(struct recorder *self, const struct frame *frames, size
     size_t stored = (size_t)FFMAX(together, 0);
     if (count > 1 && stored < count) /* an older store, or frames that exceed the pool's lateness */
         self->singly_until_ns = clock_monotonic_ns() + SINGLY_NS;
-    while (together >= 0 && stored < count &&
-           store_put(camera, camera->options->key, &frames[stored], labels[stored], &camera->stored))
+    if (together != 0) /* a bulk write returns no ETag */
+        self->expected = (struct expectation){0};
+    while (together >= 0 && stored < count && store_put_frame(camera, &frames[stored], labels[stored], &self->expected))
         stored++;
     for (size_t i = 0; i < count; i++) {
         if (i < stored)
@@ -81,6 +92,8 @@ static void store_frames(struct recorder *self, const struct frame *frames, size
         return;
     camera->frames.gap = "store";
     camera->frames.dropped += count - stored;
+    if (camera->standing_by)
+        drop_backlog(&camera->frames);
     if (camera->abandoning && !atomic_exchange(&camera->failed, true))
         LOG_ERROR(CAMERA_LOG, "%s: stopped before the store took the buffered frames", camera->options->key);
 }
@@ -100,9 +113,12 @@ void *recorder_run(void *camera)
     struct recorder self = {.camera = camera};
     struct backlog *backlog = &self.camera->frames;
     struct frame frames[BATCH_FRAMES];
+    store_expect_latest(camera, &self.camera->stopping, &self.expected);
     while (next_frame(camera, &frames[0])) {
-        /* Single puts could never catch up if each takes as long as a frame. A file can wait. */
+        /* Single puts could never catch up if each takes as long as a frame. A file can wait. A bulk write has no
+         * condition, so a single put must have shown that the key has no other writer. */
         const bool behind = backlog->count >= BATCH_FRAMES && self.camera->options->kind != SOURCE_FILE &&
+                            self.camera->stored > 0 && !self.camera->standing_by &&
                             clock_monotonic_ns() >= self.singly_until_ns;
         size_t count = 1, bytes = frames[0].data->size;
         while (behind && count < BATCH_FRAMES && bytes < BATCH_BYTES && backlog_pop(backlog, false, &frames[count]))

@@ -7,6 +7,7 @@
 #define SILENCE_NS   (5 * NS_PER_S) /* beyond the timeout of a request */
 #define PAUSE_NS_MIN (50 * NS_PER_MS)
 #define PAUSE_NS_MAX NS_PER_S
+#define RIVAL_NS     (2 * NS_PER_S)
 
 struct call {
     struct camera *camera;
@@ -117,32 +118,88 @@ static void add_labels(struct call *self, json_t *labels)
     bytes_free(&text);
 }
 
-bool store_put(struct camera *camera, const char *key, const struct frame *frame, json_t *labels,
-               _Atomic uint64_t *stored)
+static void expect_response(struct expectation *self, const struct http_answer *answer)
+{
+    const char *etag = http_header(answer, "ETag");
+    self->absent = answer->status == 404;
+    (void)snprintf(self->etag, sizeof(self->etag), "%s", etag != NULL && !self->absent ? etag : "");
+}
+
+void store_expect_latest(struct camera *camera, const atomic_bool *interrupt, struct expectation *out)
+{
+    struct call call = {.camera = camera, .interrupt = interrupt, .request.method = "HEAD"};
+    cli_key_path(&call.path, "/v1/objects/", camera->options->key);
+    (void)send_call(&call);
+    expect_response(out, &call.answer);
+    call_deinit(&call);
+}
+
+static bool send_put(struct call *self, struct camera *camera, const char *key, const struct frame *frame,
+                     json_t *labels, const struct expectation *expected)
 {
     const struct cli_common *common = &camera->bridge->common;
-    struct call call = {.camera = camera,
-                        .interrupt = &camera->abandoning,
-                        .request = {.method = "PUT", .body = frame->data->data, .body_size = frame->data->size}};
+    *self = (struct call){.camera = camera,
+                          .interrupt = &camera->abandoning,
+                          .request = {.method = "PUT", .body = frame->data->data, .body_size = frame->data->size}};
     char time[CLI_TIME_BYTES];
     (void)snprintf(time, sizeof(time), "%" PRId64 "ns", frame->time_ns);
-    cli_key_path(&call.path, "/v1/objects/", key);
-    http_add(common, &call.request, "Content-Type", codec_content_type(frame->format.codec));
-    http_add(common, &call.request, "Sluice-Object-Time", time);
-    add_labels(&call, labels);
-    http_add_idempotency(common, &call.request, NULL);
-    const bool done = send_call(&call);
-    const char *warning = http_header(&call.answer, "Sluice-Warning");
+    cli_key_path(&self->path, "/v1/objects/", key);
+    http_add(common, &self->request, "Content-Type", codec_content_type(frame->format.codec));
+    http_add(common, &self->request, "Sluice-Object-Time", time);
+    add_labels(self, labels);
+    if (expected->absent)
+        http_add(common, &self->request, "If-None-Match", "*");
+    else if (*expected->etag != '\0')
+        http_add_if_match(common, &self->request, expected->etag);
+    http_add_idempotency(common, &self->request, NULL);
+    return send_call(self);
+}
+
+/* Reports the outcome of a put, counts it in `*stored`, and frees the call. */
+static bool end_put(struct call *self, bool done, const char *key, _Atomic uint64_t *stored)
+{
+    struct camera *camera = self->camera;
+    const char *warning = http_header(&self->answer, "Sluice-Warning");
     if (warning != NULL && repeat_is_new(clock_monotonic_ns(), "warning %s", key))
         LOG_WARN(CAMERA_LOG, "%s: %s", key, warning);
     if (!done && !camera->abandoning) {
-        camera_refused(camera, *stored == 0, key, call.error);
+        camera_refused(camera, *stored == 0, key, self->error);
         if (camera->failed)
             camera->abandoning = true;
     }
     *stored += done;
-    call_deinit(&call);
+    call_deinit(self);
     return done;
+}
+
+bool store_put_picture(struct camera *camera, const struct frame *picture)
+{
+    struct call call;
+    const char *key = camera->options->pictures;
+    const bool done = send_put(&call, camera, key, picture, NULL, &(const struct expectation){0});
+    return end_put(&call, done, key, &camera->stored_pictures);
+}
+
+bool store_put_frame(struct camera *camera, const struct frame *frame, json_t *labels, struct expectation *expected)
+{
+    struct call call;
+    const char *key = camera->options->key;
+    bool done = send_put(&call, camera, key, frame, labels, expected);
+    /* A delete or a restore changes the key once. Another bridge changes it again during the pause. */
+    if (!done && call.answer.status == 412) {
+        LOG_WARN_ONCE(CAMERA_LOG, "%s: the key was changed by someone else", key);
+        call_deinit(&call);
+        store_expect_latest(camera, &camera->abandoning, expected);
+        (void)camera_sleep(&camera->abandoning, RIVAL_NS);
+        done = send_put(&call, camera, key, frame, labels, expected);
+    }
+    camera->standing_by = !done && call.answer.status == 412;
+    if (done)
+        expect_response(expected, &call.answer);
+    else if (camera->standing_by)
+        (void)snprintf(call.error, sizeof(call.error),
+                       "another bridge or client is writing to this key; stop it, or give this camera another key");
+    return end_put(&call, done, key, &camera->stored);
 }
 
 /* How many of these frames a refused request has stored; -1 if the store does not say. */

@@ -196,6 +196,34 @@ def test_refused_frames_end_a_new_bridge_and_leave_a_gap_in_a_running_one(key, f
 
 
 @pytest.mark.deep
+def test_a_second_bridge_leaves_a_recording_alone_and_takes_over_when_it_ends(store, key, footage, tmp_path):
+    source, folder = footage("h264", **LONG), tmp_path / "second"
+    folder.mkdir()
+    with Camera(source.path) as camera, Bridge(store.url, tmp_path, camera.url, key) as first:
+        first.record(5)
+        assert "another bridge or client is writing" in record(store, camera.url, key, status=1, timeout=60).stderr
+        (folder / "cameras.conf").write_text(f"[{key}]\nsource = {camera.url}\n")
+        with Bridge(store.url, folder, "--config", folder / "cameras.conf") as second:
+            second.reach("standing_by")
+            assert (first.metric("dropped_frames_total"), second.metric("frames_total")) == (0, 0)
+            first.kill(signal.SIGTERM)
+            second.record(15)
+            assert second.metric("standing_by") == 0
+    assert source.check(store, key, tmp_path)[0] == ["start", "store"]
+
+
+@pytest.mark.deep
+def test_a_delete_during_a_recording_costs_no_frame(store, key, footage, tmp_path):
+    source = footage("h264", **LONG)
+    with Camera(source.path) as camera, Bridge(store.url, tmp_path, camera.url, key) as bridge:
+        bridge.record(5)
+        store.cli("rm", key)
+        bridge.record(30)
+    versions = [each for each in history(store, key) if not each.get("deleted")]
+    assert len(runs_of(versions)) == 1 and "changed by someone else" in bridge.log.read_text()
+
+
+@pytest.mark.deep
 @pytest.mark.parametrize("kind", ["h264", "h265"])
 @pytest.mark.long_variants("h265")
 def test_a_lost_packet_leaves_a_gap_and_no_garbled_frame(store, key, footage, tmp_path, kind):
