@@ -85,6 +85,16 @@ async function* chunks(response) {
   }
 }
 
+export function join(parts) {
+  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  let offset = 0;
+  for (const part of parts) {
+    bytes.set(part, offset);
+    offset += part.length;
+  }
+  return bytes;
+}
+
 // At most `limit` bytes of a body, and whether that is all of it.
 export async function readBytes(response, limit = Infinity) {
   const parts = [];
@@ -93,7 +103,7 @@ export async function readBytes(response, limit = Infinity) {
     parts.push(chunk);
     if ((size += chunk.length) > limit) break;
   }
-  return { bytes: new Uint8Array(await new Blob(parts).slice(0, Math.min(size, limit)).arrayBuffer()), whole: size <= limit };
+  return { bytes: join(parts).subarray(0, limit), whole: size <= limit };
 }
 
 export async function* readLines(response) {
@@ -109,6 +119,7 @@ export async function* readLines(response) {
 }
 
 export function fromBase64(text) {
+  if (Uint8Array.fromBase64) return Uint8Array.fromBase64(text);
   const characters = atob(text);
   const bytes = new Uint8Array(characters.length);
   for (let index = 0; index < bytes.length; index++) bytes[index] = characters.charCodeAt(index);

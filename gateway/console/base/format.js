@@ -1,6 +1,7 @@
 // Numbers and names for people.
 
-const digits = (value) => value.toLocaleString('en-US', { maximumFractionDigits: Math.abs(value) < 10 ? 1 : 0 });
+const [WHOLE, TENTHS] = [0, 1].map((maximumFractionDigits) => new Intl.NumberFormat('en-US', { maximumFractionDigits }));
+const digits = (value) => (Math.abs(value) < 10 ? TENTHS : WHOLE).format(value);
 
 export const count = (value) => Number(value).toLocaleString('en-US');
 export const plural = (value, noun) => `${count(value)} ${noun}${Number(value) === 1 ? '' : 's'}`;

@@ -23,7 +23,7 @@ async function sceneOf(result, detections, motion, signal) {
 // {version, picture, detections} or {why}.
 export async function contentOf(version, before, view, cut, signal) {
   // On a mirror, a frame can arrive after its result.
-  if (before?.identity === identityOf(version) && before.kind !== 'none' && !before.scene?.why) return before;
+  if (before?.identity === identityOf(version) && before.kind !== 'none' && !before.reduced && !before.scene?.why) return before;
   const arriving = view.at === null && cut.at - BigInt(version.time_ns) < SECOND;
   const motion = { moving: view.playing || arriving, clock: cut.clock };
   const value = await decoded(version, before, version.key, motion, signal);

@@ -13,6 +13,7 @@ export const TILES_MAX = 12;
 const OLDER_VERSIONS = 8;
 const NEWER_VERSIONS = 3;
 const PRESENT_MS = 3000;
+const DETAIL_MS = 500; // while video plays, its list of versions and its cause are read only this often
 
 // The keys that the board would have now. They keep their tiles at times when they did not exist, so that tiles stay in place.
 async function presentKeys(view, before, signal) {
@@ -48,19 +49,23 @@ function entriesOf(page, view, also, grouped) {
 
 async function detailOf(state, view, cut, before, signal) {
   const { key, version } = state;
+  if (view.playing && version && isVideo(version) && before?.key === key && performance.now() - before.read < DETAIL_MS) {
+    return { ...before, version, name: null, value: await contentOf(version, before.value, view, cut, signal) };
+  }
   const [older, newer] = await Promise.all([
     history(key, { clock: cut.clock, order: 'desc', limit: OLDER_VERSIONS, to: cut.at }, signal),
     view.at === null ? [] : history(key, { clock: cut.clock, limit: NEWER_VERSIONS, from: cut.at + 1n }, signal),
   ]);
   const versions = [...newer.reverse(), ...older];
-  const detail = { ...state, versions };
+  const read = performance.now();
+  const detail = { ...state, versions, read };
   if (!version) return detail;
   const index = versions.findIndex((each) => each.version === version.version);
   const number = view.base ?? (cut.clock === 'object' && index >= 0 ? versions[index + 1]?.version : version.version - 1);
   detail.version = versions[index] ?? version;
   detail.name = `${number} ${identityOf(version)}`;
   const content = contentOf(version, before?.value, view, cut, signal);
-  if (before?.name === detail.name) return { ...before, versions, value: await content };
+  if (before?.name === detail.name) return { ...before, versions, read, value: await content };
   const [value, cause, [base]] = await Promise.all([
     content,
     causeOf(key, version.version, signal).catch((error) => (signal.aborted ? Promise.reject(error) : { error })),

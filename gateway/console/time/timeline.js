@@ -5,6 +5,7 @@ import { MS, SECOND, TIME_MAX, clamp, max, min } from './time.js';
 
 const SPAN_MIN = 10n * MS;
 const AUTO_SECONDS = 30; // the automatic speed plays a long span in this time
+const WAIT_MS = 200; // during playback, the handle waits this long for the page to catch up
 
 export class Timeline extends EventTarget {
   extent = null; // {from, to} of the histories on the page; null: there are none
@@ -97,6 +98,7 @@ export class Timeline extends EventTarget {
     if (span === null) return;
     let at = this.at === null || this.at >= this.extent.to ? span.from : max(this.at, this.extent.from);
     let before = null;
+    let moved = -Infinity;
     const tick = (clock) => {
       if (this.span === null) return this.pause();
       const seconds = Number(this.span.to - this.span.from) / Number(SECOND);
@@ -105,6 +107,8 @@ export class Timeline extends EventTarget {
       before = clock;
       if (at >= this.extent.to) return this.seek(null);
       this.#playing = requestAnimationFrame(tick);
+      if (this.shown !== this.at && clock - moved < WAIT_MS) return; // a slow computer needs the time for the page
+      moved = clock;
       this.#move(at);
     };
     this.#playing = requestAnimationFrame(tick);

@@ -14,7 +14,7 @@ export const supports = (type) => Boolean(globalThis.MediaSource?.isTypeSupporte
 export class Decoder {
   #video = Object.assign(document.createElement('video'), { muted: true, playsInline: true });
   #source = new MediaSource();
-  #pictures = new Map(); // rank -> ImageBitmap
+  #pictures = new Map(); // rank -> VideoFrame or ImageBitmap
   #buffer = null;
   #appended = 0;
   #position = null; // the rank that the element presents
@@ -56,11 +56,16 @@ export class Decoder {
     }
     const rank = Math.floor(frame.timestamp * TICKS_PER_SECOND / 1e6 + 0.01) - FIRST_TICK;
     this.#position = rank;
-    if (Math.abs(rank - this.#wanted) <= NEAR && !this.#pictures.has(rank)) {
-      this.#pen.drawImage(frame, 0, 0, this.#pen.canvas.width, this.#pen.canvas.height);
-      this.#pictures.set(rank, this.#pen.canvas.transferToImageBitmap());
-    }
+    if (Math.abs(rank - this.#wanted) <= NEAR && !this.#pictures.has(rank)) this.#pictures.set(rank, this.#keep(frame));
     frame.close();
+  }
+
+  // Without a GPU, the conversion to RGB is slow, and waits until a picture is shown. A GPU's decoder, which has other
+  // formats, stalls unless it gets its few buffers back.
+  #keep(frame) {
+    if (frame.format === 'I420') return frame.clone();
+    this.#pen.drawImage(frame, 0, 0, this.#pen.canvas.width, this.#pen.canvas.height);
+    return this.#pen.canvas.transferToImageBitmap();
   }
 
   // Plays to a little past the wanted frame, the faster the further that is.
@@ -117,7 +122,7 @@ export class Decoder {
     await this.#require(arrived, signal);
   }
 
-  // Returns {frame, bitmap}, valid until the next call. If playback drops the frame, one up to `slack` ns earlier will do.
+  // Returns {frame, picture}, valid until the next call. If playback drops the frame, one up to `slack` ns earlier will do.
   // A seek decodes from the key frame, so the element plays instead if it is `moving` and nearer than that.
   async picture(frame, { moving, slack }, signal) {
     const { rank } = frame;
@@ -132,6 +137,6 @@ export class Decoder {
       await this.#wait(() => this.#position >= rank || this.#video.paused, STALL_MS, signal);
     }
     if (!best()) await this.#seek(frame, signal);
-    return { frame: best(), bitmap: this.#pictures.get(best().rank) };
+    return { frame: best(), picture: this.#pictures.get(best().rank) };
   }
 }

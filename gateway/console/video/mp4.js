@@ -1,5 +1,6 @@
 // Wraps H.264 access units in the least fragmented MP4 that Media Source accepts (ISO/IEC 14496-12 and 14496-15).
 // It reads nothing of a NAL unit but its type, and the profile and level of an SPS.
+import { join } from '../base/api.js';
 
 export const TICKS_PER_SECOND = 25; // a sample lasts one tick
 export const IDR = 5;
@@ -13,16 +14,6 @@ const u16 = (...values) => values.flatMap((value) => [value >>> 8, value]);
 const u32 = (...values) => values.flatMap((value) => u16(value >>> 16, value));
 const ascii = (text) => new TextEncoder().encode(text);
 const zeros = (count) => new Uint8Array(count);
-
-function join(parts) {
-  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let offset = 0;
-  for (const part of parts) {
-    bytes.set(part, offset);
-    offset += part.length;
-  }
-  return bytes;
-}
 
 const box = (type, ...parts) => join([u32(parts.reduce((sum, part) => sum + part.length, 8)), ascii(type), ...parts]);
 

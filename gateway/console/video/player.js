@@ -3,6 +3,7 @@ import { orError } from '../base/api.js';
 import { element } from '../base/dom.js';
 import { MS } from '../time/time.js';
 import { Decoder, supports } from './decoder.js';
+import { reduce } from './reduce.js';
 import { NoPicture, Sequence, placeOf } from './sequence.js';
 
 const READ_AHEAD = 16; // frames
@@ -11,6 +12,7 @@ const SLACK = 200n * MS;
 const LAG_MAX = 1500n * MS;
 const EXTRA_GROUPS_MAX = 3;
 const IDLE_MS = 10_000;
+const PICTURE_HEIGHT = 0.42; // of the window, as in objects.css; moving video is drawn at about that size
 const PLAYERS_MAX = 16;
 const players = new Map(); // in the order of their last use
 
@@ -62,11 +64,14 @@ class Player {
     try {
       const wanted = this.#choose(await this.#load(place, extraGroups, signal), motion);
       const slack = motion.moving && !motion.exact ? SLACK : 0n;
-      const { frame: { version }, bitmap } = await this.#decoder.picture(wanted, { ...motion, slack }, signal);
-      const { width, height } = bitmap;
-      const image = element('canvas', { width, height, role: 'img', 'aria-label': `Version ${version.version} of ${version.key}` });
-      image.getContext('2d').drawImage(bitmap, 0, 0);
-      return { kind: 'video', version, image, width, height };
+      const { frame: { version }, picture } = await this.#decoder.picture(wanted, { ...motion, slack }, signal);
+      const { width, height } = this.#sequence.format;
+      const small = slack > 0n ? await reduce(picture, PICTURE_HEIGHT * innerHeight * devicePixelRatio) : null;
+      const size = small ? { width: small.displayWidth, height: small.displayHeight } : { width, height };
+      const image = element('canvas', { ...size, role: 'img', 'aria-label': `Version ${version.version} of ${version.key}` });
+      image.getContext('2d', { alpha: false }).drawImage(small ?? picture, 0, 0, size.width, size.height);
+      small?.close();
+      return { kind: 'video', version, image, width, height, reduced: small !== null };
     } catch (error) {
       // Chromium fails to start at some open groups, which it decodes if it comes from an earlier one.
       const again = this.#decoder !== null && this.#decoder.failed && this.#sequence.hasOpenGroups && extraGroups < EXTRA_GROUPS_MAX;
@@ -92,7 +97,8 @@ class Player {
 export const isVideo = (version) => ['video/h264', 'video/h265'].includes(version.content_type);
 
 // {kind: 'video', version, image, width, height}, {kind: 'none', why}, or null if the version lacks a frame's labels.
-// `owner` names the player. If `motion` is {moving: true} and not `exact`, the result can be a slightly earlier version.
+// `owner` names the player. If `motion` is {moving: true} and not `exact`, the result can be a slightly earlier version,
+// and its image can be `reduced` to the size at which it is shown.
 export async function videoOf(version, owner, motion, signal) {
   const place = placeOf(version);
   if (place === null) return null;

@@ -113,6 +113,16 @@ def test_playback_does_not_decode_from_the_key_frame_for_each_picture(page, lan,
 
 
 @pytest.mark.deep
+def test_moving_video_is_drawn_at_the_size_at_which_it_is_shown(page, lan, footage):
+    source = footage("h264")
+    page.resize(1360, 107)  # a picture then has 45 of its 90 rows
+    expected = source.decoded()
+    for each in decode(page, lan, source.key, list(range(8)), moving=True):
+        assert min(abs(gray(each["url"]) - picture[:88:2, ::2]).max() for picture in expected[:8]) <= 2
+    assert_equal_to_ffmpeg(decode(page, lan, source.key, [7]), [7], source)
+
+
+@pytest.mark.deep
 def test_live_video_follows_a_change_of_size(page, lan, footage):
     http, versions = lan.http(), footage("h264-b").versions[-2 * GROUP:] + footage("h264", 192, FRAMES).versions[:18]
     copy_frames(http, "live/camera", versions[:1])
