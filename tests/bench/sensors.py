@@ -2,7 +2,9 @@
 """Imports a sensor's history, restarts the servers, and reads it back, beside SQLite and VictoriaMetrics."""
 
 import argparse
+import collections
 import contextlib
+import itertools
 import json
 import pathlib
 import shutil
@@ -122,6 +124,9 @@ class VictoriaMetrics:
         return pandas.Series([float(value) for _, value in found["data"]["result"][0]["values"]])
 
 
+SYSTEMS = Sluice, SQLite, VictoriaMetrics
+
+
 def write_readings(path, count):
     """Returns the results to expect."""
     times = (int(time.time()) - count * PERIOD) // HOUR * HOUR - 24 * HOUR + numpy.arange(count) * PERIOD
@@ -151,31 +156,48 @@ def put_latency(store, scanners):
     return f"median {median:.2f} ms, 99th percentile {tail:.2f} ms" + (f", and the means take {scans[0]:.3f} s" if scanners else "")
 
 
-def measure(count, options):
-    """Prints the table for one size, and returns Sluice's seconds by row."""
-    with contextlib.ExitStack() as stack:
-        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="sluice-bench-", dir=options.disk)))
-        expected = write_readings(folder / "readings.csv", count)
-        systems, seconds = [kind(folder, stack) for kind in (Sluice, SQLite, VictoriaMetrics)], {}
-        for system in systems:
-            seconds["load", system] = [timed(system.load, folder / "readings.csv")[0]]
+class Trial:
+    """The three systems with one size of data."""
+
+    def __init__(self, count, disk, stack):
+        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="sluice-bench-", dir=disk)))
+        self.count, self.file = count, folder / "readings.csv"
+        self.expected = write_readings(self.file, count)
+        self.systems = {kind: kind(folder, stack) for kind in SYSTEMS}
+        self.seconds = collections.defaultdict(list)
+
+    def run(self, row, kind):
+        system = self.systems[kind]
+        if row == "load":
+            took, _ = timed(system.load, self.file)
             system.restart()
-        for row in [*expected] * options.rounds:
-            for system in systems:
-                took, result = timed(getattr(system, row))
-                numpy.testing.assert_allclose(result, expected[row], rtol=1e-9, err_msg=f"{type(system).__name__}: {row}")
-                seconds.setdefault((row, system), []).append(took)
-        store, medians = systems[0], {name: statistics.median(each) for name, each in seconds.items()}
-        print(f"sensors  {count:,} readings")
+        else:
+            took, result = timed(getattr(system, row))
+            numpy.testing.assert_allclose(result, self.expected[row], rtol=1e-9, err_msg=f"{kind.__name__}: {row}")
+        self.seconds[row, kind].append(took)
+
+    def median(self, row, kind):
+        return statistics.median(self.seconds[row, kind])
+
+    def report(self):
+        store = self.systems[Sluice]
+        print(f"sensors  {self.count:,} readings")
         for row, (title, target) in ROWS.items():
-            own, sqlite, victoria = (medians[row, system] for system in systems)
-            print(f"  {title:24} {own:.3f} s (first {seconds[row, store][0]:.3f}), SQLite {sqlite:.3f} s, VictoriaMetrics {victoria:.3f} s; {victoria / own:.2f} of "
+            own, sqlite, victoria = (self.median(row, kind) for kind in SYSTEMS)
+            print(f"  {title:24} {own:.3f} s (first {self.seconds[row, Sluice][0]:.3f}), SQLite {sqlite:.3f} s, VictoriaMetrics {victoria:.3f} s; {victoria / own:.2f} of "
                   f"its rate and {sqlite / own:.2f} of SQLite's; target: {target} or more" + "   MISSED" * (sqlite / own < target))
         store.cli("aggregate", "barn/north", "--member", "celsius", "--step", "1h", "--clock", "object")
         store.note_peaks("reading")
         print("  Peak memory, MiB:", ", ".join(f"{name} {size}" for name, size in store.peaks.items()))
         print(f"  Puts alone: {put_latency(store, 0)}; beside hourly means: {put_latency(store, 1)}", flush=True)
-        return {row: medians[row, store] for row in ROWS}
+
+
+def report_growth(small, large):
+    factor = large.count // small.count
+    print(f"sensors  {factor} times the data")
+    for row, (title, _) in ROWS.items():
+        own, sqlite = (large.median(row, kind) / small.median(row, kind) for kind in (Sluice, SQLite))
+        print(f"  {title:24} {own:.1f} times the time, SQLite {sqlite:.1f}; target: {GROWTH_MAX * factor:g} or less" + "   MISSED" * (own > GROWTH_MAX * factor))
 
 
 def main():
@@ -189,12 +211,15 @@ def main():
         parser.error("--readings, --factor and --rounds must be at least 1")
     if missing := [name for name in ("sqlite3", "victoria-metrics", "time") if not shutil.which(name)]:
         parser.error(f"install {' and '.join(missing)}")
-    small = measure(options.readings, options)
-    if options.factor > 1:
-        large, most = measure(options.readings * options.factor, options), GROWTH_MAX * options.factor
-        print(f"sensors  {options.factor} times the data")
-        for row, (title, _) in ROWS.items():
-            print(f"  {title:24} {large[row] / small[row]:.1f} times the time; target: {most:g} or less" + "   MISSED" * (large[row] / small[row] > most))
+    with contextlib.ExitStack() as stack:
+        trials = [Trial(options.readings * factor, options.disk, stack) for factor in sorted({1, options.factor})]
+        # The sizes take turns, so that a change in the machine's speed does not count as growth.
+        for row, kind, trial in itertools.product(["load", *["read", "hourly"] * options.rounds], SYSTEMS, trials):
+            trial.run(row, kind)
+        for trial in trials:
+            trial.report()
+        if options.factor > 1:
+            report_growth(*trials)
 
 
 if __name__ == "__main__":
