@@ -124,6 +124,7 @@ void sim_cut_take(const struct sluice_answer *answer, bool by_prefix)
 
 void sim_check_cuts(struct sim_node *node)
 {
+    const bool looking = sim.looking;
     sim.looking = true;
     for (uint32_t key = 0; key < SIM_KEYS && sim.cut_count > 0; key++) {
         struct replica *replica = host__replica(node->host, sim_group_of_key(key));
@@ -141,6 +142,7 @@ void sim_check_cuts(struct sim_node *node)
                          (unsigned long long)cut->keys[key].version, key, node->id);
         }
     }
+    sim.looking = looking;
 }
 
 void sim_check_cuts_end(void)
