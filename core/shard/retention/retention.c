@@ -536,9 +536,10 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     uint64_t last = retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
     uint32_t count = 0;
     /* Where nothing was superseded since the last word, another one would drop nothing; but tombstones may wait for it,
-     * and what was superseded before this process had the shard is not known. */
+     * and what was superseded before this process had the shard is not known. A stricter policy also drops more. */
     if (state->rule_count > 0 && last != 0 && last + retain->step < state->rules[0].time &&
-        (state->rules[0].keep > 1 || (!machine_purges(self->machine) && !reports_tombstones(self))))
+        (state->rules[0].keep > 1 ? all == 0 && (retain->count == 0 || retain->count >= state->rules[0].keep)
+                                  : !machine_purges(self->machine) && !reports_tombstones(self)))
         return 0;
     if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
         return 0;

@@ -1,5 +1,7 @@
 """Python lists a history before it reads the values, and retention can act in between."""
 
+import time
+
 import pytest
 import sluice
 from waiting import wait_for
@@ -27,3 +29,18 @@ def test_a_history_without_a_start_has_the_remaining_versions(client, oldest):
 def test_a_history_with_a_start_reports_the_loss(client, oldest):
     with pytest.raises(sluice.Gone):
         list(client.history(oldest.key, start=oldest.time_ns))
+
+
+@pytest.mark.parametrize(("stricter", "left"), [({"count": 2}, 2), ({"age": "1s"}, 1), ({"bytes": 1}, 1)], ids=["count", "age", "bytes"])
+def test_a_stricter_policy_applies_to_a_pool_that_gets_no_more_writes(client, pool, stricter, left):
+    def wait_until_left(count):
+        wait_for(lambda: len(list(client.history(f"{pool}/a", values=False))) == count, 60, f"retention does not leave {count} versions")
+
+    client.put_pool(pool, shards=1)
+    for number in range(6):
+        client.put(f"{pool}/a", number)
+    time.sleep(1.5)  # the first cutoff then lies well after the last write
+    client.set_pool(pool, retention={"count": 5})
+    wait_until_left(5)
+    client.set_pool(pool, retention=stricter)
+    wait_until_left(left)
