@@ -9,7 +9,8 @@
 #include "core/versions/ties.h"
 #include "core/versions/versions__.h"
 
-#define ORDER_STEPS_MAX 32u /* kept versions among which a read looks for one that is in order */
+#define ORDER_STEPS_MAX 32u                   /* kept versions among which a read looks for one that is in order */
+#define REIMPORT_NS     UINT64_C(60000000000) /* a live writer's object times are not this far before a removal */
 
 /* One of the runs that are merged, and where it stands. */
 struct run {
@@ -26,6 +27,7 @@ struct walk {
     uint64_t gone_until;             /* retention may have dropped versions with object times up to this one; 0: none */
     uint64_t indexed_from;           /* the first version that the index may hold */
     uint64_t floor;                  /* the caller has no use for versions before this object time */
+    bool reimported;                 /* the versions before `first` do not count */
     bool forward;
     bool delayed; /* walks the index of delayed versions alone */
     /* Of a read at one time: its runs may stop at a version that is not there. `search` NULL: steps are not limited. */
@@ -211,13 +213,17 @@ static enum sluice_status narrow_gone(struct walk *self)
         if (number == self->first && is_new_key(self, &version))
             self->gone_until = versions__purged_until(self->versions);
         version_release(&version);
+        self->reimported = version_is_reimported(flags);
+        if (self->reimported)
+            self->gone_until = 0;
         if (time > self->gone_until)
             break;
         /* Versions before the index are in order by themselves. */
         bool plain = (flags & (VERSION_OBJECT_TIME | VERSION_RESTORED)) == 0 && self->versions->retention.ahead == 0;
         if (plain || version_is_in_order(flags)) {
             self->gone_until = (flags & VERSION_TIED) != 0 ? time : time - 1;
-            break;
+            if (number > self->first || (flags & VERSION_TOMBSTONE) == 0) /* a reimport follows a purge's tombstone */
+                break;
         }
     }
     return SLUICE_OK;
@@ -331,7 +337,8 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
     if (status == SLUICE_NOT_FOUND && time < versions__purged_until(self))
         status = SLUICE_GONE;
     /* One that has gone may have stood between this one and the time. */
-    if (status == SLUICE_OK && walk.first > 1 && (current == NULL || current->at.time < walk.gone_until))
+    if (status == SLUICE_OK && walk.first > 1 && !walk.reimported &&
+        (current == NULL || current->at.time < walk.gone_until))
         status = SLUICE_GONE;
     if (status == SLUICE_OK && current == NULL)
         status = SLUICE_NOT_FOUND;
@@ -364,10 +371,28 @@ static enum sluice_status highest_time(struct versions *self, struct slice key, 
     return walk_close(&walk, status);
 }
 
+/* A shard cannot tell a new key from one that retention has removed altogether, so this also holds for a first import.
+ */
+static bool is_reimport(const struct versions *self, const struct version *latest, const struct version *next)
+{
+    uint64_t removed = latest->version == 0 ? self->retention.purged_time : 0;
+    if ((latest->flags & VERSION_TOMBSTONE) != 0) {
+        const struct floor *floor = floors_find(self, (struct slice){next->key, next->key_size});
+        removed = floor != NULL && floor->mark.number == latest->version ? latest->time : 0;
+    }
+    return removed > REIMPORT_NS && next->object_time < removed - REIMPORT_NS &&
+           (next->flags & (VERSION_OBJECT_TIME | VERSION_LATE | VERSION_RESTORED | VERSION_TOMBSTONE)) ==
+               VERSION_OBJECT_TIME;
+}
+
 enum sluice_status versions_mark_order(struct versions *self, const struct version *latest, struct version *next)
 {
     uint64_t highest = latest->object_time;
     enum sluice_status status = SLUICE_OK;
+    if (is_reimport(self, latest, next)) {
+        next->flags |= VERSION_REIMPORTED;
+        return SLUICE_OK;
+    }
     if ((next->flags & (VERSION_OBJECT_TIME | VERSION_LATE)) != VERSION_OBJECT_TIME || next->object_time < highest)
         return SLUICE_OK;
     if (latest->version == 0 && next->version > 1 && (next->flags & VERSION_RESTORED) != 0)

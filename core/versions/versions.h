@@ -33,6 +33,9 @@ struct store;
  * one may have the same. This still bounds those versions after retention has removed them. */
 #define VERSION_IN_ORDER 4u
 #define VERSION_TIED     32768u
+/* From cluster level 5, VERSION_TIED without VERSION_IN_ORDER: the key was purged or removed altogether, and this
+ * version begins to write its past again. Reads by object time no longer take the removed versions into account. */
+#define VERSION_REIMPORTED VERSION_TIED
 /* From cluster level 5, both bits: a lambda's result that is late only because its pipeline lagged. Such versions have
  * a second index by object time, which windows read. */
 #define VERSION_DELAYED (VERSION_LATE | VERSION_IN_ORDER)
@@ -52,6 +55,11 @@ static inline uint32_t version_ahead_class(uint32_t flags)
 static inline bool version_is_in_order(uint32_t flags)
 {
     return (flags & VERSION_DELAYED) == VERSION_IN_ORDER;
+}
+
+static inline bool version_is_reimported(uint32_t flags)
+{
+    return (flags & (VERSION_TIED | VERSION_IN_ORDER)) == VERSION_REIMPORTED;
 }
 
 static inline bool version_is_delayed(uint32_t flags)
@@ -262,7 +270,8 @@ enum sluice_status versions_history(struct versions *self, struct slice key, con
  * each version that came since and belongs before `time`. */
 enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                            bool with_value, struct version *out) SLUICE_MUST_CHECK;
-/* Adds VERSION_IN_ORDER and VERSION_TIED to a version that is about to follow `latest` (number 0: there is none). */
+/* Adds VERSION_IN_ORDER, VERSION_TIED or VERSION_REIMPORTED to a version that is about to follow `latest` (number 0:
+ * there is none). */
 enum sluice_status versions_mark_order(struct versions *self, const struct version *latest,
                                        struct version *next) SLUICE_MUST_CHECK;
 /* Lets the reads by object time with a `known` that follow stop and go on later. Such a read answers AGAIN once it has
