@@ -550,7 +550,8 @@ int http_call(const struct cli_common *common, struct http_request *request, str
         result = complain_request(common, request);
     else if (code != CURLE_OK)
         result = complain_transfer(common, code);
-    else if (answer->status == request->quiet[0] || answer->status == request->quiet[1])
+    else if (answer->status == request->quiet[0] || answer->status == request->quiet[1] ||
+             answer->status == request->quiet[2])
         result = CLI_ERROR;
     else if (!good(answer) && answer->status != 304)
         result = complain_status(common, request, answer);

@@ -38,7 +38,7 @@ struct http_request {
     bool repeatable;       /* may be sent again where nobody knows whether it was applied */
     bool resumes;          /* a part of a long transfer: it also waits for a gateway that refuses connections */
     long silence_s;        /* so long no byte may come; 0: a little more than the timeout */
-    long quiet[2];         /* statuses that the caller handles, which get no complaint; 0: none */
+    long quiet[3];         /* statuses that the caller handles, which get no complaint; 0: none */
     http_sink sink;        /* NULL: the body is kept in the answer */
     /* Or NULL. Told how much of both bodies has moved, at least once a second; false ends the transfer. */
     bool (*moved)(void *arg, uint64_t sent, uint64_t received);

@@ -195,6 +195,9 @@ int cli_aggregate(int argc, char **argv)
                      self.count > 0        ? ""
                      : self.member == NULL ? "; for JSON objects, give --member"
                                            : "; check the spelling of --member");
+    if (code == CLI_OK && self.count + self.skipped == 0)
+        cli_complain(&self.common,
+                     "no readings in this range; imported ones need --clock object, by which late ones do not count");
     json_decref(page);
     json_decref(self.incomplete);
     return code;

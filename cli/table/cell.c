@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "protocol/json_members.h"
 
@@ -41,8 +42,11 @@ static bool copy_whole_part(const char **text, char mark, char **out)
         *(*out)++ = '0';
         return start[0] == mark && isdigit((unsigned char)start[1]);
     }
-    if (start[0] == '0')
-        return first == 1;
+    if (start[0] == '0') { /* 007 is a name, but 09.5 a padded number */
+        const size_t zeros = MIN(strspn(start, "0"), first - 1);
+        *out = mempcpy(*out - first, start + zeros, first - zeros);
+        return first == 1 || (**text == mark && isdigit((unsigned char)(*text)[1]));
+    }
     for (; first <= 3 && skip_group_separator(text, mark); groups++)
         if (copy_digits(text, out) != 3)
             return false;

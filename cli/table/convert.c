@@ -1,5 +1,6 @@
 #include "cli/table/convert.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -136,6 +137,11 @@ static const char *read_time(struct conversion *self, uint64_t *out)
     const char *text = conversion__time_text(self), *why = date_read(text, &self->dates, &date);
     if (text[0] == '\0')
         return "the row has no time";
+    if (why == NULL && date.year_guessed && !self->warned_of_year) {
+        (void)table_complain(&self->table, self->table.line,
+                             "warning: \"%s\" is read with the year last; give --date-order if that is wrong", text);
+        self->warned_of_year = true;
+    }
     if (why == NULL && date.local)
         why = apply_zone(self, &date.ns);
     if (why == NULL && (date.ns == 0 || date.ns > INT64_MAX))
@@ -159,7 +165,14 @@ static bool append_cell(struct conversion *self, struct column *column)
         append_text(&self->record, json);
         return true;
     }
-    if (column->has_numbers && cell_is_missing(cell))
+    /* Whatever the other rows have, or a row would change when its file grows, and be stored twice. */
+    const bool missing = (column->roles & ROLE_TEXT) == 0 && cell_is_missing(cell);
+    if (missing && !column->has_numbers && !column->has_markers)
+        (void)table_complain(&self->table, self->table.line,
+                             "warning: cells such as \"%s\" count as empty; --text-column '%s' would keep them", cell,
+                             column->name);
+    column->has_markers |= missing;
+    if (missing)
         return false;
     if (column->has_numbers && !column->has_text)
         (void)table_complain(&self->table, self->table.line,
@@ -242,9 +255,22 @@ static bool is_decoration(struct conversion *self)
     return is_rule || is_total || (self->rows == 0 && self->ignored < 3 && !has_number);
 }
 
+/* Does the row name the time column and another one? Only a repetition of the header never gets here. */
+static bool is_other_header(const struct table *table)
+{
+    size_t times = 0, others = 0;
+    for (size_t i = 0; table->format == TABLE_CSV && i < table->row_size; i++)
+        for (size_t j = 0; isalpha((unsigned char)table->row[i]->cell[0]) && j < table->column_count; j++)
+            if (table__same_name(table->row[i]->cell, table->columns[j]->name))
+                ++*((table->columns[j]->roles & ROLE_TIME) != 0 ? &times : &others);
+    return times > 0 && others > 0;
+}
+
 static bool leave_out(struct conversion *self, const char *why)
 {
     const struct table *table = &self->table;
+    if (self->rows > 0 && is_other_header(table))
+        return table_complain(table, table->line, "the header changes here; split the file, and import each part");
     const bool decoration = is_decoration(self), option_helps = strstr(why, "give --") != NULL;
     const bool valid = strstr(why, "--date-order") != NULL || strstr(why, "--repeated-hour") != NULL;
     if (!decoration && (valid || !self->skip_invalid))

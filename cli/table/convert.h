@@ -25,7 +25,7 @@ struct conversion {
     const struct named_column *value; /* NULL: a row becomes an object */
     struct example day_first, month_first;
     uint64_t previous_ns;
-    bool warned_of_short_row;
+    bool warned_of_short_row, warned_of_year;
     json_t *repeated; /* by key: its latest time in an hour that occurs twice */
     struct bytes time, key, record, scratch;
     char problem[512];

@@ -184,8 +184,10 @@ static const char *read_fields(const char *text, enum date_order given, struct d
     const int month = fields.month != 0 ? fields.month : numbers[order != DATE_MDY];
     const int day = order == DATE_YMD ? last : numbers[order == DATE_MDY && fields.month == 0];
     int year = order == DATE_YMD ? numbers[0] : last;
-    if (fields.digits[order == DATE_YMD ? 0 : fields.count - 1] <= 2)
+    if (fields.digits[order == DATE_YMD ? 0 : fields.count - 1] <= 2) {
         year += year < 70 ? 2000 : 1900;
+        out->year_guessed = given == DATE_UNKNOWN;
+    }
     const bool day_end = fields.hour == 24 && strpbrk(fields.minutes, "123456789") == NULL;
     char standard[2 * TEXT_BYTES_MAX];
     (void)snprintf(standard, sizeof(standard), "%04d-%02d-%02dT%02d%s", year, month, day, day_end ? 0 : fields.hour,

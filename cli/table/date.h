@@ -15,7 +15,8 @@ struct date_format {
 
 struct date {
     uint64_t ns;
-    bool local; /* it names no zone, and `ns` reads it as UTC */
+    bool local;        /* it names no zone, and `ns` reads it as UTC */
+    bool year_guessed; /* no field has four digits, and no order was given */
 };
 
 /* Returns NULL, or a static message that says what is wrong and which option helps. */

@@ -24,11 +24,13 @@ struct exporter {
     FILE *lines;
     struct bytes pending, value, row, scratch;
     uint64_t versions, deletes;
+    json_t *numbers; /* by key, its last version; NULL while no pool has lost any */
+    bool stopped;    /* by take_line */
 };
 
 /* The members of a line of history, as JSON. */
 struct version_line {
-    struct json_text key, time, data, deleted;
+    struct json_text key, number, time, data, deleted, gap;
 };
 
 enum {
@@ -132,6 +134,10 @@ static struct version_line split_line(struct json_text line)
             out.key = members.value;
         else if (starts_with(members.name, "\"object_time_ns\""))
             out.time = members.value;
+        else if (starts_with(members.name, "\"version\""))
+            out.number = members.value;
+        else if (starts_with(members.name, "\"gap\""))
+            out.gap = members.value;
         else if (starts_with(members.name, "\"data\""))
             out.data = members.value;
         else if (starts_with(members.name, "\"deleted\""))
@@ -185,12 +191,13 @@ static bool append_value(struct exporter *self, const struct version_line *versi
     const char *base64 = decode_string(version->data, &self->scratch).data;
     self->value.size = 0;
     if (base64 == NULL || !cli_base64_decode(base64, &self->value))
-        return refuse(self, version, "a version came without its value");
+        return refuse(self, version, "a value is corrupt on all replicas; leave it out with --from or --to");
     const char *text = cli_text(&self->value);
     const struct json_text value = {text, self->value.size};
     if (strlen(text) != value.size || !text_utf8_valid(text, value.size))
-        return refuse(self, version,
-                      "a value is neither JSON nor text; export other keys, or use sluice cp or sluice backup");
+        return refuse(
+            self, version,
+            "a value is compressed, or neither JSON nor text; export other keys, or use sluice cp or sluice backup");
     const bool is_json = json_text_is_valid(value);
     if (is_json && text[strspn(text, " \t\r\n")] == '{')
         return append_members(self, version, value);
@@ -209,15 +216,51 @@ static bool write_failed(const struct exporter *self)
     return false;
 }
 
-static bool take_version(struct exporter *self, struct json_text line)
+static bool overtaken(const struct exporter *self)
+{
+    cli_complain(&self->common,
+                 "%s: versions were removed during the export, which is incomplete; run it again, or "
+                 "relax the pool's retention first",
+                 self->source);
+    return false;
+}
+
+/* A pool with retention nearly always reports a gap. Only a hole in a key's numbers shows that rows are missing. */
+static bool follows(struct exporter *self, const struct version_line *version)
+{
+    if (self->numbers == NULL)
+        return true;
+    const json_int_t number = strtoll(version->number.data, NULL, 10);
+    const json_t *last = json_object_getn(self->numbers, version->key.data, version->key.size);
+    if (last != NULL && json_integer_value(last) + 1 != number)
+        return overtaken(self);
+    if (json_object_setn_new_nocheck(self->numbers, version->key.data, version->key.size, json_integer(number)) != 0)
+        cli_must_status(SLUICE_MEMORY);
+    return true;
+}
+
+static bool take_gap(struct exporter *self)
+{
+    if (self->numbers == NULL && self->versions > 0)
+        return overtaken(self);
+    if (self->numbers == NULL)
+        self->numbers = cli_must(json_object());
+    return true;
+}
+
+static bool take_line(struct exporter *self, struct json_text line)
 {
     const struct version_line version = split_line(line);
-    if (version.key.size == 0 || version.time.size == 0) {
+    if (version.gap.size > 0)
+        return take_gap(self);
+    if (version.key.size == 0 || version.number.size == 0 || version.time.size == 0) {
         cli_complain(&self->common, "expected a version from the gateway, but got: %.200s", line.data);
         return false;
     }
     const uint64_t time_ns = strtoull(version.time.data + 1, NULL, 10);
     self->versions++;
+    if (!follows(self, &version))
+        return false;
     if (time_ns < self->from_ns || time_ns > self->to_ns)
         return true;
     if (starts_with(version.deleted, "true")) {
@@ -247,7 +290,8 @@ static bool on_data(void *arg, const char *data, size_t size)
     for (const char *newline; (newline = memchr(data, '\n', (size_t)(end - data))) != NULL; data = newline + 1) {
         append_json(&self->pending, (struct json_text){data, (size_t)(newline - data)});
         const char *line = cli_text(&self->pending);
-        if (self->pending.size > 0 && !take_version(self, (struct json_text){line, self->pending.size}))
+        self->stopped = self->pending.size > 0 && !take_line(self, (struct json_text){line, self->pending.size});
+        if (self->stopped)
             return false;
         self->pending.size = 0;
     }
@@ -263,6 +307,7 @@ static int write_lines(struct exporter *self, FILE *out)
     if (is_prefix(self)) {
         append_text(&path, "/v1/history");
         cli_query(&path, "prefix", self->source);
+        cli_query(&path, "gaps", "true");
     } else {
         cli_key_path(&path, "/v1/history/", self->source);
     }
@@ -277,6 +322,8 @@ static int write_lines(struct exporter *self, FILE *out)
                      is_prefix(self) ? "" : "; a prefix ends with a slash");
         code = CLI_NOT_FOUND;
     }
+    if (code != CLI_OK && self->versions > 0 && !self->stopped)
+        cli_complain(&self->common, "the export is incomplete: the connection broke, or retention overtook it");
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
@@ -335,7 +382,12 @@ int cli_export(int argc, char **argv)
     cli_parse(&argp, argc, argv, &self);
     self.from_ns = time_or(self.from, 0);
     self.to_ns = time_or(self.to, UINT64_MAX);
+    if (self.from_ns > self.to_ns) {
+        cli_complain(&self.common, "--from is later than --to");
+        return CLI_USAGE;
+    }
     const int code = run(&self);
+    json_decref(self.numbers);
     bytes_free(&self.scratch);
     bytes_free(&self.row);
     bytes_free(&self.value);

@@ -8,6 +8,7 @@
 #include "cli/table/command.h"
 #include "cli/table/convert.h"
 #include "cli/table/input.h"
+#include "cli/table/keys.h"
 #include "cli/table/options.h"
 #include "cli/table/spool.h"
 #include "core/base/clock.h"
@@ -16,10 +17,11 @@ struct import {
     struct cli_common common;
     struct conversion conversion;
     struct spool spool;
+    struct import_keys keys;
     const char *encoding;
-    bool has_time, backfill, dry_run, quiet;
-    uint64_t stored, skipped;
-    uint64_t shown_ns; /* when progress was last shown */
+    bool has_time, backfill, store_removed, dry_run, quiet;
+    uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
+    uint64_t shown_ns;                 /* when progress was last shown */
 };
 
 enum {
@@ -37,6 +39,7 @@ enum {
     OPTION_ENCODING,
     OPTION_SKIP_INVALID,
     OPTION_BACKFILL,
+    OPTION_STORE_REMOVED,
     OPTION_DRY_RUN,
 };
 
@@ -58,6 +61,7 @@ static const struct argp_option options[] = {
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
     {"backfill", OPTION_BACKFILL, NULL, 0,
      "Store times that the pool's lateness does not allow. This changes final results, and needs the admin role", 4},
+    {"store-removed", OPTION_STORE_REMOVED, NULL, 0, "Store rows again that retention has removed", 4},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Print the records, and store nothing", 4},
     {"quiet", 'q', NULL, 0, "Show no progress", 4},
     {0},
@@ -122,6 +126,9 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
     case OPTION_BACKFILL:
         self->backfill = true;
         break;
+    case OPTION_STORE_REMOVED:
+        self->store_removed = true;
+        break;
     case OPTION_DRY_RUN:
         self->dry_run = self->quiet = true;
         break;
@@ -164,11 +171,17 @@ static bool on_record(void *arg, struct json_text record, uint64_t time_ns)
     struct import *self = arg;
     if (self->conversion.rows % 16384 == 0)
         show_progress(self);
-    return spool_add(&self->spool, record, time_ns);
+    return import_keys_add_row(&self->keys, cli_text(&self->conversion.key), time_ns) == CLI_OK &&
+           spool_add(&self->spool, record, time_ns);
 }
 
-static int send_body(struct import *self, const struct bytes *body)
+static int send_body(struct import *self, struct bytes *body)
 {
+    const uint64_t removed = import_keys_drop_removed(&self->keys, body);
+    self->removed += removed;
+    self->skipped += removed;
+    if (body->size == 0)
+        return CLI_OK;
     struct http_answer answer = {0};
     struct http_request request = {.method = "POST",
                                    .path = self->backfill ? "/v1/bulk?backfill=true" : "/v1/bulk",
@@ -192,7 +205,8 @@ static int send_body(struct import *self, const struct bytes *body)
 static int send_all(struct import *self)
 {
     /* A key's latest version should be its newest reading, also if the file begins with that. */
-    const bool reversed = self->conversion.falls > 2 * self->conversion.rises;
+    const bool reversed = self->keys.rises + self->keys.falls > 0 ? self->keys.falls > 2 * self->keys.rises
+                                                                  : self->conversion.falls > 2 * self->conversion.rises;
     struct bytes body = {0};
     int code = CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < spool_count(&self->spool); i++) {
@@ -211,8 +225,15 @@ static int send_all(struct import *self)
 static void report(const struct import *self, int code)
 {
     const uint64_t rows = self->conversion.rows, ignored = self->conversion.ignored;
+    if (self->removed > 0)
+        cli_complain(&self->common,
+                     "skipped %" PRIu64
+                     " rows that precede the history which their keys still have; --store-removed stores them",
+                     self->removed);
     if (code != CLI_OK)
-        cli_complain(&self->common, "stopped after %" PRIu64 " of %" PRIu64 " rows; another run skips what is stored",
+        cli_complain(&self->common,
+                     "stopped in the request that follows %" PRIu64 " of %" PRIu64
+                     " rows; another run skips what is stored",
                      self->stored + self->skipped, rows);
     else if (self->common.json)
         (void)printf("{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"ignored\":%" PRIu64 "}\n", self->stored,
@@ -225,9 +246,16 @@ static void report(const struct import *self, int code)
 static int run(struct import *self)
 {
     self->spool = (struct spool){.common = &self->common, .file = scratch_create(&self->common)};
-    if (self->spool.file == NULL || !conversion_survey(&self->conversion) || !conversion_run(&self->conversion))
+    self->keys.common = &self->common;
+    if (self->spool.file == NULL || !conversion_survey(&self->conversion))
         return CLI_ERROR;
-    const int code = send_all(self);
+    int code =
+        self->dry_run || self->store_removed ? CLI_OK : import_keys_begin(&self->keys, self->conversion.key_parts);
+    if (code != CLI_OK)
+        return code;
+    if (!conversion_run(&self->conversion))
+        return CLI_ERROR;
+    code = send_all(self);
     if (!self->dry_run)
         report(self, code);
     return code;
@@ -259,6 +287,7 @@ int cli_import(int argc, char **argv)
     if (table->file != NULL)
         (void)fclose(table->file);
     spool_deinit(&self.spool);
+    import_keys_deinit(&self.keys);
     conversion_deinit(&self.conversion);
     return code;
 }

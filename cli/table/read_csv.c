@@ -1,9 +1,12 @@
 /* Rows from CSV. The header is the first row that has the named columns under one of the usual delimiters. */
 #include <csv.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/table/date.h"
 #include "cli/table/table.h"
+#include "core/base/clock.h"
 
 #define HEADER_LINE_MAX 200
 
@@ -102,12 +105,17 @@ static bool has_name(const struct bytes *cells, size_t count, const char *name)
     return false;
 }
 
-/* Such as "Date;2024-03-01" above the table. */
+/* Such as "Date;2024-03-01" above the table. A column can be named like a serial number or a channel, though. */
 static bool is_title(const struct reader *self)
 {
     const char *second = self->count > 1 ? next_cell(first_cell(&self->cells)) : "";
     const size_t size = strspn(second, "0123456789-/.:");
-    return size >= 8 || memchr(second, ':', size) != NULL;
+    size_t fields = 0;
+    for (size_t i = 0; i < size; i++)
+        fields += isdigit((unsigned char)second[i]) && !isdigit((unsigned char)second[i + 1]);
+    struct date date;
+    return (fields >= 3 && size >= 8) || (fields >= 2 && memchr(second, ':', size) != NULL) ||
+           date_read(second, &(struct date_format){.now_ns = clock_realtime_ns()}, &date) == NULL;
 }
 
 static bool consider_header(struct reader *self)

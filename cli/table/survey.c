@@ -55,6 +55,20 @@ static bool decide_date_order(struct conversion *self)
                           day->text, month->text, month->line);
 }
 
+/* Another column's mark can make the numbers a thousand times larger. Semicolons suggest decimal commas. */
+static void borrow_mark(const struct table *table, struct column *column, char usual)
+{
+    const bool thousands = strchr(column->ambiguous.text, usual) == NULL;
+    if (thousands && usual == '.' && table->delimiter == ';')
+        return;
+    column->decimal_mark = usual;
+    if (thousands)
+        (void)table_complain(
+            table, column->ambiguous.line,
+            "warning: \"%s\" in the column \"%s\" is read as thousands, because other columns have a decimal %s",
+            column->ambiguous.text, column->name, usual == '.' ? "point" : "comma");
+}
+
 /* `usual`: the mark of the other columns; 0 if they show none, or both. */
 static bool decide_mark(const struct table *table, struct column *column, char usual)
 {
@@ -69,8 +83,8 @@ static bool decide_mark(const struct table *table, struct column *column, char u
         column->decimal_mark = ',';
     else if (point->line != 0 || ambiguous->line == 0 || (plain && usual != ','))
         column->decimal_mark = '.';
-    else if (!plain)
-        column->decimal_mark = usual;
+    else if (!plain && usual != '\0')
+        borrow_mark(table, column, usual);
     return column->decimal_mark != '\0' ||
            table_complain(
                table, ambiguous->line,

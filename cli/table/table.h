@@ -26,7 +26,7 @@ struct column {
     const char *cell;
     /* What the survey has found. */
     struct example point, comma, ambiguous;
-    bool has_numbers, has_text;
+    bool has_numbers, has_text, has_markers;
     char decimal_mark;
 };
 

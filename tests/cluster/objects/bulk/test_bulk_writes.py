@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import random
+import re
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -133,6 +134,10 @@ def test_a_frame_becomes_objects_and_a_series_numbers(cluster, client):
     assert [json.loads(client.get("frame/1", event_time=START + n).value) for n in (0, 1)] == [{"t": 1.5, "n": 2**60}, {"n": 3}]
     client.put_many(frame.set_index("at")["t"], "series")
     assert values(cluster, "series") == [1.5, None]
+    client.put_many(frame.set_index("at")["n"][::-1], "falling")
+    assert values(cluster, "falling") == [2**60, 3]
+    with pytest.raises(ValueError, match="none to store"):
+        client.put_many(frame.set_index("at")["n"], "named/{n}")
     with pytest.raises(ValueError, match="time zone"):
         client.put_many(frame.set_index("at").tz_localize(None), "naive")
 
@@ -154,6 +159,16 @@ def test_an_import_that_a_quota_stopped_continues(cluster, tmp_path):
     cluster.cli("quota", "rm", "tight")
     cluster.cli(*command)
     assert values(cluster, "tight/0") == list(range(3000))
+
+
+def test_an_error_names_the_key_with_which_a_retry_stores_nothing_twice(cluster, client):
+    cluster.cli("quota", "put", "untimed", "--bytes", "5000")
+    records = [("untimed/a", n) for n in range(100)]
+    with pytest.raises(sluice.QuotaExceeded) as refusal:
+        client.put_many(records)
+    cluster.cli("quota", "rm", "untimed")
+    client.put_many(records, idempotency_key=re.search(r"idempotency_key='(\w+)'", str(refusal.getrepr()))[1])
+    assert values(cluster, "untimed/a") == list(range(100))
 
 
 @pytest.mark.parametrize("options", [("--format", "csv"), ("--decimal", "comma"), ("--format", "jsonl")], ids=lambda options: options[1])

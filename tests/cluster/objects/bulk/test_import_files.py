@@ -1,5 +1,6 @@
 """What `sluice import` makes of a file. --dry-run needs no store."""
 
+import itertools
 import json
 from datetime import datetime
 
@@ -64,6 +65,8 @@ REFUSALS = {
     "--repeated-hour": (dated("2024-10-27 01:30", "2024-10-27 02:30"), *BERLIN),
     "skip that time": (dated("2024-03-31 01:30", "2024-03-31 02:30"), *BERLIN),
     "--time-unit": (dated("45352", "45364"),),
+    'in the column "temp" is ambiguous': (SEMICOLONS.replace("1234.5", "3,301").replace("grün", "2.1"),),
+    "line 3: the header changes here": (CLEAN.replace("grün\n", "grün\ntime,sensor,note,temp\n"), "--skip-invalid"),
     "decimals or thousands; give --decimal": (SEMICOLONS.replace("1234.5", "1,234"),),
     "--encoding": (CLEAN.encode("cp1252"),),
     "line 2: a quotation mark": (CLEAN.replace("grün", '"open').replace("007", '"shut"'),),
@@ -90,8 +93,35 @@ def test_the_order_of_rows_resolves_the_hour_that_occurs_twice():
 
 
 def test_cells_keep_their_meaning():
-    cells = {"9007199254740993": 9007199254740993, "+.5": 0.5, "1E-3": 0.001, "TRUE": True, "NaN": None, "": None,
+    cells = {"9007199254740993": 9007199254740993, "+.5": 0.5, "09.5": 9.5, "-003.50": -3.5, "00.5": 0.5, "09": "09", "1E-3": 0.001, "TRUE": True, "NaN": None, "": None,
              "192.168.100.200": "192.168.100.200", "1e999": "1e999", '"a ""b""\nc"': 'a "b"\nc'}
     content = "time,sensor,v\n" + "".join(f"1709272800,a,{cell}\n" for cell in cells)
     assert [value for _, _, value in records(content, "--value-column", "v")] == list(cells.values())
     assert records(CLEAN, "--text-column", "temp")[1][2]["temp"] == "-2"
+
+
+def test_a_row_does_not_change_when_its_file_grows():
+    first = "time,sensor,rh\n1709272800,a,N/A\n"
+    assert records(first) == records(first + "1709272801,a,55\n")[:1] == [("barn/a", 1709272800, {})]
+    assert "--text-column 'rh'" in dry_run(first).stderr
+    assert records(first, "--text-column", "rh")[0][2] == {"rh": "N/A"}
+
+
+@pytest.mark.parametrize(("content", "value", "warning"), [
+    ("time;sensor;t;v\n1709272800;a;1,5;3.301\n", {"t": 1.5, "v": 3301}, "is read as thousands"),
+    ("time;sensor;v\n01.03.24 06:00Z;a;1\n", {"v": 1}, "with the year last"),
+], ids=["thousands", "year"])
+def test_a_guess_gets_a_warning(content, value, warning):
+    assert records(content) == [("barn/a", 1709272800, value)]
+    assert warning in dry_run(content).stderr
+
+
+@pytest.mark.parametrize("name", ["28-000005e2fdc3", "20419876", "1:Temp"])
+def test_a_column_may_be_named_like_a_serial_number(name):
+    assert records(f"time,{name},sensor\n1709272800,5,a\n") == [("barn/a", 1709272800, {name: 5})]
+
+
+@pytest.mark.parametrize("rows", [("61a", "62b", "01a", "02b"), ("04a", "03b", "02c", "64a", "63b", "62c")], ids=["falling", "rising"])
+def test_each_key_ends_with_its_newest_row(rows):
+    found = records("time,sensor\n" + "".join(f"17092728{row[:2]},{row[2]}\n" for row in rows))
+    assert all(earlier[1] < later[1] for earlier, later in itertools.combinations(found, 2) if earlier[0] == later[0])

@@ -1,0 +1,23 @@
+/* What an import knows about each key of its file: the direction of its rows, and which of them the store has had and
+ * removed. Storing those again would make old readings the latest versions, and let retention drop the newest. */
+#ifndef CLI_TABLE_KEYS_H
+#define CLI_TABLE_KEYS_H
+
+#include "cli/table/cell.h"
+
+struct import_keys {
+    const struct cli_common *common;
+    bool asks_store;       /* false: no row counts as removed */
+    uint64_t rises, falls; /* of the time from one row of a key to its next */
+    bool has_removed;
+    struct import_key *table;
+};
+
+/* Clears `asks_store` if the store has no key below `prefix`. These two return an exit code. */
+int import_keys_begin(struct import_keys *self, const char *prefix);
+int import_keys_add_row(struct import_keys *self, const char *key, uint64_t time_ns);
+/* After the last row: takes the removed rows out of a body of records, and returns their number. */
+uint64_t import_keys_drop_removed(const struct import_keys *self, struct bytes *body);
+void import_keys_deinit(struct import_keys *self);
+
+#endif
