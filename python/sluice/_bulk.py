@@ -79,6 +79,8 @@ def put_many(transport: _http.Transport, records: Iterable[Record], backfill: bo
     except Exception as error:
         if isinstance(error, _errors.OutcomeUnknown):
             error.idempotency_key = identity
+        if idempotency_key is None:
+            _errors.add_note(error, f"A retry skips stored records without an event time only with idempotency_key={identity!r}.")
         if done := result.stored + result.skipped:
             _errors.add_note(error, f"The first {done} records are stored; a record number in this error counts from there.")
         raise
@@ -121,7 +123,11 @@ def _frame_records(frame: Any, key: str, time_column: str | None, bare: bool) ->
         raise ValueError(f"a row has no value for the key {key!r}")
     if frame.select_dtypes("floating").isin([math.inf, -math.inf]).any(axis=None):
         raise ValueError("JSON has no infinity; replace it with NaN to leave those cells out")
+    if bare and len(frame.columns) == len(used):
+        raise ValueError(f"the key {key!r} takes the Series' values, which leaves none to store")
     times = _event_times(frame, time_column)
+    if len(times) and times[0] > times[-1] and (times[1:] <= times[:-1]).all():  # the newest reading becomes the latest version
+        frame, times = frame.iloc[::-1], times[::-1]
     for start in range(0, len(frame), FRAME_ROWS):
         part = frame.iloc[start:start + FRAME_ROWS]
         for names, row, time in zip(_rows(part[named]), _rows(part.drop(columns=used)), times[start:start + FRAME_ROWS].tolist(), strict=True):

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _errors, _time
-from ._columns import FLOAT, MISSING, OBJECT, Column, Table
+from ._columns import FLOAT, MISSING, OBJECT, Column, Member, Table
 from ._frames import Frames, Identity, identity
 from ._objects import Object
 from ._rows import Packed, Rows
@@ -106,8 +106,9 @@ class Resampler:
         return known[1]
 
 
-def _number(frame: Any) -> float:
-    return float(frame) if type(frame) in (int, float) or (hasattr(frame, "dtype") and frame.dtype.kind in "fiu") else math.nan
+def _number(frame: Any, booleans: bool = False) -> float:
+    kind = frame.dtype.kind if hasattr(frame, "dtype") else {int: "i", float: "f", bool: "b"}.get(type(frame), "O")
+    return float(frame) if kind in "fiu" or (booleans and kind == "b") else math.nan
 
 
 def _numbers(tensor: Tensor) -> dict[str | None, Any]:
@@ -121,13 +122,14 @@ def _numbers(tensor: Tensor) -> dict[str | None, Any]:
                        for name, column in found.items()}
     if not columns:
         columns[None] = numpy.full(len(tensor), math.nan)
+        computed = not all(isinstance(step, Member) for step in tensor._steps)  # a condition counts as 0 or 1, but a stored `true` does not
         for row, frame in enumerate(tensor):
             if getattr(frame, "size", 1) != 1:
                 raise TypeError(f"resample takes numbers, but {tensor.key} has the shape {frame.shape}; select one with an index or with .map")
             for name, value in frame.items() if isinstance(frame, dict) else [(None, frame)]:
                 if name not in columns:
                     columns[name] = numpy.full(len(tensor), math.nan)
-                columns[name][row] = _number(value)
+                columns[name][row] = _number(value, computed)
     filled = {name: values for name, values in columns.items() if numpy.isfinite(values).any()}
     return filled if filled and None not in filled else {None: columns[None]}
 
