@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import bisect
 import contextlib
 import io
 import itertools
+import re
 import warnings
 from collections.abc import Iterator
 from fractions import Fraction
@@ -20,6 +22,7 @@ from . import _decoder, _groups, _hevc
 FORMATS = {**_groups.CODECS, "image/jpeg": "mjpeg"}
 TICKS = 90_000  # a second, as in RTP
 GAP_MAX_NS = 3600 * _time.SECOND  # a longer gap becomes a second, because a frame's duration has 31 bits
+H264_IDR = re.compile(b"\0\0\1[\x25\x45\x65]")
 
 
 def _is_video(version: Object) -> bool:
@@ -39,12 +42,31 @@ def _shown(source: Source, key: str, start: int | None, end: int | None) -> tupl
 def _with_references(source: Source, shown: list[Object]) -> list[Object]:
     """Those frames that can be decoded, and the frames that they need, in decode order."""
     known = {each.version: each for each in shown}
-    for edge in shown[0], max((each for each in shown if _groups.place(each).group == _groups.place(shown[-1]).group), key=lambda each: each.version):
+    # At both ends, frames outside the span lie between those inside it in decode order.
+    lasts = (max((each for each in shown if _groups.place(each).group == _groups.place(end).group), key=lambda each: each.version)
+             for end in (shown[0], shown[-1]))
+    for edge in shown[0], *lasts:
         with contextlib.suppress(LookupError):
             known.update((each.version, each) for each in _groups.Position().path(source, edge, known)[0])
     by_place = {_groups.place(known[version]): known[version] for version in sorted(known)}
     position = _groups.Position()
     return [by_place[place] for place in sorted(by_place) if position.advance(by_place[place])]
+
+
+def _retained(source: Source, frames: list[Object]) -> list[Object]:
+    """Listing a long recording takes seconds, in which retention can remove its first groups."""
+    starts = [i for i, each in enumerate(frames) if _groups.is_key(each) or not _groups.is_frame(each)]
+
+    def is_there(start: int) -> bool:
+        try:
+            return bool(list(source.load(frames[start:start + 1])))
+        except LookupError:
+            return False
+
+    if not starts or is_there(starts[0]):
+        return frames
+    position, first = _groups.Position(), [*starts, len(frames)][bisect.bisect_left(starts, True, key=is_there)]
+    return [each for each in frames[first:] if not _groups.is_frame(each) or position.advance(each)]
 
 
 def _select(source: Source, key: str, start: int | None, end: int | None) -> list[Object]:
@@ -53,7 +75,7 @@ def _select(source: Source, key: str, start: int | None, end: int | None) -> lis
         raise NotFound(f"{key} has no video frames in that span of event time")
     if other := next((each for each in shown if each.content_type != shown[0].content_type), None):
         raise ValueError(f"{key} changes to {other.content_type} at {_time.to_text(other.object_time_ns)}; a clip has only one codec")
-    frames = _with_references(source, shown) if shown and _groups.is_frame(shown[0]) else shown
+    frames = _retained(source, _with_references(source, shown) if shown and _groups.is_frame(shown[0]) else shown)
     times = {each.object_time_ns for each in shown}
     lost = times - {each.object_time_ns for each in frames}
     if lost == times:
@@ -84,8 +106,11 @@ def _values(source: Source, frames: list[Object]) -> Iterator[bytes]:
     for first, stop in itertools.pairwise(breaks):
         for frame in source.load(frames[first:stop]):
             data = bytes(content(frame))
-            after_gap = frame.content_type == "video/h265" and _groups.is_key(frame) and not _groups.follows(frame, previous)
-            yield _hevc.after_gap(data) if after_gap else data
+            after_gap = _groups.is_key(frame) and not _groups.follows(frame, previous)
+            if after_gap and previous is not None and frame.content_type == "video/h264" and not H264_IDR.search(data):
+                raise ValueError(f"{frame.key} resumes at {_time.to_text(frame.object_time_ns)} with an open group of H.264, which players "
+                                 "garble after a gap; make clips of the parts before and from then")
+            yield _hevc.after_gap(data) if after_gap and frame.content_type == "video/h265" else data
             previous = frame
 
 

@@ -80,7 +80,7 @@ def test_a_clip_has_the_frames_and_times_of_its_span(store, recorded, kind):
     whole = clip_of(store, key)
     assert rgb(whole) == pictures
     assert [each.time for each in whole] == pytest.approx([i / 25 for i in range(FRAMES)])
-    for first, last in (13, 25), (19, 19), (20, 29):
+    for first, last in (19, 19), (20, 29), *((first, 25) for first in range(10, 19)):
         found = [pictures.index(each) for each in rgb(clip_of(store, key, times[first], times[last]))]
         assert [i for i in found if i <= last] == list(range(first // 10 * 10, last + 1)) and found[-1] <= last + 3
 
@@ -103,6 +103,11 @@ def test_exactly_the_frames_that_depend_on_a_missing_one_are_gone(store, recorde
             else:
                 assert digests([camera[time]]) == [expected[time]]
                 whole.append(time)
+        resumed = [start for start in starts if start in kept][1:]
+        if kind == "h264-open" and any(missing & set(range(starts[starts.index(start) - 1], start)) for start in resumed):
+            with warnings.catch_warnings(action="ignore"), pytest.raises(ValueError, match="open group"):
+                clip_of(store, f"{key}/{trial}")
+            continue
         with warnings.catch_warnings(record=True, action="always") as warned:
             assert rgb(clip_of(store, f"{key}/{trial}")) == [expected[time] for time in sorted(whole)]
         assert any("incomplete" in str(each.message) for each in warned) == (len(whole) < len(kept))
@@ -168,6 +173,28 @@ def test_a_clip_fails_if_the_store_does_midway(store, recorded, tmp_path, monkey
     with pytest.raises(sluice.Unavailable):
         store.clip(key, tmp_path / "clip.mp4")
     assert not list(tmp_path.iterdir())
+
+
+def test_a_clip_starts_later_if_retention_passes_while_it_lists_frames(store, recorded, monkeypatch):
+    (key, frames, expected), load = recorded("h265"), store._source.load
+
+    def load_retained(versions):
+        if versions[0].version < frames[12].version:
+            raise sluice.Gone("no longer kept")
+        return load(versions)
+
+    monkeypatch.setattr(store._source, "load", load_retained)
+    with pytest.warns(RuntimeWarning, match="incomplete"):
+        assert rgb(clip_of(store, key)) == list(expected.values())[20:]
+
+
+@pytest.mark.deep
+def test_a_stream_does_not_get_the_color_range_of_another(store, key, tmp_path):
+    for name, options in ("full", ["-color_range", "pc"]), ("undeclared", []):
+        path = video.encode(tmp_path / f"{name}.mp4", "h264", 3, options=["-pix_fmt", "yuv420p10le", *options])
+        video.record(store, path, f"{key}/{name}")
+        expected = video.ffmpeg("-i", path, "-pix_fmt", "rgb24", "-f", "rawvideo", "-")
+        assert store.tensor(f"{key}/{name}").numpy().tobytes() == expected
 
 
 def test_fuzzed_h265_headers_are_edited_or_left_alone(recorded):
