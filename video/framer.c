@@ -37,6 +37,9 @@ static enum input_result open_parser(struct framer *self, const uint8_t *header,
     if (av_bsf_init(self->to_annex_b) < 0 || avcodec_parameters_to_context(self->parser_codec, converted) < 0)
         return input_refuse(self->input, "the video's header is corrupt");
     (void)parameter_sets_read(&self->sets, converted->extradata, (size_t)converted->extradata_size);
+    /* FFmpeg would put the header's sets behind a key frame's own, where they replace newer ones. */
+    if (self->sets.h265)
+        converted->extradata_size = 0;
     return INPUT_OK;
 }
 

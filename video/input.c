@@ -40,7 +40,8 @@ static enum input_result explain(struct input *self, int code)
 {
     const enum source_kind kind = self->options->kind;
     if (kind == SOURCE_FILE)
-        return input_refuse(self, "cannot read the source as a video file: %s", av_err2str(code));
+        return input_refuse(self, "cannot read the source as a video file: %s%s", av_err2str(code),
+                            code == AVERROR(ENOENT) ? "; a camera's address begins with rtsp:// or http://" : "");
     if (code == AVERROR_HTTP_UNAUTHORIZED || code == AVERROR_HTTP_FORBIDDEN)
         return input_refuse(self, "the camera refused the user name or password");
     if (code == AVERROR_HTTP_NOT_FOUND)

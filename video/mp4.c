@@ -53,10 +53,16 @@ static bool begin(struct mp4 *self, struct frame *first)
 
 static bool resume(struct mp4 *self, const struct frame *key)
 {
-    if (key->format.codec != self->muxer->streams[0]->codecpar->codec_id) {
+    const char *why = NULL;
+    if (key->format.codec != self->muxer->streams[0]->codecpar->codec_id)
+        why = "the codec changes";
+    else if (key->gap != NULL && key->format.codec == AV_CODEC_ID_H264 &&
+             !h264_is_idr(key->data->data, key->data->size))
+        why = "an open group of H.264, which players garble after a gap, resumes the recording";
+    if (why != NULL) {
         char time[CLOCK_TEXT_BYTES];
         clock_format_rfc3339((uint64_t)key->time_ns, time);
-        cli_complain(self->common, "the codec changes at %s; export the parts before and from then separately", time);
+        cli_complain(self->common, "%s at %s; export the parts before and from then separately", why, time);
         return false;
     }
     const int64_t pause_ns = key->time_ns - self->last_ns;

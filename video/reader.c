@@ -117,6 +117,9 @@ static void read_until_stopped(struct reader *self)
             result = read_frames(self, &input);
         input_close(&input);
         const bool was_connected = atomic_exchange(&camera->connected, false);
+        const bool imports = options->kind == SOURCE_FILE && !options->realtime && !options->loop;
+        if (imports && camera->stopping && result != INPUT_END && !camera->failed)
+            camera_refused(camera, false, options->key, "stopped before the end of the file");
         if (camera->stopping || (result == INPUT_END && !options->loop))
             return;
         self->gap = result == INPUT_END ? "start" : "camera";

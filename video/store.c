@@ -8,6 +8,9 @@
 #define PAUSE_NS_MIN (50 * NS_PER_MS)
 #define PAUSE_NS_MAX NS_PER_S
 #define RIVAL_NS     (2 * NS_PER_S)
+#define RECOVERED_NS (10 * NS_PER_S) /* a filling disk accepts a write now and then */
+
+static _Atomic uint64_t failed_ns; /* when a request last had to wait; 0: the store has recovered since */
 
 struct call {
     struct camera *camera;
@@ -63,13 +66,16 @@ static bool send_call(struct call *self)
         done = code == CURLE_OK && self->answer.status / 100 == 2;
         if (done || *self->interrupt || !explain(self, code))
             break;
-        if (repeat_is_new(clock_monotonic_ns(), "store %d %ld", code, self->answer.status))
+        const bool begins = atomic_exchange(&failed_ns, clock_monotonic_ns()) == 0;
+        if (repeat_is_new(clock_monotonic_ns(), "store %d %ld", code, self->answer.status) || begins)
             LOG_WARN(CAMERA_LOG, "waiting for the store at %s: %s", common->url, self->error);
         self->camera->store_waiting += pause_ns == 0;
         pause_ns = FFMIN(FFMAX(2 * pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
     }
     self->camera->store_waiting -= pause_ns > 0;
-    if (done && pause_ns > 0 && repeat_is_new(clock_monotonic_ns(), "the store is back"))
+    uint64_t failed = failed_ns;
+    if (done && failed != 0 && clock_monotonic_ns() - failed > RECOVERED_NS &&
+        atomic_compare_exchange_strong(&failed_ns, &failed, 0))
         LOG_INFO(CAMERA_LOG, "the store is available again");
     return done;
 }

@@ -64,7 +64,8 @@ static char not_a_commit_time[TIMESTAMP_ERROR_BYTES]; /* an error, unless a late
 static void set_url(const struct argp_state *state, struct cli_common *common, const char *url)
 {
     if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
-        argp_error(state, "expected the store's URL, such as %s; got: %s", DEFAULT_URL, url);
+        argp_error(state, "expected the store's URL, such as %s; got: %s", DEFAULT_URL,
+                   strchr(url, '@') != NULL ? "an address with credentials" : url);
     size_t length = strlen(url);
     while (length > 0 && url[length - 1] == '/')
         length--;

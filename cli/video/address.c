@@ -45,6 +45,14 @@ const char *camera_address_kind(const char *source, enum source_kind *out)
     return path == authority || path[-1] == '@' ? "the address has no host" : NULL;
 }
 
+enum address_credentials camera_address_credentials(const char *source)
+{
+    const char *authority = strstr(source, "://") + 3, *sign = memrchr(authority, '@', strcspn(authority, "/?#"));
+    if (sign == NULL)
+        return ADDRESS_ANONYMOUS;
+    return memchr(authority, ':', (size_t)(sign - authority)) != NULL ? ADDRESS_PASSWORD : ADDRESS_USER;
+}
+
 const char *camera_address_url(const char *source, const char *username, const char *password, struct bytes *out)
 {
     const char *authority = strstr(source, "://") + 3;

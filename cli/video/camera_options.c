@@ -10,7 +10,7 @@
 #define MEMBER(name) OPTION_MEMBER(struct camera_options, name)
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-enum { KEY_CHECK = 256, KEY_START, KEY_FIRST_ROW };
+enum { KEY_CHECK = 256, KEY_START, KEY_PASSWORD, KEY_SOURCE, KEY_FIRST_ROW };
 
 static bool refuse(const char *why, char error[OPTION_ERROR_BYTES])
 {
@@ -82,6 +82,26 @@ static bool set(const struct option_row *row, void *settings, const char *text, 
     return option_set(row, strcmp(row->name, "metrics") == 0 ? settings : camera, text, error);
 }
 
+/* The command line wins over the file, except over a camera's own section. */
+static bool set_from_file(const struct option_row *row, void *settings, const char *text,
+                          char error[OPTION_ERROR_BYTES])
+{
+    const struct cameras_options *self = settings;
+    const bool shared = self->count == 0 || strcmp(row->name, "metrics") == 0;
+    return (shared && (self->given >> (row - table) & 1) != 0) || set(row, settings, text, error);
+}
+
+/* So do the credentials in a camera's address over those for all cameras. */
+static void keep_own_credentials(const struct cameras_options *self, struct camera_options *camera)
+{
+    const bool remote = camera->kind == SOURCE_RTSP || camera->kind == SOURCE_HTTP;
+    const enum address_credentials own = remote ? camera_address_credentials(camera->source) : ADDRESS_ANONYMOUS;
+    if (own != ADDRESS_ANONYMOUS && camera->username == self->defaults.username)
+        camera->username = NULL;
+    if (own == ADDRESS_PASSWORD && camera->password_file == self->defaults.password_file)
+        camera->password_file = NULL;
+}
+
 static bool add_camera(void *settings, const char *key, char error[OPTION_ERROR_BYTES])
 {
     struct cameras_options *self = settings;
@@ -114,9 +134,11 @@ static const char *check_camera(const struct cameras_options *self, const struct
 
 static bool finish(struct cameras_options *self, unsigned arguments, char error[OPTION_ERROR_BYTES])
 {
-    const struct option_reader reader = {.table = table, .settings = self, .set = set, .section = add_camera};
+    const struct option_reader reader = {.table = table, .settings = self, .set = set_from_file, .section = add_camera};
     if (arguments != (self->config != NULL ? 0 : 2))
         return refuse("expected either SOURCE and KEY, or --config FILE", error);
+    if (self->config != NULL && strstr(self->config, "://") != NULL)
+        return refuse("--config takes a file; a camera's address is the first argument", error);
     if (self->config != NULL && !option_read_file(&reader, self->config, error))
         return false;
     for (size_t i = 0; i < self->count; i++) {
@@ -125,6 +147,8 @@ static bool finish(struct cameras_options *self, unsigned arguments, char error[
             (void)snprintf(error, OPTION_ERROR_BYTES, "%.800s: %s", self->cameras[i].key, why);
             return false;
         }
+        if (self->config != NULL)
+            keep_own_credentials(self, &self->cameras[i]);
     }
     return self->count > 0 || refuse("the file has no camera; add a section such as [cams/gate], with a source", error);
 }
@@ -148,6 +172,10 @@ static error_t parse(int key, char *text, struct argp_state *state)
         self->check_only = true;
     } else if (key == KEY_START) {
         cli_store_time(state, text, self->start);
+    } else if (key == KEY_PASSWORD) {
+        valid = refuse("a password belongs in the address, or in the file of --password-file", error);
+    } else if (key == KEY_SOURCE) {
+        valid = refuse("there is no option --source; the source is the first argument", error);
     } else if (key == ARGP_KEY_ARG) {
         valid = state->arg_num == 0 ? set(&table[0], self, text, error) : add_camera(self, text, error);
         hide_address(text);
@@ -155,6 +183,7 @@ static error_t parse(int key, char *text, struct argp_state *state)
         valid = finish(self, state->arg_num, error);
     } else if (key > KEY_FIRST_ROW && key < KEY_FIRST_ROW + (int)COUNT(table)) {
         valid = set(&table[key - KEY_FIRST_ROW], self, text != NULL ? text : "yes", error);
+        self->given |= 1U << (key - KEY_FIRST_ROW);
     } else {
         return ARGP_ERR_UNKNOWN;
     }
@@ -169,13 +198,16 @@ static error_t parse(int key, char *text, struct argp_state *state)
 
 void cameras_options_parse(int argc, char **argv, struct cameras_options *out)
 {
-    struct argp_option options[3 + COUNT(table)] = {
+    struct argp_option options[5 + COUNT(table)] = {
         {"config", 'c', "FILE", 0, "Record the cameras of an INI file, which has a section [KEY] for each", 0},
         {"check-config", KEY_CHECK, NULL, 0, "Check the options and password files, list the keys, and exit", 0},
         {"start", KEY_START, "TIME", 0, "Event time of a file's first frame (default: the file ends now)", 0},
+        /* Without these, the first would abbreviate --password-file, and both would show their value in an error. */
+        {"password", KEY_PASSWORD, "TEXT", OPTION_HIDDEN, NULL, 0},
+        {"source", KEY_SOURCE, "TEXT", OPTION_HIDDEN, NULL, 0},
     };
     for (int i = 1; table[i].help != NULL; i++)
-        options[2 + i] = (struct argp_option){table[i].name, KEY_FIRST_ROW + i, table[i].argument, 0, table[i].help, 0};
+        options[4 + i] = (struct argp_option){table[i].name, KEY_FIRST_ROW + i, table[i].argument, 0, table[i].help, 0};
     const struct argp argp = {
         .options = options,
         .parser = parse,

@@ -24,6 +24,7 @@ struct cameras_options {
     const char *config, *metrics_address;
     char start[CLI_TIME_BYTES]; /* empty: not given */
     bool check_only;
+    uint32_t given; /* a bit for each setting on the command line */
     struct camera_options defaults, cameras[CAMERAS_MAX];
     size_t count;
 };

@@ -78,6 +78,8 @@ static bool is_continuation(const struct ini *self, const char *content)
         return false;
     if (self->previous->repeatable && self->indent > self->setting_indent)
         return true;
+    if (self->reader->section != NULL) /* no release has read such files the way inih does */
+        return false;
     size_t key = strcspn(content, "=:");
     return *content != '[' && (content[key] == '\0' || find(self, content, key) == NULL);
 }

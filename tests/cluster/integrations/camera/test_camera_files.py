@@ -4,6 +4,7 @@ import base64
 import gzip
 import io
 import pathlib
+import signal
 import time
 
 import numpy
@@ -126,6 +127,25 @@ def test_a_failed_clip_leaves_the_old_file(store, key, footage, tmp_path):
 
 
 @pytest.mark.deep
+def test_an_h265_file_may_change_its_parameter_sets(store, key, footage, tmp_path):
+    parts = [footage("h265", size=size).path for size in ((96, 64), (128, 96))]
+    for number, part in enumerate(parts):
+        record(store, part, key, "--start", at(100 * number))
+    clip(store, key, tmp_path)
+    record(store, tmp_path / "clip.mp4", f"{key}/again")
+    assert Footage(None, parts).numbers(decode_versions(history(store, f"{key}/again"))) == list(range(60))
+
+
+@pytest.mark.deep
+def test_an_interrupted_file_is_a_failure(store, key, footage, tmp_path):
+    ffmpeg("-stream_loop", 1000, "-i", footage("h264").path, "-c", "copy", tmp_path / "long.mp4")
+    bridge = Bridge(store.url, tmp_path, tmp_path / "long.mp4", key, "--buffer", "16K").start()
+    bridge.reach("frames_total")
+    bridge.kill(signal.SIGTERM)
+    assert bridge.child.returncode == 1 and "before the end of the file" in bridge.log.read_text()
+
+
+@pytest.mark.deep
 def test_a_clip_shortens_a_gap_of_days(store, key, footage, tmp_path):
     for start in START, "-1m":
         record(store, footage("h264-b").path, key, "--start", start)
@@ -142,6 +162,11 @@ def test_a_clip_leaves_out_what_depends_on_a_missing_frame(store, key, footage, 
         for copy, wanted in ("holed", version["version"] != 6), ("keys", version["labels"]["video-index"] == "0"):
             if wanted:
                 assert store.http().put(f"{key}/{copy}?copy={key}&copy_version={version['version']}", b"").status in (200, 201)
+    if kind == "h264-open":
+        for copy in "holed", "keys":
+            assert "open group" in store.cli("clip", f"{key}/{copy}", "-o", tmp_path / "clip.mp4", status=1).stderr
+        assert footage(kind).numbers(clip(store, f"{key}/holed", tmp_path, "--from", min(map(time_of, history(store, key))) + 10 * INTERVAL)[1]) == list(range(10, 30))
+        return
     summary, pictures = clip(store, f"{key}/holed", tmp_path)
     assert (footage(kind).numbers(pictures), summary["skipped"], summary["gaps"]) == ([*range(5), *range(10, 30)], 4, 1)
     assert footage(kind).numbers(clip(store, f"{key}/keys", tmp_path)[1]) == [0, 10, 20]

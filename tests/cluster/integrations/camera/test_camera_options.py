@@ -28,7 +28,10 @@ def test_a_file_from_windows_with_long_keys_is_read(tmp_path):
 @pytest.mark.parametrize(("given", "cause"), [
     ("", "no camera"), ("[a]\n[b]\nsource=x", "a: the camera has no source"), (f"source={ADDRESS}", "line 1: with --config"),
     ("[a]\nsource=x\n[a]\nsource=y", "used twice"), ("pictures=p\n[a]\nsource=x\n[b]\nsource=y", "used twice"),
-    (f"[a]\nsource=x\nsource={ADDRESS}", "line 3: source: it is given twice"), (f"[a]\nbuffer=1M\n {ADDRESS}", "line 3: buffer"),
+    (f"[a]\nsource=x\nsource={ADDRESS}", "line 3: source: it is given twice"), (f"[a]\nbuffer=1M\n {ADDRESS}", "line 3: expected the name of an option"),
+    ("[a]\n source=x\n pictures=p\n password = hunter2", "line 4: expected the name of an option"),
+    (["x", "a", "--password", "hunter2"], "--password-file"), ([f"--source={ADDRESS}"], "first argument"),
+    (["--config", ADDRESS], "takes a file"), (["x", "a", "--url", ADDRESS], "the store's URL"),
     ("[a]\npassword = hunter2", "line 2: expected the name of an option"), ("[a] source=x", "line of its own"),
     ("[a]\npicture-rate = 0,5", "0.0001 to 1000"), (["cams/a", ADDRESS], "segment"), ([ADDRESS], "SOURCE and KEY"),
     ([ADDRESS.replace("2@", "2#@"), "a"], "%23"), ([ADDRESS.replace("rtsp", "rtmp"), "a"], "expected rtsp://"),

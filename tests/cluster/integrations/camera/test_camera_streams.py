@@ -73,6 +73,16 @@ def test_a_camera_with_a_password_is_recorded_and_the_password_shows_nowhere(sto
 
 
 @pytest.mark.deep
+def test_an_address_and_the_command_line_override_shared_settings(store, key, footage, tmp_path):
+    (tmp_path / "password").write_text("another")
+    with Camera(footage("h264", **LONG).path, "own") as camera:
+        (tmp_path / "cameras.conf").write_text(f"username = viewer\npassword-file = {tmp_path}/password\nmetrics = 127.0.0.1:{camera.port}\n"
+                                               f"[{key}]\nsource = {camera.url.replace('//', '//admin:own@')}\n")
+        with Bridge(store.url, tmp_path, "--config", tmp_path / "cameras.conf") as bridge:
+            bridge.record(5)
+
+
+@pytest.mark.deep
 def test_a_wrong_codec_or_path_ends_one_camera_but_not_the_others_of_a_file(store, key, footage, tmp_path):
     ffmpeg("-f", "lavfi", "-i", "testsrc2=d=1", "-c:v", "mpeg4", tmp_path / "old.mp4")
     with Camera(tmp_path / "old.mp4") as old, Camera(footage("h264", **LONG).path) as good:
