@@ -42,12 +42,20 @@ def _shown(source: Source, key: str, start: int | None, end: int | None) -> tupl
 def _with_references(source: Source, shown: list[Object]) -> list[Object]:
     """Those frames that can be decoded, and the frames that they need, in decode order."""
     known = {each.version: each for each in shown}
-    # At both ends, frames outside the span lie between those inside it in decode order.
-    lasts = (max((each for each in shown if _groups.place(each).group == _groups.place(end).group), key=lambda each: each.version)
-             for end in (shown[0], shown[-1]))
-    for edge in shown[0], *lasts:
+
+    def add_path(frame: Object) -> None:
         with contextlib.suppress(LookupError):
-            known.update((each.version, each) for each in _groups.Position().path(source, edge, known)[0])
+            known.update((each.version, each) for each in _groups.Position().path(source, frame, known)[0])
+
+    add_path(shown[0])
+    for end in shown[0], shown[-1]:
+        add_path(max((each for each in shown if _groups.place(each).group == _groups.place(end).group), key=lambda each: each.version))
+    # B-frames before the start can end the first group, which the next one continues.
+    following = next((known[version] for version in sorted(known)[1:] if _groups.is_key(known[version])), None)
+    with contextlib.suppress(LookupError):
+        previous = following and next(filter(_groups.is_frame, _groups.earlier(source, following, known, 0)), None)
+        if following and previous and _groups.follows(following, previous):
+            add_path(previous)
     by_place = {_groups.place(known[version]): known[version] for version in sorted(known)}
     position = _groups.Position()
     return [by_place[place] for place in sorted(by_place) if position.advance(by_place[place])]

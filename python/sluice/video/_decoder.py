@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import functools
+import os
+import threading
+from collections.abc import Callable
 from fractions import Fraction
 from typing import Any
 
@@ -11,6 +15,7 @@ from .._values import content, need
 from . import _groups, _hevc
 
 H264_END_OF_SEQUENCE = b"\0\0\0\1\x0a\x80"
+CONVERTERS_MAX = 8
 
 
 def library(source: Source) -> Any:
@@ -34,7 +39,6 @@ class Decoder:
         self._codec.thread_count = 0 if source.remote else 1
         # The labels tell which frames are complete. FFmpeg's own guess relies on display order.
         self._codec.options = {"flags2": "+showall"}
-        self._converter: _Converter | None = None  # it remembers a stream's color range, so streams cannot share it
 
     def decode(self, frame: Object) -> Any:
         """After a ValueError, the decoder is unusable."""
@@ -49,13 +53,6 @@ class Decoder:
             raise ValueError(f"the frame in version {frame.version} is corrupt, or is not one whole picture")
         return pictures[0]
 
-    def to_rgb(self, picture: Any) -> Any:
-        """A new array of uint8 with the shape (height, width, 3)."""
-        wanted = picture.width, picture.height, picture.format.name
-        if self._converter is None or self._converter.format != wanted:
-            self._converter = _Converter(*wanted)
-        return need("numpy").ascontiguousarray(self._converter.convert(picture))
-
     def _send(self, data: bytes, tag: int | None) -> list[Any]:
         packet = self._av.Packet(len(data))  # FFmpeg needs the padding of a buffer of its own
         packet.update(data)
@@ -66,8 +63,8 @@ class Decoder:
 class _Converter:
     """A filter graph obeys the stream's color matrix and range, which `to_ndarray` of PyAV 10 does not."""
 
-    def __init__(self, width: int, height: int, pixel_format: str) -> None:
-        self.format = width, height, pixel_format
+    def __init__(self, width: int, height: int, pixel_format: str, _owner: str | None) -> None:
+        self._lock = threading.Lock()
         graph = self._graph = need("av.filter").Graph()
         self._input = self._output = graph.add_buffer(width=width, height=height, format=pixel_format, time_base=Fraction(1))
         for name, arguments in ("scale", "flags=bicubic:threads=1"), ("format", "rgb24"), ("buffersink", None):
@@ -76,5 +73,20 @@ class _Converter:
         graph.configure()
 
     def convert(self, picture: Any) -> Any:
-        self._input.push(picture)
-        return self._output.pull().to_ndarray()
+        with self._lock:
+            self._input.push(picture)
+            return self._output.pull().to_ndarray()
+
+
+@functools.cache
+def _converters(process: int) -> Callable[[int, int, str, str | None], _Converter]:
+    """A forked process must neither use nor free its parent's graphs, because it lacks their threads."""
+    return functools.lru_cache(CONVERTERS_MAX)(_Converter)
+
+
+def to_rgb(picture: Any, key: str) -> Any:
+    """A new array of uint8 with the shape (height, width, 3)."""
+    # A converter keeps the last color range for pictures that declare none. Only these formats imply their range.
+    owner = None if picture.format.name in ("yuv420p", "yuvj420p") else key
+    converter = _converters(os.getpid())(picture.width, picture.height, picture.format.name, owner)
+    return need("numpy").ascontiguousarray(converter.convert(picture))

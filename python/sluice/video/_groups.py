@@ -55,7 +55,7 @@ def follows(frame: Object, previous: Object | None) -> bool:
     return place(previous) == (group, number - 1)
 
 
-def _earlier(source: Source, frame: Object, known: Mapping[int, Object], expected: int) -> Iterator[Object]:
+def earlier(source: Source, frame: Object, known: Mapping[int, Object], expected: int) -> Iterator[Object]:
     """The versions before a frame, newest first. The caller expects to need about that many."""
     while frame.version - 1 in known:
         frame = known[frame.version - 1]
@@ -101,7 +101,7 @@ class Position:
         `known` has versions by number, which saves requests."""
         last, (group, number) = self.last, place(frame)
         expected = min(number, frame.version - last.version) if last and last.version < frame.version else number
-        earlier = filter(is_frame, _earlier(source, frame, known, expected))
+        before = filter(is_frame, earlier(source, frame, known, expected))
         frames, finishes_group = [frame], self._should_finish_group(frame)
         while True:
             first = frames[-1]
@@ -112,7 +112,7 @@ class Position:
             if is_key(first) and not needs_previous_group:
                 return frames[::-1], False
             # A change of labels repeats a frame as a new version.
-            previous = next((each for each in earlier if place(each) != place(first)), None)
+            previous = next((each for each in before if place(each) != place(first)), None)
             if previous is None or not follows(first, previous):
                 if finishes_group:
                     return [frame], False

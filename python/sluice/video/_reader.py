@@ -43,7 +43,7 @@ class _Stream:
             next(loaded, None)  # ends the request, so that its connection can be reused
         picture = self._ahead[wanted]
         self.pixels = picture.width * picture.height
-        return self._decoder.to_rgb(picture)
+        return _decoder.to_rgb(picture, frame.key)
 
     @staticmethod
     def _name(frame: Object) -> tuple[int, int, int]:
