@@ -36,11 +36,10 @@ def test_a_stricter_policy_applies_to_a_pool_that_gets_no_more_writes(client, po
     def wait_until_left(count):
         wait_for(lambda: len(list(client.history(f"{pool}/a", values=False))) == count, 60, f"retention does not leave {count} versions")
 
-    client.put_pool(pool, shards=1)
+    client.put_pool(pool, shards=1, retention={"count": 5})
     for number in range(6):
         client.put(f"{pool}/a", number)
-    time.sleep(1.5)  # the first cutoff then lies well after the last write
-    client.set_pool(pool, retention={"count": 5})
     wait_until_left(5)
+    time.sleep(0.5)  # until the cutoffs have passed the last write, and stop
     client.set_pool(pool, retention=stricter)
     wait_until_left(left)
