@@ -74,6 +74,9 @@ class Resampler:
         steps = need("numpy").frombuffer(b"" if scan.is_empty else b"".join(self._tensor._timeline.source.scan(scan)), STEP)
         if len(steps) and not steps["count"].any():  # perhaps whole objects, or a format that only Python decodes
             raise Unsuited
+        rows = self._tensor._known if cut is self._tensor._cut else None
+        if rows is not None and (steps["count"] + steps["skipped"]).sum() < len(rows.times):  # reading the rows says which are gone
+            raise Unsuited
         return steps
 
     def _summarize(self, times: Any, values: Any) -> Any:

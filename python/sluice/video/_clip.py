@@ -8,7 +8,7 @@ import io
 import itertools
 import re
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from fractions import Fraction
 from typing import IO, Any
 
@@ -139,7 +139,31 @@ class _RawStream:
         return data
 
 
-def _remux(av: Any, raw: _RawStream, frames: list[Object], file: IO[bytes]) -> None:
+class _Output:
+    """Keeps an error of the file, such as a full disk, which PyAV would replace with one of its own."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self.error: OSError | None = None
+
+    def _call(self, method: Callable[..., int], *arguments: Any) -> int:
+        try:
+            return method(*arguments)
+        except OSError as error:
+            self.error = self.error or error
+            raise
+
+    def write(self, data: bytes) -> int:
+        return self._call(self._file.write, data)
+
+    def seek(self, offset: int, whence: int = 0) -> int:
+        return self._call(self._file.seek, offset, whence)
+
+    def tell(self) -> int:
+        return self._file.tell()
+
+
+def _remux(av: Any, raw: _RawStream, frames: list[Object], file: _Output) -> None:
     timestamps = _timestamps(frames)
     with (av.open(raw, "r", format=FORMATS[frames[0].content_type]) as demuxer,
           av.open(file, "w", format="mp4", options={"video_track_timescale": str(TICKS)}) as output):
@@ -160,10 +184,10 @@ def write(source: Source, key: str, start: _time.Time | None, end: _time.Time | 
     if low is not None and high is not None and high < low:
         raise ValueError(f"the clip ends at {_time.to_text(high)}, before its start at {_time.to_text(low)}")
     frames = _select(source, key, low, high)
-    raw = _RawStream(_values(source, frames))
+    raw, output = _RawStream(_values(source, frames)), _Output(file)
     try:
-        _remux(av, raw, frames, file)
+        _remux(av, raw, frames, output)
     finally:
-        if raw.error is not None:
-            raise raw.error from None
+        if (error := raw.error or output.error) is not None:
+            raise error from None
     return len(frames)

@@ -175,6 +175,11 @@ def test_a_clip_fails_if_the_store_does_midway(store, recorded, tmp_path, monkey
     assert not list(tmp_path.iterdir())
 
 
+def test_a_clip_names_a_full_disk(store, recorded):
+    with open("/dev/full", "wb", buffering=0) as full, pytest.raises(OSError, match="No space left"):
+        store.clip(recorded("h264").key, full)
+
+
 def test_a_clip_starts_later_if_retention_passes_while_it_lists_frames(store, recorded, monkeypatch):
     (key, frames, expected), load = recorded("h265"), store._source.load
 

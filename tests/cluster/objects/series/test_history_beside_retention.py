@@ -1,6 +1,7 @@
 """Python lists a history before it reads the values, and retention can act in between."""
 
 import time
+from datetime import timedelta
 
 import pytest
 import sluice
@@ -43,3 +44,15 @@ def test_a_stricter_policy_applies_to_a_pool_that_gets_no_more_writes(client, po
     time.sleep(0.5)  # until the cutoffs have passed the last write, and stop
     client.set_pool(pool, retention=stricter)
     wait_until_left(left)
+
+
+def test_statistics_of_a_tensor_cover_all_its_rows_or_fail(client, pool):
+    client.put_pool(pool, shards=1)
+    client.put_many((f"{pool}/a", number, 1_700_000_000 * 10**9 + number) for number in range(5))
+    tensor = client.tensor(f"{pool}/a", clock="event")[:]
+    assert len(tensor) == 5 and tensor.resample(timedelta(days=1)).count().numpy().tolist() == [5]
+    assert tensor.map(lambda value: value > 1).resample(timedelta(days=1)).sum().numpy().tolist() == [3]
+    client.set_pool(pool, retention={"count": 2})
+    wait_for(lambda: len(list(client.history(f"{pool}/a", values=False))) == 2, 60, "retention removes nothing")
+    with pytest.raises(sluice.Gone):
+        tensor.resample(timedelta(days=1)).count().numpy()
