@@ -14,7 +14,9 @@
 #include "core/base/panic.h"
 #include "core/versions/memory.h"
 
-#define THREADS_MAX 4u
+#define THREADS_MAX            4u
+#define RECENT_BLOCKS_MAX      128u
+#define RECENT_BLOCK_BYTES_MAX (16u << 10)
 
 enum fetch_kind {
     FETCH_ENTRY,
@@ -442,8 +444,31 @@ bool nowait_may_open(const char *path)
 
 /* ---- Steps ---- */
 
+/* An attempt skips the blocks that RocksDB's cache has, and the next one may need them again. Unless it holds on to
+ * those of earlier attempts, a step can fetch the same few blocks in turn for ever. */
+static void hold_recent_blocks(struct fetches *self)
+{
+    struct versions_fetch **end = &self->awaited;
+    while (*end != NULL)
+        end = &(*end)->next;
+    uint32_t left = RECENT_BLOCKS_MAX;
+    for (struct fetch *fetch = self->first; fetch != NULL && left > 0; fetch = fetch->next, left--) {
+        if (fetch->target.kind != FETCH_BYTES || fetch->target.size > RECENT_BLOCK_BYTES_MAX ||
+            !atomic_load(&fetch->done) || fetch->status != SLUICE_OK || fetch->error != 0)
+            continue;
+        *end = memory__allocate(sizeof(**end));
+        if (*end == NULL)
+            return;
+        **end = (struct versions_fetch){.fetch = fetch};
+        fetch->holders++;
+        end = &(*end)->next;
+    }
+}
+
 struct versions_fetch *fetches__take(struct fetches *self)
 {
+    if (self->deferred)
+        hold_recent_blocks(self);
     struct versions_fetch *awaited = self->awaited;
     self->awaited = NULL;
     self->deferred = self->missed = false;

@@ -662,6 +662,7 @@ static uint32_t compare_in_steps(enum question question)
     const uint64_t wanted = answer(world.memory.versions, question, world.random);
     trail.mode = TRAIL_CHECKS;
     for (uint32_t deferred = 0;; deferred++) {
+        CHECK(deferred < 5000);
         while (!versions_step_begin(versions, fetch))
             (void)usleep(20);
         trail.at = 0;
@@ -692,7 +693,7 @@ static void reopen_with_many_tables(void)
     crash();
 }
 
-Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
+static void compare_with_misses(void)
 {
     uint32_t deferred = 0;
     begin(COLD_FORMAT_VALUES, 1);
@@ -712,6 +713,18 @@ Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
     }
     cr_assert(deferred > 100 && !store_damaged(world.stored.store), "%u", deferred);
     end();
+}
+
+Test(packed, a_miss_at_any_read_defers_the_step_and_never_changes_its_result)
+{
+    compare_with_misses();
+}
+
+/* With this seed, a block that one attempt finds in RocksDB's cache is missing in the next. */
+Test(packed, a_miss_at_any_read_lets_the_step_advance)
+{
+    cr_assert_eq(setenv("SLUICE_SEED", "892592375", 1), 0);
+    compare_with_misses();
 }
 
 Test(packed, a_deferred_blob_starts_no_search_for_a_corrupt_one)
