@@ -15,7 +15,7 @@ struct import_keys {
 
 /* Clears `asks_store` if the store has no key below `prefix`. These two return an exit code. */
 int import_keys_begin(struct import_keys *self, const char *prefix);
-int import_keys_add_row(struct import_keys *self, const char *key, uint64_t time_ns);
+int import_keys_add_row(struct import_keys *self, const char *name, uint64_t time_ns);
 /* After the last row: takes the removed rows out of a body of records, and returns their number. */
 uint64_t import_keys_drop_removed(const struct import_keys *self, struct bytes *body);
 void import_keys_deinit(struct import_keys *self);

@@ -52,10 +52,11 @@ def _with_references(source: Source, shown: list[Object]) -> list[Object]:
         add_path(max((each for each in shown if _groups.place(each).group == _groups.place(end).group), key=lambda each: each.version))
     # B-frames before the start can end the first group, which the next one continues.
     following = next((known[version] for version in sorted(known)[1:] if _groups.is_key(known[version])), None)
-    with contextlib.suppress(LookupError):
-        previous = following and next(filter(_groups.is_frame, _groups.earlier(source, following, known, 0)), None)
-        if following and previous and _groups.follows(following, previous):
-            add_path(previous)
+    if following is not None:
+        with contextlib.suppress(LookupError):
+            previous = next((each for each in _groups.earlier(source, following, known, 0) if _groups.is_frame(each)), None)
+            if previous is not None and _groups.follows(following, previous):
+                add_path(previous)
     by_place = {_groups.place(known[version]): known[version] for version in sorted(known)}
     position = _groups.Position()
     return [by_place[place] for place in sorted(by_place) if position.advance(by_place[place])]
