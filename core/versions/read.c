@@ -13,14 +13,13 @@ static void count(struct versions *self, bool hit)
 }
 
 /* A version of which the hot part has all but the value: that is read from its entry. */
-static enum sluice_status fetch(struct versions *self, const struct hot_object *object, uint64_t number,
-                                struct version *out)
+static enum sluice_status fetch(struct versions *self, const struct hot_object *object, const struct hot_version *bare,
+                                uint64_t number, struct version *out)
 {
-    const struct hot_version *bare = hot_at(object, number);
     const struct slice key = {hot_key(object), object->key_size};
     struct hot_bare places;
     if ((hot_flags(bare) & VERSION_TOMBSTONE) != 0) { /* retention may have deleted its entry from the store */
-        hot_view(object, number, false, out);
+        hot_view_of(object, bare, number, false, out);
         out->value = buf_ref(out->owner)->data;
         return SLUICE_OK;
     }
@@ -49,15 +48,17 @@ static enum sluice_status give(struct versions *self, struct hot_object *object,
     object->referenced = true;
     count(self, !bare);
     if (bare)
-        return fetch(self, object, number, out);
+        return fetch(self, object, hot_at(object, number), number, out);
     hot_view(object, number, with_value, out);
     buf_ref(out->owner);
     return SLUICE_OK;
 }
 
-static enum sluice_status give_aside(const struct hot_object *object, const struct hot_aside *aside, bool with_value,
-                                     struct version *out)
+static enum sluice_status give_aside(struct versions *self, const struct hot_object *object,
+                                     const struct hot_aside *aside, bool with_value, struct version *out)
 {
+    if (with_value && (aside->version.flags & HOT_BARE) != 0) /* it lost its value while it was the latest version */
+        return fetch(self, object, &aside->version, aside->number, out);
     hot_view_of(object, &aside->version, aside->number, with_value, out);
     buf_ref(out->owner);
     return SLUICE_OK;
@@ -116,7 +117,7 @@ enum sluice_status versions__by_version(struct versions *self, struct slice key,
         return give(self, object, version, with_value, out);
     const struct hot_aside *aside = object == NULL ? NULL : hot_aside_find(object, version);
     if (aside != NULL)
-        return give_aside(object, aside, with_value, out);
+        return give_aside(self, object, aside, with_value, out);
     if (!look_below(self, object))
         return SLUICE_NOT_FOUND;
     return cold_by_version(self->cold, self->group, key, version, with_value, out);
@@ -131,7 +132,7 @@ enum sluice_status versions__by_time(struct versions *self, struct slice key, ui
         return give(self, object, object->first + until - 1, with_value, out);
     const struct hot_aside *aside = object == NULL ? NULL : hot_aside_at(object, time);
     if (aside != NULL)
-        return give_aside(object, aside, with_value, out);
+        return give_aside(self, object, aside, with_value, out);
     if (!look_below(self, object))
         return SLUICE_NOT_FOUND;
     if (object == NULL)
@@ -328,13 +329,11 @@ static enum sluice_status list_pick(struct merge *merge, const struct versions_r
         return SLUICE_OK;
     }
     const struct hot_aside *aside = in_hot && until == 0 ? hot_aside_at(merge->hot, range->at) : NULL;
-    if (aside != NULL) {
-        hot_view_of(merge->hot, &aside->version, aside->number, range->values, out);
-        return SLUICE_OK;
-    }
     *owned = true;
+    if (aside != NULL)
+        return give_aside(self, merge->hot, aside, range->values, out);
     if (until > 0)
-        return fetch(self, merge->hot, number, out);
+        return fetch(self, merge->hot, hot_at(merge->hot, number), number, out);
     if (in_hot) {
         if (!in_cold)
             return SLUICE_NOT_FOUND;
@@ -435,7 +434,7 @@ static enum sluice_status hot_history(struct versions *self, const struct hot_ob
         uint64_t number = span->descending ? last - step : first + step;
         bool bare = span->values && hot_is_bare(object, number);
         struct version version;
-        enum sluice_status status = bare ? fetch(self, object, number, &version) : SLUICE_OK;
+        enum sluice_status status = bare ? fetch(self, object, hot_at(object, number), number, &version) : SLUICE_OK;
         if (status != SLUICE_OK)
             return status;
         if (!bare)
