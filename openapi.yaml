@@ -863,7 +863,7 @@ paths:
         - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
         - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
-        - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/operations/backup.md.", schema: {type: boolean, default: false}}
+        - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/design/formats.md.", schema: {type: boolean, default: false}}
         - {name: site, in: query, description: "Include the versions that holds keep and, with `lambdas`, those of open windows. Needs `notes`, and has no effect below cluster level 5.", schema: {type: boolean, default: false}}
         - {name: mirrors, in: query, description: "Include each mirror's URL, CA and token for the other cluster. Needs the admin role.", schema: {type: boolean, default: false}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
@@ -873,7 +873,7 @@ paths:
           description: The backup. It is complete if its last block is END.
           content:
             application/vnd.sluice.backup:
-              schema: {description: See docs/operations/backup.md for the format., type: string}
+              schema: {description: See docs/design/formats.md for the format., type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -2530,7 +2530,7 @@ components:
     Offset: {name: offset, in: query, description: "Where in the upload the body begins: a multiple of its `chunk_size`, or, without a body, the number of bytes stored.", schema: {type: integer, format: int64, minimum: 0, maximum: 17179869184, default: 0}}
     Cursor: {name: cursor, in: query, description: The cursor from the previous page., schema: {type: string}}
     Ack: {name: ack, in: query, description: "The minimum durability before the response: `persisted` (on a quorum's disks) or `delivered` (in a quorum's memory). The default is `persisted`. A volatile pool never waits for disks. In a persistent pool, `delivered` responds with `durable: false`: the write is lost if a replica of that quorum crashes before its disk has it and a new leader is elected by replicas without it. Nothing sees the write until it is on disk, and linearizable reads wait for that. Writes whose outcome the leader cannot predict, such as conditional ones, wait for the disks anyway.", schema: {enum: [persisted, delivered]}}
-    Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
+    Timeout: {name: Sluice-Timeout, in: header, description: "The timeout, such as `250ms` or `2s`; at most 60 s. It counts from the start of the request. The default is 5 s from the end of the body, or 60 s to upload, configure or roll back a lambda or to put a graph.", schema: {type: string, pattern: "^[0-9]+(\\.[0-9]{1,3})?(ms|s|m)$"}, example: 250ms}
     ProcessingTimeout: {name: Sluice-Processing-Timeout, in: header, description: "Like Sluice-Timeout, but it counts from the end of the body, and takes precedence. Every operation accepts it.", schema: {type: string}}
     After: {name: Sluice-After, in: header, description: "Reflect all writes up to this time, such as the Sluice-Time of a response from another gateway.", schema: {$ref: "#/components/schemas/TimeText"}}
     AcceptDatetime: {name: Accept-Datetime, in: header, description: Read as of the end of this second (RFC 7089)., schema: {type: string}, example: "Mon, 23 Nov 2026 02:40:00 GMT"}

@@ -7,6 +7,9 @@
 #include "cli/common/http.h"
 #include "protocol/lambda/lambda_options.h"
 
+/* To be compiled, and then to be tried: the store gives each 5 s, and says what was wrong when they are over. */
+#define TRIAL_TIMEOUT_MS 15000
+
 enum {
     OPTION_NAME = 256,
     OPTION_CONFIG,

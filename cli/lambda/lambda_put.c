@@ -11,9 +11,6 @@
 #include "protocol/hex.h"
 #include "protocol/lambda/lambda_name.h"
 
-/* To be compiled, and then to be tried: the store gives each 5 s, and says what was wrong when they are over. */
-#define TRIAL_TIMEOUT_MS 15000
-
 /* --- put --------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option put_options[] = {
@@ -452,7 +449,7 @@ int cli_lambda_config(int argc, char **argv)
                                             "Examples:\n"
                                             "  sluice lambda config cows '{\"watch\":\"farm/*/photo\"}'\n"
                                             "  sluice lambda config cows @cows.json\n" CLI_EXIT_DOC};
-    struct lambda self = {.expected = "NAME"};
+    struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "NAME"};
     struct bytes path = {0};
     struct http_answer answer = {0};
     cli_parse(&argp, argc, argv, &self);

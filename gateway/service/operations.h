@@ -69,6 +69,7 @@ struct operation {
     /* Answers with a JSON document. NULL: a data operation, which each transport decodes for data.h. */
     void (*run)(struct service_call *call);
     bool creates;         /* REST responds with 201 */
+    bool loads_code;      /* it validates lambdas, which takes seconds, so its default timeout is longer */
     bool audited;         /* the audit log records it although it does not need the role admin */
     bool ignores_members; /* unknown members of the JSON body are no error */
 };

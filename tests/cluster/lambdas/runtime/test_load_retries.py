@@ -1,4 +1,6 @@
-"""A node keeps trying to load a lambda that has failed to load."""
+"""Lambdas that fail to load, or load slowly."""
+
+import json
 
 import pytest
 from harness import Cluster
@@ -45,3 +47,14 @@ def test_a_lambda_loads_once_what_it_needs_at_its_start_is_back(tmp_path):
         needed.unlink()
         cluster.nodes[1].start()
         check_recovery(cluster, "FileNotFoundError", lambda: needed.write_text("moo"))
+
+
+@pytest.mark.deep
+def test_the_default_timeout_allows_a_graph_to_load_its_stages():
+    slow = "import time\ntime.sleep(2)\n" + SOURCE.format(greeting='"moo"')
+    graph = {"vertices": [{"name": name, "prefix": "in/", "lambda": "greet"} for name in "abc"], "edges": []}
+    with Cluster(nodes=1) as cluster:
+        install_lambda(cluster, "greet", slow, enabled=False)
+        response = cluster.http(90).call("PUT", "/v1/graphs/slow", json.dumps(graph), Content_Type="application/json")
+        assert response.status == 200, response.body
+        assert [stage["vertex"] for stage in response.json["stages"]] == ["a", "b", "c"]
