@@ -4,6 +4,8 @@
 
 #include "core/shard/host__.h"
 
+#define READ__SKIPS_MIN 16u /* keys that a listing skips between two looks at the clock */
+
 /* A read that can't be answered yet: it waits for a lease or for closed time. */
 struct host__waiting {
     struct host__waiting *next;
@@ -83,6 +85,32 @@ void read__waiting(struct replica *self, uint64_t now);
 void read__drop_waiting(struct replica *self, void *link);
 /* Rounds of a leadership that has ended say nothing in the next one. */
 void read__forget_rounds(struct replica *self);
+/* False: nobody can give the damaged entry, or it was damaged again and again. */
+bool read__wait_for_repair(struct replica *self, void *link, const struct wire_header *header,
+                           const struct wire_query *query, uint64_t revision, uint32_t tries);
+/* What was asked for can't be read here, and nobody could mend it, so another replica answers. A follower's client is
+ * sent to the leader; a leader's waits until another one leads. `found`: only entries are damaged, not what finds them;
+ * else the node gives its leads away (host_unsound). Where nobody takes them the damage is told. */
+void read__leave_it(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query,
+                    bool found);
+/* After AGAIN: the value is being read, or a search has used up its steps; others are answered meanwhile. */
+void read__wait_for_value(struct replica *self, void *link, const struct wire_header *header,
+                          const struct wire_query *query, uint32_t tries);
+void read__yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
+                 enum sluice_status status, uint32_t tries);
+/* What came back from a backup is all that there is from that one's time on; before, there may have been more. */
+bool read__before_restored(const struct replica *self, const struct wire_query *query);
+/* A key that is missing here may be in a pool that the client's map lacks. True: the request has been answered. */
+bool read__refuse_foreign(struct replica *self, void *link, const struct wire_header *header,
+                          const struct wire_query *query);
+
+/* pages.c */
+void pages__serve_list(struct replica *self, void *link, const struct wire_header *header,
+                       const struct wire_query *query, uint32_t tries);
+void pages__serve_history(struct replica *self, void *link, const struct wire_header *header,
+                          const struct wire_query *query, uint32_t tries);
+void pages__serve_series(struct replica *self, void *link, const struct wire_header *header,
+                         const struct wire_query *query, uint32_t tries);
 
 /* range.c */
 /* In a step: answers a page of a WIRE_QUERY_RANGE, unless it returns AGAIN, or CORRUPT for the revision `*corrupt`. */

@@ -1,0 +1,335 @@
+/* Reads that respond with a page of records: listings, histories and series. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/shard/read/read__.h"
+#include "core/shard/read/read_cut.h"
+#include "core/shard/read/series.h"
+#include "core/shard/replication/repair.h"
+#include "core/shard/retention/purged.h"
+#include "core/shard/write/write__.h"
+#include "protocol/stored_type.h"
+
+struct page {
+    struct replica *replica;
+    struct bytes body;
+    uint32_t left;     /* records */
+    uint64_t until_ns; /* monotonic */
+    uint32_t flags;    /* of the request */
+    bool with_values, internal, more;
+    bool replaced_only; /* see protocol/retained.h */
+    enum sluice_status status;
+    uint64_t damaged;        /* looking for the entry that can't be read: its revision */
+    uint32_t skipped;        /* keys */
+    struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
+    const struct wire_query *query;
+    char *passed; /* by object time: the last key that was skipped */
+    size_t passed_size;
+    bool waited;                /* for a repair already */
+    char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
+};
+
+/* The listing from behind a key on. */
+static void page_rest(struct page *page, struct slice key)
+{
+    size_t head = wire_query_bytes(page->query) - page->query->after_size;
+    page->rest = calloc(1, wire_pad(head + key.size));
+    if (page->rest == NULL) {
+        page->status = SLUICE_MEMORY;
+        return;
+    }
+    memcpy(page->rest, page->query, head);
+    memcpy((char *)page->rest + head, key.data, key.size);
+    page->rest->after_size = (uint16_t)key.size;
+}
+
+static bool page_omits(const struct page *page, const struct version *version)
+{
+    return (!page->internal && wire_key_internal(version->key, version->key_size)) ||
+           ((version->flags & VERSION_TOMBSTONE) != 0 &&
+            purged__left_behind(page->replica, version->key, version->key_size));
+}
+
+static bool page_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    if (page_omits(page, version))
+        return true;
+    size_t size =
+        wire_record_bytes(version->key_size, version->content_type_size, page->with_values ? version->value_size : 0);
+    if (page->left == 0 || (page->body.size > 0 && page->body.size + size > WIRE_PAGE_BYTES)) {
+        page->more = true;
+        return false;
+    }
+    page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
+    page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
+    return page->status == SLUICE_OK;
+}
+
+/* Ends the page with a version that the query hides, so that the client continues behind it. */
+static void page_end_hidden(struct page *page, const struct version *version)
+{
+    size_t at = page->body.size;
+    page->status = serve__append(&page->body, page->replica, version, 0, false);
+    if (page->status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
+    page->more = true;
+}
+
+/* The version's value is corrupt. The page reports it as lost, ends before it, or fails. */
+static bool corrupt_visit(struct page *page, const struct version *version)
+{
+    const uint64_t base = versions_damaged(page->replica->versions), revision = base != 0 ? base : version->revision;
+    const bool lost = repair__lost(page->replica, revision);
+    page->status = SLUICE_OK;
+    if (lost && (page->flags & WIRE_FLAG_LOST) != 0) {
+        struct version bare = *version;
+        bare.flags |= VERSION_LOST;
+        return page_visit(page, &bare);
+    }
+    page->more = page->body.size > 0 && (lost || page->waited);
+    if (page->more)
+        return false;
+    page->status = SLUICE_CORRUPT;
+    page->damaged = revision;
+    if (lost)
+        repair__lost_text(version, page->lost);
+    return false;
+}
+
+static enum sluice_status was_replaced(const struct page *page, const struct version *version, bool *out)
+{
+    struct version later;
+    *out = false;
+    if (version->time < page->query->time_from)
+        return SLUICE_OK;
+    enum sluice_status status =
+        versions_by_time(page->replica->versions, (struct slice){version->key, version->key_size},
+                         page->query->object_version, false, &later);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
+    *out = later.version != version->version;
+    version_release(&later);
+    return SLUICE_OK;
+}
+
+/* For a query with a cut or a label filter, whose walk has no values: only those of visible versions are read. */
+static bool sparse_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    struct replica *replica = page->replica;
+    struct version whole;
+    bool seen = stored_type_matches(page->query, version->content_type, version->content_type_size);
+    if (page_omits(page, version))
+        return true;
+    if (page->left == 0) {
+        page->more = true;
+        return false;
+    }
+    if (seen && (page->query->flags & WIRE_QUERY_CUT) != 0)
+        page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
+    else if (seen && page->replaced_only)
+        page->status = was_replaced(page, version, &seen);
+    if (page->status != SLUICE_OK)
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+    if (!seen) {
+        if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
+            return true;
+        page_end_hidden(page, version);
+        return false;
+    }
+    if (!page->with_values)
+        return page_visit(page, version);
+    page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
+                                       version->version, true, &whole);
+    if (page->status != SLUICE_OK)
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+    bool more = page_visit(page, &whole);
+    version_release(&whole);
+    return more;
+}
+
+/* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
+ * record: the listing then yields, and resumes in the next round. All such listings share a round's time. */
+static bool page_skipped(void *arg, struct slice key)
+{
+    struct page *page = arg;
+    struct host *host = page->replica->host;
+    if (page->passed != NULL) {
+        memcpy(page->passed, key.data, key.size);
+        page->passed_size = key.size;
+    }
+    if (++page->skipped < host->options.scan_keys_max &&
+        (page->skipped % READ__SKIPS_MIN != 0 ||
+         host__now(host) < (page->body.size > 0 ? page->until_ns : host__turn(host) + HOST__PAGE_NS)))
+        return true;
+    if (page->body.size > 0) {
+        page->more = true;
+        return false;
+    }
+    page_rest(page, key);
+    return false;
+}
+
+/* Prepares a second walk with sparse_visit, which can tell which value is corrupt. */
+static void page_restart(struct page *page)
+{
+    page->body.size = 0;
+    page->left = page->query->limit == 0 ? UINT32_MAX : page->query->limit;
+    page->until_ns = host__now(page->replica->host) + HOST__PAGE_NS;
+    page->passed_size = 0;
+}
+
+static void reply_page(struct page *page, void *link, const struct wire_header *header, const struct wire_query *query,
+                       enum sluice_status status, uint32_t tries)
+{
+    struct host *host = page->replica->host;
+    if (status == SLUICE_AGAIN && page->body.size == 0) {
+        bytes_free(&page->body);
+        read__wait_for_value(page->replica, link, header, query, tries);
+        return;
+    }
+    if (status == SLUICE_AGAIN) { /* the next page begins with that value */
+        versions_fetch_release(versions_awaited(page->replica->versions));
+        page->more = true;
+        status = SLUICE_OK;
+    }
+    if (status == SLUICE_OK)
+        status = page->status;
+    if (status == SLUICE_CORRUPT && page->lost[0] == '\0' &&
+        read__wait_for_repair(page->replica, link, header, query, page->damaged, tries)) {
+        bytes_free(&page->body);
+        return;
+    }
+    uint32_t flags = (page->more ? WIRE_FLAG_MORE : 0u) | object_time__reply_flags(page->replica, header, query);
+    if (status == SLUICE_OK)
+        host_reply(host, link, header, SLUICE_OK, flags, page->body.data, page->body.size);
+    else if (page->lost[0] != '\0')
+        serve__text(host, link, header, status, page->lost);
+    else if (status == SLUICE_CORRUPT)
+        read__leave_it(page->replica, link, header, query, page->damaged != 0);
+    else
+        serve__text(host, link, header, status, sluice_status_text(status));
+    bytes_free(&page->body);
+}
+
+void pages__serve_list(struct replica *self, void *link, const struct wire_header *header,
+                       const struct wire_query *query, uint32_t tries)
+{
+    char passed[WIRE_KEY_BYTES_MAX];
+    struct page page = {.replica = self,
+                        .query = query,
+                        .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ? passed : NULL,
+                        .left = query->limit == 0 ? UINT32_MAX : query->limit,
+                        .until_ns = host__now(self->host) + HOST__PAGE_NS,
+                        .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                        .flags = header->flags,
+                        .waited = tries > 0,
+                        .replaced_only = query->object_version != 0,
+                        .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
+    const bool sparse = query->filter_size > 0 || page.replaced_only;
+    struct versions_range range = {
+        .prefix = {wire_query_key(query), query->key_size},
+        .except = {WIRE_INTERNAL_PREFIX, page.internal ? 0 : sizeof(WIRE_INTERNAL_PREFIX) - 1},
+        .after = {wire_query_after(query), query->after_size},
+        .at = (query->flags & WIRE_QUERY_AT) ? query->at : UINT64_MAX,
+        .tombstones = (query->flags & WIRE_QUERY_TOMBSTONES) != 0,
+        .values = page.with_values && !sparse,
+        .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
+        .known = query->to,
+        .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
+        .skipped = page_skipped,
+        .provisional = object_time__reply_flags(self, header, query) == 0,
+    };
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status = read__before_restored(self, query)
+                                    ? SLUICE_GONE
+                                    : versions_list(self->versions, &range, sparse ? sparse_visit : page_visit, &page);
+    if (status == SLUICE_CORRUPT && range.values) {
+        page_restart(&page);
+        range.values = false;
+        status = versions_list(self->versions, &range, sparse_visit, &page);
+    }
+    if (status == SLUICE_OK)
+        status = page.status;
+    page.status = SLUICE_OK;
+    versions_read_as(self->versions, NULL);
+    versions_search_with(self->versions, NULL);
+    /* A search holds the progress of one key, so the keys before that one must not be searched again. */
+    if (status == SLUICE_AGAIN && page.body.size == 0 && page.passed_size > 0)
+        page_rest(&page, (struct slice){passed, page.passed_size});
+    if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL) {
+        bytes_free(&page.body);
+        read__yield(self, link, header, page.rest, status, tries);
+    } else {
+        reply_page(&page, link, header, query, status, tries);
+    }
+    free(page.rest);
+}
+
+static enum sluice_status walk_history(struct replica *self, const struct wire_query *query, bool values,
+                                       versions_visit visit, struct page *page)
+{
+    const struct versions_span span = {
+        .version_from = query->from,
+        .version_to = query->to,
+        .time_from = query->time_from,
+        .time_to = query->time_to,
+        .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
+        .values = values,
+    };
+    if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
+        return object_time__history(self, query, values, visit, page);
+    return versions_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span, visit, page);
+}
+
+void pages__serve_history(struct replica *self, void *link, const struct wire_header *header,
+                          const struct wire_query *query, uint32_t tries)
+{
+    struct page page = {.replica = self,
+                        .query = query,
+                        .left = query->limit == 0 ? UINT32_MAX : query->limit,
+                        .until_ns = host__now(self->host) + HOST__PAGE_NS,
+                        .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                        .flags = header->flags,
+                        .waited = tries > 0,
+                        .internal = true};
+    struct slice key = {wire_query_key(query), query->key_size};
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
+                                    ? walk_history(self, query, false, sparse_visit, &page)
+                                    : walk_history(self, query, page.with_values, page_visit, &page);
+    if (status == SLUICE_CORRUPT && page.with_values) {
+        page_restart(&page);
+        status = walk_history(self, query, false, sparse_visit, &page);
+    }
+    if (status == SLUICE_OK)
+        status = page.status;
+    page.status = SLUICE_OK;
+    if (status == SLUICE_OK && page.body.size == 0) {
+        struct version latest;
+        status = versions_latest(self->versions, key, false, &latest);
+        if (status == SLUICE_OK)
+            version_release(&latest);
+    }
+    versions_read_as(self->versions, NULL);
+    if ((status == SLUICE_NOT_FOUND || status == SLUICE_GONE) && read__refuse_foreign(self, link, header, query))
+        bytes_free(&page.body);
+    else
+        reply_page(&page, link, header, query, status, tries);
+}
+
+void pages__serve_series(struct replica *self, void *link, const struct wire_header *header,
+                         const struct wire_query *query, uint32_t tries)
+{
+    struct series_slice slice = {0};
+    versions_read_as(self->versions, &versions_patient);
+    const enum sluice_status status = series__scan(self, query, &slice);
+    versions_read_as(self->versions, NULL);
+    struct page page = {.replica = self, .body = slice.body, .more = slice.more, .damaged = slice.corrupt};
+    memcpy(page.lost, slice.error, sizeof(page.lost));
+    if ((status == SLUICE_NOT_FOUND || status == SLUICE_GONE) && read__refuse_foreign(self, link, header, query))
+        bytes_free(&page.body);
+    else
+        reply_page(&page, link, header, query, status, tries);
+}
