@@ -249,13 +249,19 @@ static int run(struct import *self)
     self->keys.common = &self->common;
     if (self->spool.file == NULL || !conversion_survey(&self->conversion))
         return CLI_ERROR;
-    int code =
-        self->dry_run || self->store_removed ? CLI_OK : import_keys_begin(&self->keys, self->conversion.key_parts);
+    int code = self->dry_run ? CLI_OK : import_keys_begin(&self->keys, self->conversion.key_parts);
     if (code != CLI_OK)
         return code;
+    self->keys.asks_store &= !self->store_removed;
     if (!conversion_run(&self->conversion))
         return CLI_ERROR;
     code = send_all(self);
+    const char *overtaken = code == CLI_OK && self->stored > 0 ? import_keys_overtaken(&self->keys) : NULL;
+    if (overtaken != NULL)
+        cli_complain(&self->common,
+                     "the pool of %s has already removed some of the imported rows; to keep them all, use a persistent "
+                     "pool whose retention has room for them",
+                     overtaken);
     if (!self->dry_run)
         report(self, code);
     return code;

@@ -9,7 +9,7 @@
 
 struct import_key {
     UT_hash_handle hh;
-    uint64_t previous_ns;
+    uint64_t rows, previous_ns;
     uint64_t oldest_ns; /* in the store, if it has removed earlier versions; else 0 */
     bool asked;
     bool has_oldest; /* the file has a row at that time, so its earlier rows were imported before */
@@ -17,13 +17,16 @@ struct import_key {
 };
 
 /* A key that is absent, or that the token may only write, gives no page and no error. Frees the path. */
-static int get_page(const struct import_keys *self, struct bytes *path, json_t **page, bool *gone)
+static int get_page(struct import_keys *self, struct bytes *path, json_t **page, bool *gone)
 {
     struct http_answer answer = {0};
     cli_query(path, "limit", "1");
     struct http_request request = {.method = "GET", .path = cli_text(path), .quiet = {403, 404, 410}};
     const int code = http_call(self->common, &request, &answer);
     *page = code == CLI_OK ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
+    const char *time = http_header(&answer, "Sluice-Time");
+    if (time != NULL && self->began[0] == '\0')
+        (void)snprintf(self->began, sizeof(self->began), "%s", time);
     *gone = answer.status == 410;
     const bool expected = *gone || answer.status == 403 || answer.status == 404;
     http_answer_free(&answer);
@@ -43,7 +46,7 @@ int import_keys_begin(struct import_keys *self, const char *prefix)
     return code;
 }
 
-static int get_history(const struct import_keys *self, const char *key, const char *from, json_t **page, bool *gone)
+static int get_history(struct import_keys *self, const char *key, const char *from, json_t **page, bool *gone)
 {
     struct bytes path = {0};
     cli_key_path(&path, "/v1/history/", key);
@@ -52,7 +55,7 @@ static int get_history(const struct import_keys *self, const char *key, const ch
     return get_page(self, &path, page, gone);
 }
 
-static int ask_oldest(const struct import_keys *self, struct import_key *key)
+static int ask_oldest(struct import_keys *self, struct import_key *key)
 {
     json_auto_t *whole = NULL, *retained = NULL;
     const char *time = "0";
@@ -80,10 +83,13 @@ int import_keys_add_row(struct import_keys *self, const char *name, uint64_t tim
     if (key == NULL) {
         key = cli_must(calloc(1, sizeof(*key) + size + 1));
         memcpy(key->name, name, size);
+        key->rows = 1;
         key->previous_ns = time_ns;
         HASH_ADD_KEYPTR(hh, self->table, key->name, (unsigned)size, key);
         return CLI_OK;
     }
+    if (++key->rows > (self->longest != NULL ? self->longest->rows : 0))
+        self->longest = key;
     const int code = self->asks_store && !key->asked ? ask_oldest(self, key) : CLI_OK;
     key->has_oldest |= key->oldest_ns == time_ns || key->oldest_ns == key->previous_ns;
     self->has_removed |= key->has_oldest;
@@ -124,6 +130,18 @@ uint64_t import_keys_drop_removed(const struct import_keys *self, struct bytes *
     body->size = kept;
     bytes_free(&scratch);
     return dropped;
+}
+
+const char *import_keys_overtaken(struct import_keys *self)
+{
+    struct bytes path = {0};
+    json_auto_t *page = NULL;
+    bool gone = false;
+    if (self->longest == NULL || self->began[0] == '\0')
+        return NULL;
+    cli_key_path(&path, "/v1/history/", self->longest->name);
+    cli_query(&path, "from", self->began);
+    return get_page(self, &path, &page, &gone) == CLI_OK && gone ? self->longest->name : NULL;
 }
 
 void import_keys_deinit(struct import_keys *self)

@@ -101,3 +101,14 @@ def test_an_export_that_retention_overtakes_fails(cluster, trimmed):
         wait_until_gone(cluster, f"{pool}/a", count - 100)
         errors = export.communicate(timeout=60)[1]
     assert export.returncode == 1 and "versions were removed during the export" in str(errors)
+
+
+@pytest.mark.deep
+def test_an_import_warns_if_its_pool_has_not_kept_all_rows():
+    rows = "time,text\n" + "".join(f"{START + n * SECOND},{'x' * 2000}\n" for n in range(12_000))
+    with Cluster(nodes=1, sluiced_options=("--volatile-bytes", "16M")) as small:
+        make_pool(small, "memory", kind="volatile", shards=1)
+        for key, warns in ("memory/a", True), ("disk/a", False):
+            done = small.cli("import", "-", "--key", key, "--time-column", "time", input=rows)
+            assert (f"the pool of {key} has already removed some" in done.stderr) == warns, done.stderr
+            assert (small.http().get(key, "?version=1").status == 410) == warns
