@@ -45,19 +45,28 @@ const char *camera_address_kind(const char *source, enum source_kind *out)
     return path == authority || path[-1] == '@' ? "the address has no host" : NULL;
 }
 
+/* Returns what follows "://". `colon` and `sign` are the separators in USER:PASSWORD@, or NULL. */
+static const char *split(const char *source, const char **colon, const char **sign)
+{
+    const char *authority = strstr(source, "://") + 3;
+    *sign = memrchr(authority, '@', strcspn(authority, "/?#"));
+    *colon = *sign != NULL ? memchr(authority, ':', (size_t)(*sign - authority)) : NULL;
+    return authority;
+}
+
 enum address_credentials camera_address_credentials(const char *source)
 {
-    const char *authority = strstr(source, "://") + 3, *sign = memrchr(authority, '@', strcspn(authority, "/?#"));
+    const char *colon, *sign;
+    (void)split(source, &colon, &sign);
     if (sign == NULL)
         return ADDRESS_ANONYMOUS;
-    return memchr(authority, ':', (size_t)(sign - authority)) != NULL ? ADDRESS_PASSWORD : ADDRESS_USER;
+    return colon != NULL ? ADDRESS_PASSWORD : ADDRESS_USER;
 }
 
 const char *camera_address_url(const char *source, const char *username, const char *password, struct bytes *out)
 {
-    const char *authority = strstr(source, "://") + 3;
-    const char *sign = memrchr(authority, '@', strcspn(authority, "/?#")), *end = sign != NULL ? sign : authority;
-    const char *colon = memchr(authority, ':', (size_t)(end - authority)), *name_end = colon != NULL ? colon : end;
+    const char *colon, *sign, *authority = split(source, &colon, &sign);
+    const char *end = sign != NULL ? sign : authority, *name_end = colon != NULL ? colon : end;
     for (const char *at = source; at < authority; at++)
         cli_must_status(bytes_printf(out, "%c", tolower((unsigned char)*at)));
     const size_t start = out->size;

@@ -73,13 +73,18 @@ static const struct option_row table[] = {
     {0},
 };
 
+static bool is_global(const struct option_row *row)
+{
+    return strcmp(row->name, "metrics") == 0;
+}
+
 static bool set(const struct option_row *row, void *settings, const char *text, char error[OPTION_ERROR_BYTES])
 {
     struct cameras_options *self = settings;
     struct camera_options *camera = self->count > 0 ? &self->cameras[self->count - 1] : &self->defaults;
     if (self->config != NULL && self->count == 0 && row->parse == parse_source)
         return refuse("with --config, a source belongs in its camera's section, such as [cams/gate]", error);
-    return option_set(row, strcmp(row->name, "metrics") == 0 ? settings : camera, text, error);
+    return option_set(row, is_global(row) ? settings : camera, text, error);
 }
 
 /* The command line wins over the file, except over a camera's own section. */
@@ -87,11 +92,11 @@ static bool set_from_file(const struct option_row *row, void *settings, const ch
                           char error[OPTION_ERROR_BYTES])
 {
     const struct cameras_options *self = settings;
-    const bool shared = self->count == 0 || strcmp(row->name, "metrics") == 0;
+    const bool shared = self->count == 0 || is_global(row);
     return (shared && (self->given >> (row - table) & 1) != 0) || set(row, settings, text, error);
 }
 
-/* So do the credentials in a camera's address over those for all cameras. */
+/* The credentials in a camera's address override those that are set for all cameras. */
 static void keep_own_credentials(const struct cameras_options *self, struct camera_options *camera)
 {
     const bool remote = camera->kind == SOURCE_RTSP || camera->kind == SOURCE_HTTP;
