@@ -1,4 +1,4 @@
-/* The thread that labels a camera's frames and stores them. docs/guides/cameras/recording.md defines the labels. */
+/* The thread that labels a camera's frames and stores them. docs/design/formats.md defines the labels. */
 #include "video/store.h"
 
 #define BATCH_FRAMES 32

@@ -27,7 +27,7 @@
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
 enum backup_kind {
-    BACKUP_BEGIN = 1,   /* body: a JSON document, see docs/operations/backup.md */
+    BACKUP_BEGIN = 1,   /* body: a JSON document, see docs/design/formats.md */
     BACKUP_RECORDS = 2, /* body: `count` records */
     BACKUP_MARK = 3,    /* body: where the writer would go on; for whoever makes the backup, nobody else */
     BACKUP_END = 4,     /* body: a JSON document with totals */
@@ -38,7 +38,7 @@ enum backup_kind {
      * value is one chunk, and its `version` that chunk's number, from 1. `count` is 0. All chunks of a version come in
      * order, directly before the RECORDS block that begins with it. */
     BACKUP_CHUNK = 6,
-    BACKUP_NOTE = 7, /* body: a JSON document that says what the following blocks lack, see docs/operations/backup.md */
+    BACKUP_NOTE = 7, /* body: a JSON document that says what the following blocks lack, see docs/design/formats.md */
 };
 
 struct backup_block {
