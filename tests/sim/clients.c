@@ -259,6 +259,10 @@ static void begin(struct sim_client *client)
     client->sequence++;
     client->first = client->attempt + 1;
     client->deadline = sim.now + PATIENCE_NS;
+    /* By now the clients follow its successor, whose writes a stale read would miss. */
+    const uint64_t wakes = sim.frozen != 0 ? sim.nodes[sim.frozen].paused_until : 0;
+    if (now->kind == SIM_GET && sim.now < wakes && wakes < sim.now + ATTEMPT_NS)
+        client->node = sim.frozen;
     attempt(client);
 }
 

@@ -302,6 +302,7 @@ static void freeze(struct sim_event *event)
     heal_links();
     for (uint32_t id = 1; leader != 0 && id <= sim.node_count; id++)
         sim.cut[leader][id] = sim.cut[id][leader] = id != leader;
+    sim.frozen = leader;
     if (leader != 0)
         sim.nodes[leader].paused_until = sim.now + FREEZE_NS;
     sim_after(leader != 0 ? 3 * FREEZE_NS / 2 : FREEZE_NS / 4, freeze, NULL);
