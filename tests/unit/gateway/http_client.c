@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/base/memory/buf.h"
 
@@ -29,6 +30,7 @@ void server_start(struct server *self, const struct gateway_options *options)
     struct gateway_options filled = options != NULL ? *options : (struct gateway_options){0};
     char error[512] = "";
     log_set_level(LOG_LEVEL_ERROR);
+    files_raise_limit(); /* as the program does */
     fake_reset();
     filled.nodes = nodes;
     filled.node_count = 1;

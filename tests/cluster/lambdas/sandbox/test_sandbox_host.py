@@ -81,8 +81,7 @@ def test_the_doctor_initializes_each_device_as_the_nodes_user(gpu, tmp_path):
     def doctor(script):
         return host("--config", tmp_path / "conf", "--data", tmp_path, before=in_namespace(f"{gpu}; {script}"))
 
-    os.chown(tmp_path, NOBODY, NOBODY)
-    report = doctor("true")
+    report = doctor(f"chown {NOBODY}:{NOBODY} {tmp_path}")
     assert "`usermod -aG video nobody`" in report.says("devices", "failure", "cuInit returns error 100")["action"]
     report = doctor("echo video:x:$(stat -c %g /dev/nvmap):nobody >/dev/group; mount --bind /dev/group /etc/group")
     assert report.says("devices", "ok", f"cuda:0 initializes in a sandbox of user {NOBODY}"), report
