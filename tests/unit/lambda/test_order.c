@@ -7,6 +7,7 @@
 
 #include "core/base/random.h"
 #include "fake.h"
+#include "tests/unit/seed.h"
 
 #define KEYS     8u
 #define EVENTS   8192u
@@ -41,6 +42,9 @@ static bool in_turn(uint64_t version, uint64_t revision)
     bool shard = strcmp(order, "shard") == 0, key = strcmp(order, "key") == 0;
     for (uint64_t other = 1; other <= bed.revision; other++) {
         bool related = shard || (key && bed.keys[other] == bed.keys[revision]);
+        /* A next version without an order waits for no run, not even one that has yet to enter its callback. */
+        if (other > revision && bed.version[other] > version && strcmp(bed.orders[bed.version[other]], "free") == 0)
+            continue;
         if (related && other != revision && (bed.running[other] || (other < revision && !bed.over[other])))
             return false;
     }
@@ -55,6 +59,7 @@ static int handle(const struct sluice_host *host, struct sluice_context *context
     pthread_mutex_lock(&bed.lock);
     bed.early += !in_turn(version, revision);
     bed.running[revision] = true;
+    bed.version[revision] = version;
     for (uint64_t other = 1; other <= bed.revision; other++)
         running += bed.running[other];
     bed.most = running > bed.most ? running : bed.most;
@@ -69,7 +74,6 @@ static int handle(const struct sluice_host *host, struct sluice_context *context
     bed.running[revision] = false;
     bed.over[revision] = !fails || event->attempt == TRIES;
     bed.handled[revision] += !fails;
-    bed.version[revision] = version;
     pthread_mutex_unlock(&bed.lock);
     return result;
 }
@@ -334,7 +338,7 @@ Test(order, changes_while_events_are_queued_at_work_and_waiting_for_their_next_t
 {
     static const char *const orders[] = {"key", "shard", "free", "key", "free", "shard", "key"};
     struct random random;
-    random_seed(&random, clock_monotonic_ns());
+    random_seed(&random, next_seed());
     open_bed(orders[0], NULL);
     bed.slow = true;
     for (uint64_t version = 1; version <= VERSIONS; version++) {

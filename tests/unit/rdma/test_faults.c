@@ -377,13 +377,15 @@ Test(faults, another_protocol_version_role_or_ring_is_refused_with_what_was_expe
 
 /* --- peers that go mad after a good handshake --- */
 
+static uint64_t scribble_seed; /* drawn by the parent, so that each child has another */
+
 static void scribble_over_everything(const char *address, int ready)
 {
     struct peer self = {0};
     connect_and(address, &self);
     (void)ready;
     struct random random;
-    random_seed(&random, (uint64_t)getpid());
+    random_seed(&random, scribble_seed);
     struct fabric__shm *shm = &self.link->shm;
     for (int i = 0; i < 200; i++) {
         for (uint32_t at = 0; at < shm->peer.size; at += 8) {
@@ -409,6 +411,7 @@ Test(faults, a_peer_that_scribbles_over_shared_memory_loses_its_link)
     serve(&server, "shm");
     for (int round = 0; round < 10; round++) {
         int ready;
+        scribble_seed = next_seed();
         pid_t child = in_child(scribble_over_everything, fabric_listen_address(server.fabric, 0), &ready);
         unsigned downs = server.downs, ups = server.ups;
         POLL_UNTIL(&server, NULL, server.ups == ups + 1);
