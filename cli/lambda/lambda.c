@@ -158,8 +158,8 @@ static int lambda_rm(int argc, char **argv)
 
 static int act(const struct argp *argp, int argc, char **argv, const char *action, const char *done)
 {
-    const bool loads = strcmp(action, "rollback") == 0;
-    struct lambda self = {.common.timeout_ms = loads ? TRIAL_TIMEOUT_MS : 0, .expected = "NAME"};
+    const bool rolls_back = strcmp(action, "rollback") == 0;
+    struct lambda self = {.common.timeout_ms = rolls_back ? TRIAL_TIMEOUT_MS : 0, .expected = "NAME"};
     struct bytes path = {0};
     cli_parse(argp, argc, argv, &self);
     cli_lambda_path(&path, self.argument, action);
@@ -167,7 +167,7 @@ static int act(const struct argp *argp, int argc, char **argv, const char *actio
                                    .path = cli_text(&path),
                                    .what = self.argument,
                                    .body = "",
-                                   .repeatable = !loads}; /* to enable twice is to enable once */
+                                   .repeatable = !rolls_back}; /* to enable twice is to enable once */
     struct http_answer answer = {0};
     int code = http_call(&self.common, &request, &answer);
     json_t *json = code == CLI_OK ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
