@@ -1,6 +1,9 @@
 /* Preloaded by tests: a model of the kernel's cache for the storage engine's files, controlled by files in the folder
  * SLOW_DISK. While `reads` exists, a page is cached only after a read has waited for it, and each such read appends its
- * thread's name and the file's suffix there. It waits while `blocked` exists. With `forgetful`, nothing is cached. */
+ * thread's name and the file's suffix there. It waits while `blocked` exists. With `forgetful`, nothing is cached.
+ *
+ * Only the fetch threads fill the cache. Otherwise a background scan, such as the one after a start, would decide by
+ * its timing whether a test finds any cold page. */
 #undef _FORTIFY_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -74,7 +77,8 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
         (void)close(log);
         while (exists("blocked", path))
             (void)usleep(10000);
-        (void)is_cached(fd, offset, nbytes, true);
+        if (strcmp(thread, "fetch") == 0)
+            (void)is_cached(fd, offset, nbytes, true);
     }
     return syscall(SYS_pread64, fd, buf, nbytes, offset);
 }
