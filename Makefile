@@ -177,6 +177,8 @@ $(call unit,shard): LDFLAGS += -Wl,--wrap=versions_header
 $(call unit,versions) $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o
 # A sweep deletes between two steps of a read (test_sweep_races.c).
 $(call unit,versions): LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
+# tests/unit/versions/test_yielding.c counts these calls.
+$(call unit,versions): LDFLAGS += -Wl,--wrap=sched_yield
 # The CLI is a program and no archive: its tests see what its commands share.
 $(call unit,cli): $(patsubst %,$(out)/cli/%.c.o,common/common lambda/draw common/show common/sse remote/layout)
 $(call unit,cli): $(out)/video/capture_clock.c.o

@@ -6,19 +6,18 @@
 #include "core/versions/cold/key_filter.h"
 
 #include <pthread.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/log/log.h"
 #include "core/base/random.h"
+#include "core/base/yield.h"
 #include "core/versions/hash.h"
 
 #define BITS_PER_KEY          4u     /* that a key sets */
 #define KEYS_PER_WORD_FULL    8u     /* 3% of the new keys are looked up then, … */
 #define KEYS_PER_WORD_USELESS 32u    /* … and more than half then */
 #define PIECE_KEYS            16384u /* read with one iterator, which keeps RocksDB from deleting files */
-#define YIELD_KEYS            256u
 #define NEXT_BEFORE_SEEK      8u
 
 struct key_filter {
@@ -128,8 +127,7 @@ static enum sluice_status read_keys(struct key_filter *self, rocksdb_iterator_t 
             rocksdb_iter_seek(iterator, (const char *)place->name, place->size);
         while (stands_before(iterator, place))
             rocksdb_iter_next(iterator);
-        if (count % YIELD_KEYS == 0)
-            sched_yield(); /* whoever answers requests on this processor goes first */
+        yield_if_due();
     }
     return SLUICE_OK;
 }

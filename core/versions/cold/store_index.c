@@ -1,7 +1,6 @@
 /* The index thread, which fills RocksDB, and the flush thread, which makes it durable. */
 #include <errno.h>
 #include <poll.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/yield.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/retention.h"
 
@@ -263,7 +263,7 @@ static void do_due_work(struct store *self)
         (void)tidy_step(self, false);
     else
         merge_step(self);
-    sched_yield(); /* whoever answers requests on this processor goes first */
+    yield_if_due();
 }
 
 /* Takes what is queued. False once it is told to stop. */

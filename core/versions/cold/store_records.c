@@ -2,7 +2,6 @@
  * the index thread's work, so no write comes between reading a record and keeping it.
  *
  * An object's first version begins no page. Many never get a second one, and would drive histories out. */
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -10,6 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/yield.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/store__.h"
 
@@ -202,7 +202,7 @@ bool store__load_piece(struct store_load *self)
     while (more) {
         load_page(self);
         more = note_next(self);
-        sched_yield(); /* whoever answers requests on this processor goes first */
+        yield_if_due();
         if (has_enough(self) || clock_monotonic_ns() >= until_ns)
             break;
     }

@@ -1,9 +1,9 @@
 /* The window: applied entries that the index thread gathers before it writes them, so that they fill pages and blocks.
  * The WAL has them meanwhile, and the in-memory tier serves them. A group's part is written in one atomic batch. */
-#include <sched.h>
 #include <sys/param.h>
 
 #include "core/base/clock.h"
+#include "core/base/yield.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/store__.h"
 
@@ -69,7 +69,7 @@ static uint64_t write_records(struct store *self)
         if (group->ingested > 0)
             store__progress_encode(self, group, 'P', group->ingested);
         group->ingested = 0;
-        sched_yield(); /* whoever answers requests on this processor goes first */
+        yield_if_due();
     }
     (void)rocksdb_writebatch_data(self->batch, &size);
     span_cache_toggle(self->cold.blocks);
