@@ -17,7 +17,7 @@ from mount_kit import why_not_mountable
 from sluice_cli import start_cli
 
 QUICK = ["README.md", "docs/lambdas/tutorial.md", "docs/operations/mirrors.md"]
-DEEP = [page for page in source_files(r"^docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
+DEEP = [page for page in source_files(r"^(tests/cluster/)?docs/.*\.md$") if page not in QUICK and "```sh\n" in read(page)]
 PAGE_SECONDS = 120
 
 
