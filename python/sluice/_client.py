@@ -7,7 +7,6 @@ import itertools
 import json as json_module
 import os
 import pathlib
-import re
 import urllib.parse
 import uuid
 import warnings
@@ -38,7 +37,6 @@ HISTORY_ATTEMPTS = 3
 HISTORY_BYTES = 8 << 20  # of values that `history` holds at a time
 COPY_BYTES_A_SECOND = 4 << 20  # the slowest copy of a large object that is waited for
 UPLOAD_SECONDS = 60  # a node loads a lambda before it responds
-LOADS_CODE = re.compile(r"PUT /v1/graphs/.+|PUT /v1/lambdas/.+/config|POST /v1/lambdas/.+/rollback")
 
 
 def _ack(ack: Ack | None) -> dict[str, object]:
@@ -360,8 +358,7 @@ class Client:
     def request(self, method: str, path: str, *, query: Mapping[str, object] | None = None, json: Any = None) -> Any:
         """Makes any call of openapi.yaml that takes and returns JSON, such as `request("GET", "/v1/cluster")`."""
         body = None if json is None else _values.encode(json, _values.JSON)[0]
-        request = Request(method.upper(), path, query or {}, {} if body is None else {"Content-Type": _values.JSON}, body, writes=method.upper() != "GET",
-                          seconds=max(UPLOAD_SECONDS, self._transport.timeout) if LOADS_CODE.fullmatch(f"{method.upper()} {path}") else None)
+        request = Request(method.upper(), path, query or {}, {} if body is None else {"Content-Type": _values.JSON}, body, writes=method.upper() != "GET")
         return self._transport.call(request, _http.read_json)
 
     def put_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:

@@ -32,6 +32,7 @@ TIMEOUT_MAX = 600  # seconds; the store remembers an idempotency key for 900
 REQUEST_SECONDS_MAX = 60  # the gateway's limit
 CONNECT_SECONDS = 3
 LOAD_SECONDS_MAX = 2 * 600  # twice the largest load_timeout_ms
+LOADS_CODE = re.compile(r"PUT /v1/graphs/.+|PUT /v1/lambdas/.+/config|POST /v1/lambdas(/.+/rollback)?")
 IDLE_MAX = 32
 PIECE_BYTES = 1 << 20
 # The gateway gives these without looking at the idempotency key, so they say nothing about an earlier attempt.
@@ -93,9 +94,13 @@ class Request:
     """For a request whose timeout the gateway applies to each of many steps."""
 
     @property
+    def loads_code(self) -> bool:
+        return LOADS_CODE.fullmatch(f"{self.method} {self.path.partition('?')[0]}") is not None
+
+    @property
     def extra_seconds(self) -> float:
         """How much longer than its timeout the gateway may take. It allows for the time that a lambda may load."""
-        return LOAD_SECONDS_MAX if self.method in ("POST", "PUT") and self.path.startswith(("/v1/lambdas", "/v1/graphs")) else 1
+        return LOAD_SECONDS_MAX if self.loads_code else 1
 
     @property
     def target(self) -> str:
@@ -321,6 +326,8 @@ class Transport:
         share = (request.seconds or self.timeout) / (1 if request.seconds else min(len(self._gateways), 2))
         seconds = max(min(seconds, share, REQUEST_SECONDS_MAX), 0.1)
         connection = self._reuse(index) or self._connect(index, seconds)
+        if request.loads_code:  # the client's timeout still limits connecting and retrying
+            seconds = REQUEST_SECONDS_MAX
         response, reusable = None, False
         try:
             connection.sock.settimeout(seconds + request.extra_seconds + request.work_seconds)

@@ -130,6 +130,15 @@ def test_other_gateways_are_tried(store, key):
                 call(sluice.Client(dead, timeout=0.1))
 
 
+@pytest.mark.parametrize("call", ["PUT /v1/graphs/a", "PUT /v1/lambdas/a/config", "POST /v1/lambdas/a/rollback"])
+def test_the_timeout_limits_the_retries_of_a_call_that_loads_code(call, monkeypatch):
+    monkeypatch.setattr("sluice._http.Cancellation.sleep", lambda *_: pytest.fail("it pauses for a retry beyond its timeout"))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        with pytest.raises(sluice.Unavailable, match="cannot connect"):
+            sluice.Client(f"127.0.0.1:{closed.getsockname()[1]}", timeout=0.001).request(*call.split())
+
+
 def test_a_watch_resumes_without_gaps_or_duplicates(store, key, relay):
     values = [bytes([i]) * (1_200_000 if i == 20 else 300) for i in range(40)]
     with sluice.Client(relay.url).watch(key) as watch:

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+import sluice
 from harness import Cluster
 from lambda_upload import install_lambda, lambda_status
 from waiting import wait_for
@@ -58,3 +59,15 @@ def test_the_default_timeout_allows_a_graph_to_load_its_stages():
         response = cluster.http(90).call("PUT", "/v1/graphs/slow", json.dumps(graph), Content_Type="application/json")
         assert response.status == 200, response.body
         assert [stage["vertex"] for stage in response.json["stages"]] == ["a", "b", "c"]
+
+
+@pytest.mark.deep
+def test_python_waits_for_a_load_that_outlasts_its_timeout():
+    slow = "import time\ntime.sleep(1)\n" + SOURCE.format(greeting='"moo"')
+    with Cluster(nodes=1) as cluster:
+        client = sluice.Client(cluster.url, timeout=0.5)
+        assert int(client.put_lambda(name="greet", source=slow)["version"]) == 1
+        assert int(client.request("PUT", "/v1/lambdas/greet/config", json={"loud": True})["version"]) == 2
+        assert int(client.request("POST", "/v1/lambdas/greet/rollback")["version"]) == 3
+        graph = client.request("PUT", "/v1/graphs/slow", json={"vertices": [{"name": "a", "prefix": "in/", "lambda": "greet"}], "edges": []})
+        assert [stage["vertex"] for stage in graph["stages"]] == ["a"]
