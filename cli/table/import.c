@@ -61,7 +61,9 @@ static const struct argp_option options[] = {
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
     {"backfill", OPTION_BACKFILL, NULL, 0,
      "Store times that the pool's lateness does not allow. This changes final results, and needs the admin role", 4},
-    {"store-removed", OPTION_STORE_REMOVED, NULL, 0, "Store rows again that retention has removed", 4},
+    {"store-removed", OPTION_STORE_REMOVED, NULL, 0,
+     "Store rows again that retention has removed. They become the latest versions, and can push newer readings out",
+     4},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Print the records, and store nothing", 4},
     {"quiet", 'q', NULL, 0, "Show no progress", 4},
     {0},
@@ -227,8 +229,8 @@ static void report(const struct import *self, int code)
     const uint64_t rows = self->conversion.rows, ignored = self->conversion.ignored;
     if (self->removed > 0)
         cli_complain(&self->common,
-                     "skipped %" PRIu64
-                     " rows that precede the history which their keys still have; --store-removed stores them",
+                     "skipped %" PRIu64 " rows that precede the history which their keys still have; --store-removed "
+                     "stores them as the latest versions, which can push newer readings out",
                      self->removed);
     if (code != CLI_OK)
         cli_complain(&self->common,
@@ -240,7 +242,7 @@ static void report(const struct import *self, int code)
                      self->skipped, ignored);
     else
         (void)printf("rows: %" PRIu64 " stored, %" PRIu64 " stored already, %" PRIu64 " left out\n", self->stored,
-                     self->skipped, ignored);
+                     self->skipped - self->removed, ignored + self->removed);
 }
 
 static int run(struct import *self)

@@ -18,9 +18,9 @@ def cluster():
         yield running
 
 
-def run_import(cluster, key, numbers, *options):
+def run_import(cluster, key, numbers, *options, output=("--json",)):
     rows = "time,value\n" + "".join(f"{START + n * SECOND},{n}\n" for n in numbers)
-    return cluster.cli("import", "-", "--key", key, "--time-column", "time", "--value-column", "value", "--json", *options, input=rows)
+    return cluster.cli("import", "-", "--key", key, "--time-column", "time", "--value-column", "value", *output, *options, input=rows)
 
 
 def exported(cluster, source):
@@ -78,6 +78,8 @@ def test_a_repeated_import_does_not_replace_new_rows_with_removed_ones(cluster):
     make_pool(cluster, "short", shards=1, retention={"count": 5})
     run_import(cluster, "short/a", range(50))
     wait_until_gone(cluster, "short/a", 45)
+    plain = run_import(cluster, "short/a", range(50), output=())
+    assert plain.stdout == "rows: 0 stored, 5 stored already, 45 left out\n" and "can push newer readings out" in plain.stderr
     again = run_import(cluster, "short/a", range(52))
     assert json.loads(again.stdout) == {"stored": 2, "skipped": 50, "ignored": 0}
     assert "skipped 45 rows" in again.stderr and exported(cluster, "short/a")[-5:] == [47, 48, 49, 50, 51]
