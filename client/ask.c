@@ -518,6 +518,18 @@ static void ask_timer(struct timer *timer)
 
 /* --- Answers --- */
 
+/* A follower read needs no leader, so one replica's refusal says nothing about the others. False: none is left. */
+static bool try_another_replica(struct ask *self, const struct peer *peer)
+{
+    if (!self->any_replica || self->needs_leader)
+        return false;
+    self->silent |= UINT64_C(1) << peer->node;
+    if (route__choose(self->route, true, self->silent) == NULL)
+        return false;
+    ask__route(self);
+    return true;
+}
+
 static void not_leader(struct ask *self, struct peer *peer, const struct wire_header *header)
 {
     struct route *route = self->route;
@@ -526,6 +538,9 @@ static void not_leader(struct ask *self, struct peer *peer, const struct wire_he
         return;
     }
     uint16_t leader = header->node <= UINT16_MAX ? (uint16_t)header->node : 0;
+    const struct peer *named = leader == 0 || leader == peer->node ? NULL : link__peer(self->client, leader);
+    if ((named == NULL || named->link == NULL) && try_another_replica(self, peer))
+        return;
     if (self->any_replica && !self->needs_leader) {
         self->needs_leader = true;
         if (leader != 0 && leader != peer->node)
@@ -533,7 +548,6 @@ static void not_leader(struct ask *self, struct peer *peer, const struct wire_he
         ask__route(self);
         return;
     }
-    const struct peer *named = leader == 0 || leader == peer->node ? NULL : link__peer(self->client, leader);
     if (named == NULL) {
         route__no_leader(route, peer);
         park(self, true);
@@ -563,6 +577,8 @@ static void no_quorum(struct ask *self, const struct peer *peer)
         wait_a_little(self);
         return;
     }
+    if (try_another_replica(self, peer))
+        return;
     bool all = route__no_quorum(route, peer);
     park(self, true);
     if (all)

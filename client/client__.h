@@ -341,7 +341,7 @@ struct ask {
     uint32_t hops; /* redirections in a row */
     uint32_t turn;
     bool maybe_applied;
-    uint64_t silent;            /* nodes that let a stable read wait, by bits: others are asked first */
+    uint64_t silent;            /* nodes that ignored or refused a stable read, by bits: others are asked first */
     bool needs_leader;          /* a replica could not answer a stable read */
     bool scout;                 /* sent to find out who leads */
     enum sluice_status refusal; /* not OK: a node refused it so after an attempt that may have been applied */
