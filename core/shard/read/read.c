@@ -316,6 +316,14 @@ static void serve_range(struct replica *self, void *link, const struct wire_head
         read__leave_it(self, link, header, query, true);
 }
 
+/* A replica that is new or has lost data lacks objects of any age, until it reaches a leader's commit index. */
+static bool is_refilling(const struct replica *self)
+{
+    const struct paxos *paxos = &self->paxos;
+    const bool votes = !paxos->options.amnesiac && (paxos->members.voters & paxos_mask(paxos->options.node)) != 0;
+    return !votes && (paxos->leader_stable == 0 || paxos->stable < paxos->leader_stable);
+}
+
 /* May this read be answered from here, now? OK; AGAIN: wait; anything else is the answer. `round`: the one that a
  * linearizable read waits for, where there is no lease. */
 static enum sluice_status read_gate(struct replica *self, const struct wire_header *header,
@@ -327,7 +335,7 @@ static enum sluice_status read_gate(struct replica *self, const struct wire_head
     bool timed = timed_read(self, header, query, &time);
     if (timed && !replica__closed(self, time))
         return leads ? SLUICE_AGAIN : SLUICE_NOT_LEADER;
-    if (timed ? knows_past(self, header, time) : stable && has_heard(self, header))
+    if (timed ? knows_past(self, header, time) : stable && has_heard(self, header) && !is_refilling(self))
         return SLUICE_OK;
     /* Only a read that misses nothing will do: who leads may have been replaced and not have heard of it. */
     if (!leads)

@@ -82,6 +82,25 @@ def test_a_refill_shows_its_progress():
 
 
 @pytest.mark.deep
+def test_follower_reads_avoid_a_replica_that_is_being_refilled():
+    with Site(options=["--catch-up-rate", "512K"]) as site:
+        site.pool("camera", b'{"shards":8}')
+        for number in range(40):
+            put_frames(site, f"camera/raw/{number}", range(3))
+        site.fill(b"old", "camera")
+        site.fill(b"old", "camera")  # followers apply a write when the next one arrives
+        site.until_caught_up()
+        site.wipe(3)
+        with reading(site):
+            site.resume(3)
+            site.until(lambda: refill_of(site).get("left_bytes"), "the refill does not begin")
+            for _ in range(10):
+                site.until_read(b"old", "camera", "?consistency=stable")
+            site.halt(1)
+            site.until_read(b"old", "camera", "?consistency=stable")
+
+
+@pytest.mark.deep
 @pytest.mark.parametrize("late", ["camera", "archive"])
 @pytest.mark.long_variants("archive")
 def test_a_node_that_restarts_between_a_frame_and_its_copy_stores_one(late):
