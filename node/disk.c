@@ -41,7 +41,7 @@ static void set_full(struct node *self, bool full, uint64_t needed_bytes)
                  (unsigned long long)(self->free_bytes >> 20));
     self->storage_full = full;
     store_want_space(self->store, full);
-    if (self->lambdas != NULL && self->lambdas->collector != NULL)
+    if (self->lambdas != NULL && !self->lambdas->closed && self->lambdas->collector != NULL)
         large_collector_hurry(self->lambdas->collector, full, disk_blocks_puts(self->host));
 }
 
