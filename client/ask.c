@@ -518,16 +518,18 @@ static void ask_timer(struct timer *timer)
 
 /* --- Answers --- */
 
-/* A follower read needs no leader, so one replica's refusal says nothing about the others. False: none is left. */
-static bool try_another_replica(struct ask *self, const struct peer *peer)
+/* A follower read needs no leader, so one replica's refusal says nothing about the others. The leader that it has
+ * named goes first, and can serve the read even if it no longer leads. False: no replica is left. */
+static bool try_another_replica(struct ask *self, const struct peer *peer, struct peer *named)
 {
     if (!self->any_replica || self->needs_leader)
         return false;
     self->silent |= UINT64_C(1) << peer->node;
-    if (route__choose(self->route, true, self->silent) == NULL)
-        return false;
-    ask__route(self);
-    return true;
+    const bool usable = named != NULL && named->link != NULL && (self->silent >> named->node & 1) == 0;
+    struct peer *next = usable ? named : route__choose(self->route, true, self->silent);
+    if (next != NULL)
+        send(self, next);
+    return next != NULL;
 }
 
 static void not_leader(struct ask *self, struct peer *peer, const struct wire_header *header)
@@ -538,8 +540,8 @@ static void not_leader(struct ask *self, struct peer *peer, const struct wire_he
         return;
     }
     uint16_t leader = header->node <= UINT16_MAX ? (uint16_t)header->node : 0;
-    const struct peer *named = leader == 0 || leader == peer->node ? NULL : link__peer(self->client, leader);
-    if ((named == NULL || named->link == NULL) && try_another_replica(self, peer))
+    struct peer *named = leader == 0 || leader == peer->node ? NULL : link__peer(self->client, leader);
+    if (try_another_replica(self, peer, named))
         return;
     if (self->any_replica && !self->needs_leader) {
         self->needs_leader = true;
@@ -577,7 +579,7 @@ static void no_quorum(struct ask *self, const struct peer *peer)
         wait_a_little(self);
         return;
     }
-    if (try_another_replica(self, peer))
+    if (try_another_replica(self, peer, NULL))
         return;
     bool all = route__no_quorum(route, peer);
     park(self, true);

@@ -179,15 +179,17 @@ Test(read, a_stable_read_goes_on_while_any_one_replica_answers)
     got_free(&got);
 }
 
-static enum sluice_status refusal;
+static unsigned refusal; /* 0: no quorum; 1: no leader; above: names a node as the leader */
 
 static void others_refuse(struct fake *node, struct fabric_link *link, const struct wire_header *header,
                           const uint8_t *body)
 {
     if (node->id == survivor)
         has_it(node, link, header, body);
+    else if (refusal == 0)
+        fake_refuse(node, link, header, SLUICE_UNAVAILABLE, "no quorum");
     else
-        fake_reply(node, link, header, refusal, 0, NULL, 0);
+        fake_not_leader(node, link, header, (uint16_t)(refusal - 1));
 }
 
 Test(read, without_a_leader_a_stable_read_tries_each_replica)
@@ -197,9 +199,9 @@ Test(read, without_a_leader_a_stable_read_tries_each_replica)
     const struct sluice_get request = {.key = "farm/cow", .key_size = 8, .stable = true, .call.timeout_ms = 3000};
     bed_open(&bed, 3, others_refuse);
     bed_idle(&bed, 50);
-    for (unsigned i = 0; i < 8; i++) {
-        refusal = i % 2 == 0 ? SLUICE_NOT_LEADER : SLUICE_UNAVAILABLE;
-        survivor = 1 + i / 2; /* there is no node 4 */
+    for (unsigned i = 0; i < 17; i++) {
+        refusal = i % 5;
+        survivor = 1 + i / 5; /* there is no node 4 */
         got.done = false;
         sluice_get(bed.client, &request, got_answer, &got);
         bed_run(&bed, &got.done, 4000);

@@ -53,7 +53,7 @@ static void read_during_the_refill(void)
     const struct host_wanted wanted[] = {{.node = 1}, {.node = 2}, {.node = 3}, {.node = 4, .since = 1}};
     small_start(empty);
     cr_assert_neq(read_last(), SLUICE_OK);
-    for (uint16_t id = 1; id <= small.count; id++)
+    for (uint32_t id = 1; id <= small.count; id++)
         host_group_want(small.nodes[id].host, 1, wanted, small.count, 0, 0);
     small.filter = read_between_frames;
     small_run(3000 * SMALL_MS);
