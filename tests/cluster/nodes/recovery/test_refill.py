@@ -59,6 +59,14 @@ def reading(site):
         thread.join()
 
 
+def reset_write_rates(site):
+    """A refill may exceed --catch-up-rate by twice the sender's recent write rate, which a test's setup makes high."""
+    site.halt(1, 2, sign=signal.SIGTERM)
+    site.resume(1, 2)
+    site.until_ready(1, 2)
+    site.until(lambda: site.http().get("camera/none").status == 404, "the pool has no leader")
+
+
 def refill_of(site):
     return site.status()["nodes"][2].get("refill", {})
 
@@ -68,6 +76,7 @@ def test_a_refill_shows_its_progress():
         site.pool("camera", b'{"shards":1}')
         site.wipe(3)
         put_frames(site, "camera/raw", range(60))
+        reset_write_rates(site)
         with reading(site):
             site.resume(3)
             site.until(lambda: refill_of(site).get("left_bytes", 0) > FRAME and "seconds_left" in refill_of(site), "no time is estimated")
@@ -91,6 +100,7 @@ def test_follower_reads_avoid_a_replica_that_is_being_refilled():
         site.fill(b"old", "camera")  # followers apply a write when the next one arrives
         site.until_caught_up()
         site.wipe(3)
+        reset_write_rates(site)
         with reading(site):
             site.resume(3)
             site.until(lambda: refill_of(site).get("left_bytes"), "the refill does not begin")
