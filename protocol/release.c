@@ -4,7 +4,7 @@
 /* A release that is one ahead in everything, for tests: it speaks, and writes once all do, the next of each. */
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 6,
+    .level = 7,
     .peer_min = 2,
     .peer = 6,
     .fabric_min = 1,
@@ -13,13 +13,14 @@ const struct release sluice_release = {
                 {.level = 3, .node = 2, .log = 2, .store = 3},
                 {.level = 4, .node = 3, .log = 3, .store = 4},
                 {.level = 5, .node = 4, .log = 4, .store = 5},
-                {.level = 6, .node = 5, .log = 5, .store = 6}},
-    .format_count = 5,
+                {.level = 6, .node = 5, .log = 4, .store = 5},
+                {.level = 7, .node = 6, .log = 5, .store = 6}},
+    .format_count = 6,
 };
 #else
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 5,
+    .level = 6,
     .peer_min = 2,
     .peer = 5,
     .fabric_min = 1,
@@ -30,7 +31,8 @@ const struct release sluice_release = {
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
                 {.level = 4, .node = 3, .log = 3, .store = 4},
-                {.level = 5, .node = 4, .log = 4, .store = 5}},
-    .format_count = 4,
+                {.level = 5, .node = 4, .log = 4, .store = 5},
+                {.level = 6, .node = 5, .log = 4, .store = 5}},
+    .format_count = 5,
 };
 #endif

@@ -41,6 +41,12 @@ def released_4():
     return released_build("67483e2b")
 
 
+@pytest.fixture(scope="session")
+def released_5():
+    """The build folder of the release at cluster level 5."""
+    return released_build("502ddcb5")
+
+
 @pytest.fixture(params=RELEASES)
 def release(request):
     """Runs the test once for each release."""
@@ -68,7 +74,7 @@ def disk(tmp_path):
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     for item in items:
-        if {"released", "released_4", "release"} & set(item.fixturenames):  # `make test` does not build them
+        if {"released", "released_4", "released_5", "release"} & set(item.fixturenames):  # `make test` does not build them
             item.add_marker("deep")
         if any(item.callspec.id in mark.args for mark in item.iter_markers("long_variants")):
             item.add_marker("long")

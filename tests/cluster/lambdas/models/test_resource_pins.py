@@ -9,7 +9,7 @@ from delivery_kit import kill_leader, names, pool, put, status, upload, wait_sta
 from harness import BUILD, Cluster, Empty
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda, upload_lambda
-from mixed import Mixed
+from mixed import LEVEL, Mixed
 from waiting import wait_for
 
 MODEL = """
@@ -239,6 +239,6 @@ def test_pins_wait_for_level_5(released_4, tmp_path):
         assert "pins needs cluster level 5" in upload_lambda(mixed, "old", source, **manifest).json["detail"]
         assert "pins needs cluster level 5" in mixed.cli("lambda", "replay", "old", "--pin", "old/model", status=1).stderr
         mixed.run(1, BUILD / "sluiced")
-        mixed.wait_level(5)
+        mixed.wait_level(LEVEL)
         install_lambda(mixed, "old", source, **manifest)
         assert camera.used() == ["a"]

@@ -8,7 +8,7 @@ import time
 import pytest
 from harness import BUILD, ROOT, Cluster
 from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import Mixed
+from mixed import LEVEL, Mixed
 from waiting import wait_for
 
 RECIPE = re.search(r"(?s)# notify\.py\n(.*?)```", (ROOT / "docs/lambdas/recipes.md").read_text())[1]
@@ -112,6 +112,6 @@ def test_retry_ms_waits_for_level_5(released_4):
         graph = '{"cut": "event", "vertices": [{"name": "a", "prefix": "alerts/", "lambda": "notify", "retry_ms": 1, "batch": 2}]}'
         assert "retry_ms needs cluster level 5" in mixed.http().call("PUT", "/v1/graphs/g", graph, Content_Type="application/json").json["detail"]
         mixed.run(1, BUILD / "sluiced")
-        mixed.wait_level(5)
+        mixed.wait_level(LEVEL)
         install_lambda(mixed, "notify", RECIPE, **manifest)
         assert lambda_status(mixed, "notify")["retry_ms"] == 5000

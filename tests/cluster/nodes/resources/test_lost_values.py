@@ -8,7 +8,7 @@ import signal
 import pytest
 from corruption import corrupt_value
 from harness import BUILD, Cluster, Empty
-from mixed import Mixed
+from mixed import LEVEL, Mixed
 from waiting import wait_for
 
 
@@ -174,7 +174,7 @@ def test_the_previous_release_repairs_discarded_values_after_a_rollback(released
         node = cluster.leader_of("cam/probe")
         cluster.nodes[node].kill(signal.SIGTERM)
         flip(cluster, node)
-        cluster.replace(node, BUILD / "sluiced", 5)
+        cluster.replace(node, BUILD / "sluiced", LEVEL)
         cluster.cli("pool", "rm", "junk", "--force")
         wait_for(lambda: "compaction freed" in cluster.log(node).partition("its next read will ask")[2], 60, "no value is discarded")
         cluster.replace(node, released_4 / "sluiced", 4)
