@@ -59,7 +59,7 @@ fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # An archive includes its subfolders, except a program's main/. Those of gateway/ have archives of their own.
-with_subfolders = $(1) $(filter-out %/main,$(patsubst %/,%,$(wildcard $(addsuffix /*/,$(filter cli $(filter-out gateway,$(folders)),$(1))))))
+with_subfolders = $(1) $(filter-out %/main,$(patsubst %/,%,$(wildcard $(addsuffix /*/,$(filter cli video $(filter-out gateway,$(folders)),$(1))))))
 sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a

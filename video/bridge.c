@@ -84,7 +84,8 @@ static pthread_t start_thread(void *(*run)(void *), struct camera *camera)
 static void *run_camera(void *arg)
 {
     struct camera *camera = arg;
-    const pthread_t reader = start_thread(reader_run, camera), recorder = start_thread(recorder_run, camera);
+    const pthread_t reader = start_thread(camera->options->kind == SOURCE_FILE ? import_run : reader_run, camera);
+    const pthread_t recorder = start_thread(recorder_run, camera);
     (void)pictures_run(camera);
     pthread_join(reader, NULL);
     pthread_join(recorder, NULL);

@@ -27,6 +27,7 @@ bool camera_sleep(const atomic_bool *interrupt, uint64_t duration_ns);
 
 /* The threads. Each takes the camera. The reader closes the backlogs, which ends the other two. */
 void *reader_run(void *camera);
+void *import_run(void *camera); /* the reader of files */
 void *recorder_run(void *camera);
 void *pictures_run(void *camera);
 

@@ -10,7 +10,8 @@
 struct video_format {
     enum AVCodecID codec;
     int width, height;
-    int reorder; /* how many frames can precede a frame in decode order and follow it in display order */
+    int reorder;     /* how many frames can precede a frame in decode order and follow it in display order */
+    int orientation; /* how to turn the decoded picture, as in Exif; 0 or 1: it is upright */
 };
 
 struct frame {

@@ -69,7 +69,7 @@ static int64_t nanoseconds(int64_t count, AVRational unit)
     return ns > -TIME_MAX && ns < 2 * TIME_MAX ? ns : CAPTURE_UNKNOWN;
 }
 
-static enum input_result read_times(struct framer *self)
+static void read_times(struct framer *self)
 {
     struct input *input = self->input;
     struct capture_sample *times = &self->packet_times;
@@ -82,18 +82,7 @@ static enum input_result read_times(struct framer *self)
             times->pts = CAPTURE_UNKNOWN;
         if (report != NULL && !input->options->ignore_rtcp)
             times->reported = nanoseconds(report->wallclock, AV_TIME_BASE_Q);
-        return INPUT_OK;
     }
-    /* AVI has only decode times, and a raw stream only a frame rate. */
-    if (times->pts == CAPTURE_UNKNOWN && self->format.reorder == 0)
-        times->pts = nanoseconds(self->packet->dts, input->stream->time_base);
-    if (times->pts == CAPTURE_UNKNOWN && self->format.reorder == 0)
-        times->pts = nanoseconds(self->packet_count, av_inv_q(av_guess_frame_rate(input->format, input->stream, NULL)));
-    self->packet_count++;
-    if (times->pts == CAPTURE_UNKNOWN)
-        return input_refuse(input,
-                            "the file has no presentation times; convert it: ffmpeg -i FILE -c:v libx264 new.mp4");
-    return INPUT_OK;
 }
 
 static enum input_result read_packet(struct framer *self)
@@ -112,8 +101,8 @@ static enum input_result read_packet(struct framer *self)
     self->pending_bytes += (size_t)self->packet->size;
     if (self->pending_bytes > FRAME_BYTES_MAX)
         return input_refuse(input, "a frame is larger than the limit of 60 MiB");
-    result = read_times(self);
-    if (result != INPUT_OK || self->parser == NULL || self->splits)
+    read_times(self);
+    if (self->parser == NULL || self->splits)
         return result;
     size_t size = 0;
     const uint8_t *header = av_packet_get_side_data(self->packet, AV_PKT_DATA_NEW_EXTRADATA, &size);

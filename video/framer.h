@@ -19,7 +19,7 @@ struct framer {
     struct parameter_sets sets;
     struct video_format format;
     struct capture_sample packet_times, frame_times;
-    int64_t packet_count, misordered;
+    int64_t misordered;
     int64_t last_pts;
     int last_position;    /* of the last frame, in display order */
     size_t pending_bytes; /* in the parser */
@@ -30,7 +30,8 @@ struct framer {
 
 /* Takes an open input. Call framer_deinit also after a failure. */
 enum input_result framer_init(struct framer *self, struct input *input);
-/* The next frame in decode order, still without its event time. The caller owns its data. */
+/* The next frame in decode order, still without its event time. The caller owns its data. For a file,
+ * `packet` and `parser` then describe that frame. */
 enum input_result framer_next(struct framer *self, struct frame *out, struct capture_sample *out_times);
 void framer_deinit(struct framer *self);
 

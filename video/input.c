@@ -222,22 +222,6 @@ enum input_result input_read(struct input *self, AVPacket *out)
     }
 }
 
-int64_t input_duration_us(const struct input *self)
-{
-    const AVRational rate = av_guess_frame_rate(self->format, self->stream, NULL);
-    if (self->format->duration > 0 || rate.num <= 0 || self->format->pb == NULL || !self->format->pb->seekable)
-        return FFMAX(self->format->duration, 0);
-    struct input again = {.options = self->options, .stopping = self->stopping};
-    AVPacket *packet = cli_must(av_packet_alloc());
-    int64_t frames = 0;
-    if (input_open(&again) == INPUT_OK)
-        while (input_read(&again, packet) == INPUT_OK)
-            frames++;
-    input_close(&again);
-    av_packet_free(&packet);
-    return av_rescale_q(frames, av_inv_q(rate), AV_TIME_BASE_Q);
-}
-
 void input_close(struct input *self)
 {
     /* Cameras allow few sessions, so the request that ends this one must not be interrupted. */

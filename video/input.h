@@ -35,8 +35,6 @@ enum input_result input_url(struct input *self, struct bytes *out);
 enum input_result input_open(struct input *self);
 /* The next video packet. Over RTSP it may be part of a frame. */
 enum input_result input_read(struct input *self, AVPacket *out);
-/* Of an open file. It reads a raw stream once more to find out; 0 if that is a pipe. */
-int64_t input_duration_us(const struct input *self);
 /* Restarts the time after which the stream counts as frozen. */
 void input_extend_deadline(struct input *self);
 /* Sets the error, and returns INPUT_REFUSED. */

@@ -21,7 +21,6 @@ static void queue(struct reader *self, struct frame *frame, const struct capture
 {
     struct camera *camera = self->camera;
     const struct camera_options *options = camera->options;
-    const bool is_file = options->kind == SOURCE_FILE;
     if (!capture_clock_next(&self->clock, times, &frame->time_ns) && frame->gap == NULL)
         frame->gap = "clock";
     if (self->gap != NULL)
@@ -35,12 +34,9 @@ static void queue(struct reader *self, struct frame *frame, const struct capture
                  options->key, GROUP_FRAMES_MAX);
     camera->connected = true;
     camera->uses_rtcp = self->clock.uses_rtcp;
-    const int64_t early_ns = frame->time_ns - (int64_t)clock_realtime_ns();
-    if ((options->realtime || options->loop) && early_ns > 0)
-        (void)camera_sleep(&camera->stopping, (uint64_t)early_ns);
-    if (!backlog_push(&camera->frames, frame, is_file))
+    if (!backlog_push(&camera->frames, frame, false))
         LOG_WARN_ONCE(CAMERA_LOG, "%s: --buffer is full; dropping frames until the store catches up", options->key);
-    if (options->pictures != NULL && !backlog_push(&camera->pictures, frame, is_file))
+    if (options->pictures != NULL && !backlog_push(&camera->pictures, frame, false))
         LOG_WARN_ONCE(CAMERA_LOG, "%s: --buffer is full; dropping pictures until the decoder and the store catch up",
                       options->pictures);
     buf_unref(frame->data);
@@ -64,33 +60,12 @@ static enum input_result begin_stream(struct reader *self, struct framer *framer
     return result;
 }
 
-static enum input_result begin_file(struct reader *self, struct input *input)
-{
-    const char *given = self->camera->bridge->start;
-    const AVRational rate = av_guess_frame_rate(input->format, input->stream, NULL);
-    const int64_t interval = rate.num > 0 && rate.den > 0 ? av_rescale(NS_PER_S, rate.den, rate.num) : 1;
-    const int64_t latest = self->clock.latest.time, now = (int64_t)clock_realtime_ns();
-    const bool paced = input->options->realtime || input->options->loop;
-    const int64_t duration = paced || *given != '\0' ? 0 : av_clip64(input_duration_us(input), 0, now / 1000) * 1000;
-    uint64_t start = (uint64_t)FFMAX(now - duration, latest + interval);
-    char end[CLOCK_TEXT_BYTES];
-    clock_format_rfc3339((uint64_t)latest, end);
-    if (*given != '\0' && (!clock_parse(given, strlen(given), &start) || start == 0 || start > INT64_MAX / 2))
-        return input_refuse(input, "--start: expected a time after the start of 1970 and before 2116");
-    if ((int64_t)start <= latest)
-        return input_refuse(input, "the key has frames until %s; choose a later --start, or another key", end);
-    if (*given == '\0' && (int64_t)start == latest + interval && self->key_frames == 0)
-        LOG_WARN(CAMERA_LOG, "%s: the key has frames until %s, so the file starts then", input->options->key, end);
-    capture_clock_init(&self->clock, (int64_t)start - 1);
-    return INPUT_OK;
-}
-
 static enum input_result read_frames(struct reader *self, struct input *input)
 {
     struct framer framer;
     enum input_result result = framer_init(&framer, input);
     if (result == INPUT_OK)
-        result = input->options->kind == SOURCE_FILE ? begin_file(self, input) : begin_stream(self, &framer);
+        result = begin_stream(self, &framer);
     while (result == INPUT_OK) {
         struct frame frame;
         struct capture_sample times;
@@ -98,10 +73,6 @@ static enum input_result read_frames(struct reader *self, struct input *input)
         if (result == INPUT_OK)
             queue(self, &frame, &times);
     }
-    if (result == INPUT_END && self->key_frames == 0)
-        result = input_refuse(input, "the file has no valid key frame");
-    else if (result == INPUT_END && framer.lost)
-        result = input_refuse(input, "the file's end is truncated or corrupt");
     framer_deinit(&framer);
     return result;
 }
@@ -117,13 +88,10 @@ static void read_until_stopped(struct reader *self)
             result = read_frames(self, &input);
         input_close(&input);
         const bool was_connected = atomic_exchange(&camera->connected, false);
-        const bool imports = options->kind == SOURCE_FILE && !options->realtime && !options->loop;
-        if (imports && camera->stopping && result != INPUT_END && !camera->failed)
-            camera_refused(camera, false, options->key, "stopped before the end of the file");
-        if (camera->stopping || (result == INPUT_END && !options->loop))
+        if (camera->stopping)
             return;
-        self->gap = result == INPUT_END ? "start" : "camera";
-        camera->disconnects += was_connected && result != INPUT_END;
+        self->gap = "camera";
+        camera->disconnects += was_connected;
         if (result == INPUT_REFUSED) {
             camera_refused(camera, self->key_frames == 0, options->key, input.error);
             /* A camera that is starting may refuse a few times. */

@@ -28,6 +28,8 @@ static json_t *next_labels(struct recorder *self, const struct frame *frame)
     if (frame->key) {
         add_label(labels, "video-size", json_sprintf("%dx%d", frame->format.width, frame->format.height));
         add_label(labels, "video-reorder", json_sprintf("%d", frame->format.reorder));
+        if (frame->format.orientation > 1)
+            add_label(labels, "video-orientation", json_sprintf("%d", frame->format.orientation));
         if (frame->gap != NULL)
             add_label(labels, "video-gap", json_string(frame->gap));
         else
