@@ -575,13 +575,13 @@ void lambda_job__validate(struct lambda_job *self)
         map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
     if (status == SLUICE_OK && self->order[0] != '\0')
         status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
-    const char *used = self->options.retry_ms != 0  ? LAMBDA_RETRY_OPTION
-                       : self->pinning.pins != NULL ? LAMBDA_PINS
-                       : self->permissions != NULL  ? "a lambda with permissions"
-                       : self->from_ns != 0         ? "from"
-                       : self->identity[0] != '\0'  ? "identity"
-                       : is_bundle(self)            ? "a bundle"
-                                                    : lambda_options_used(&self->options);
+    const char *used = self->pinning.pins != NULL  ? LAMBDA_PINS
+                       : self->permissions != NULL ? "a lambda with permissions"
+                       : self->from_ns != 0        ? "from"
+                       : self->identity[0] != '\0' ? "identity"
+                       : is_bundle(self)           ? "a bundle"
+                                                   : NULL;
+    used = lambda_options_used(&self->options, used);
     if (status == SLUICE_OK)
         status = map_option_admit(self->job.client->map, used, words, sizeof(words));
     if (status != SLUICE_OK && self->job.client->map->level < lambda_option_level(used) &&

@@ -196,7 +196,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
             job__refuse(
                 &self->job, SLUICE_UNPROCESSABLE,
                 "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
-                "isolation, order, enabled, signature, canary, object, from, pins, permissions, " LAMBDA_OPTION_NAMES
+                "isolation, order, enabled, signature, canary, object, from, pins, permissions" LAMBDA_OPTION_NAMES
                 "%s",
                 name,
                 self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)

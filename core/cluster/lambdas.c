@@ -92,10 +92,8 @@ static void take_options(struct edit *edit, struct map_lambda *lambda)
     /* An older client that changes the configuration does not know the options, and must not reset them. */
     if (former != NULL && json_object_get(edit->document, "after") != NULL)
         lambda->options = former->options;
-    if (!lambda_options_read(&lambda->options, edit->document, error, sizeof(error)))
+    if (!lambda_options_read_at(&lambda->options, edit->document, edit->next->level, error, sizeof(error)))
         change__refuse(edit, SLUICE_INVALID, "%s", error);
-    if (edit->next->level < LAMBDA_RETRY_LEVEL)
-        lambda->options.retry_ms = 0;
     (void)change__number(json_object_get(edit->document, "from"), &lambda->from_ns);
     if (lambda->from_ns > edit->change->time)
         change__refuse(edit, SLUICE_UNPROCESSABLE, "\"from\" is in the future; a backfill starts in the past");

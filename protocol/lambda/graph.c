@@ -132,7 +132,7 @@ static enum sluice_status read_vertex(const struct reading *reading, const json_
         return refuse(reading, "%s must be a JSON object such as {\"name\": \"small\", \"prefix\": \"farm/\"}", place);
     enum sluice_status status =
         members_known(reading, place, item, known, true,
-                      "name, prefix, lambda, config, description, order, from, pins, " LAMBDA_OPTION_NAMES);
+                      "name, prefix, lambda, config, description, order, from, pins" LAMBDA_OPTION_NAMES);
     if (status != SLUICE_OK)
         return status;
     vertex->name = json_string_value(json_object_get(item, "name"));

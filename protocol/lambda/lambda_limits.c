@@ -19,7 +19,7 @@ static const struct lambda_limits default_caps = {.load_timeout_ms = 120000,
 /* The table's rows are in the order of the members. */
 static const struct lambda_option *row(size_t index)
 {
-    return &lambda_option_table[offsetof(struct lambda_options, limits) / sizeof(uint32_t) + index];
+    return &lambda_option_table[LAMBDA_OPTION_INDEX_load_timeout_ms + index];
 }
 
 static uint32_t get(const struct lambda_limits *self, size_t index)

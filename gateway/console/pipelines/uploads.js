@@ -5,10 +5,10 @@ import { h } from '../base/dom.js';
 import { percent } from '../base/format.js';
 import { fileText, indent, members, objectText, requireObject } from '../base/json.js';
 import { route } from '../base/route.js';
+import lambdaOptions from '../lib/lambda-options.js';
 
 // The members of a lambda's status that are manifest fields. An upload without one of them resets it.
-const OPTIONS = ['placement', 'isolation', 'order', 'cut', 'deterministic', 'batch', 'batch_ms', 'max_hops', 'retry_ms', 'load_timeout_ms', 'deadline_ms',
-  'memory_mib', 'threads', 'processes', 'subprocesses', 'scratch_mib', 'network', 'devices', 'selector', 'permissions'];
+const OPTIONS = ['placement', 'isolation', 'order', 'permissions', ...lambdaOptions];
 const UNSET = ['0', 'false', 'null', '""', '[]'];
 const GRAPH_FIELDS = ['description', 'cut', 'vertices', 'edges'];
 

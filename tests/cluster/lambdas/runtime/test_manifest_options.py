@@ -1,11 +1,14 @@
 """The options of a manifest and a lambda's identity survive everything that makes a new version of it."""
 
 import json
+import re
 
 import pytest
-from harness import BUILD, Empty
+import yaml
+from harness import BUILD, ROOT, Empty
 from lambda_kit import value
 from lambda_upload import lambda_status as status
+from lambda_upload import upload_lambda
 from mixed import LEVEL, RELEASED_LEVEL, Mixed
 from sluice_cli import run_cli
 
@@ -158,3 +161,14 @@ def test_options_wait_for_the_cluster_level(released, source):
         mixed.wait_level(LEVEL)
         works(mixed, "lambda", "put", source, *FLAGS)
         assert (options(status(mixed, "copy")), status(mixed, "copy")["identity"]) == (CHOSEN, "0")
+
+
+def test_the_cli_the_console_and_openapi_have_the_same_options(cluster):
+    described = yaml.load((ROOT / "openapi.yaml").read_text(), yaml.CSafeLoader)["components"]["schemas"]["LambdaOptions"]["properties"]
+    assert re.findall(r'"(\w+)"', cluster.http().call("GET", "/console/lib/lambda-options.js").body.decode()) == list(described)
+    assert upload_lambda(cluster, "listed", SOURCE, unknown=1).json["detail"].endswith(", ".join(described))
+    flags = re.findall(r"(?m)^ +--([\w-]+)", works(cluster, "lambda", "put", "--help"))
+    for name, schema in described.items():
+        assert name.replace("_", "-") in flags
+        if "maximum" in schema:
+            assert upload_lambda(cluster, "listed", SOURCE, **{name: schema["maximum"] + 1}).json["detail"].endswith(f"from 0 to {schema['maximum']}")
