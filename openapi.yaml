@@ -3099,6 +3099,7 @@ components:
         network: {description: The sandbox may open outbound TCP and UDP connections., type: boolean, default: false}
         devices: {description: The kinds of accelerator that the sandbox may use., type: array, items: {enum: [cuda, opencl]}, default: []}
         selector: {description: "Only the nodes that match validate, load and run the lambda; 409 if none of them is running. Not with the placement `all` or for a delta codec. A canary without one gets the current version's.", $ref: "#/components/schemas/Selector"}
+        label: {description: "Only deletes and the versions whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}, default: []}
     Cut:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]

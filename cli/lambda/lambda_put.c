@@ -141,6 +141,11 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
                     : option->kind == LAMBDA_OPTION_NUMBER
                         ? json_integer((json_int_t)read_number(state, flag, option, arg))
                         : json_string_nocheck(arg);
+    if (option->kind == LAMBDA_OPTION_FILTER) {
+        json_t *earlier = json_object_get(self->given, option->name);
+        json_t *list = earlier != NULL ? json_incref(earlier) : json_array();
+        value = json_array_append_new(list, value) == 0 ? list : NULL;
+    }
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
     if (!lambda_options_read(&self->options, object, error, sizeof(error)))
         argp_error(state, "%s%s; got: %s", flag, error + strlen(option->name), arg);

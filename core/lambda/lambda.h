@@ -345,9 +345,11 @@ void lambda_feed_ballot(struct lambda_feed *feed, uint64_t revision, uint64_t ba
  * no room; offer the same again after env.room, or lambda_feed_serve. */
 bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version,
                        const struct run_origin *origin) SLUICE_MUST_CHECK;
-/* The same for a feed whose lambda has the order "latest", if the shard holds a newer version of the key. */
+/* The same for a feed whose lambda has the order "latest", if the shard holds a newer event of the key. */
 bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
                                   const struct run_origin *origin) SLUICE_MUST_CHECK;
+/* Is this version of a watched key an event? The feed ignores those that the lambda's label filter rejects. */
+bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *version);
 /* Does it have the order "latest"? */
 bool lambda_skips(const struct lambda *self);
 /* As map_cursor_name gives it. */

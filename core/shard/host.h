@@ -334,6 +334,8 @@ struct host_feed_options {
     /* What keys it wants: the patterns by number, NULL behind the last one. They stay until the feed is stopped, or
      * host_feed_rewatch has returned. */
     const struct pattern *(*pattern)(void *arg, size_t number);
+    /* Is a version of such a key an event? Others are offered too, but never count as missed. NULL: each is. */
+    bool (*accepts)(void *arg, const struct version *version);
     /* False: full; host_feed_kick when there is room. */
     bool (*offer)(void *arg, const struct version *version, const struct run_origin *origin);
     void (*passed)(void *arg, uint64_t revision); /* everything up to here was offered */

@@ -25,7 +25,15 @@ struct node__feed {
     bool fenced;     /* it has a generation */
     bool everywhere; /* the lambda runs on every replica */
     uint64_t events; /* then: so many were taken, which numbers them */
+    struct {
+        uint64_t revision; /* with `operation`, the event that is on offer */
+        uint32_t operation;
+        uint64_t next; /* the key's versions between the event and this one are no events */
+    } search;          /* see lambda_latest.c */
 };
+
+/* lambda_latest.c: has the version's key a newer event? False: not known yet; ask again in the next round. */
+bool lambda_latest__superseded(struct node__feed *feed, const struct version *version, bool *out) SLUICE_MUST_CHECK;
 
 /* lambda_backfill.c. `next` is the revision after the feed's cursor. */
 enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,

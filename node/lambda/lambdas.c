@@ -117,23 +117,18 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
 
 static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
-    const struct node__feed *feed = arg;
+    struct node__feed *feed = arg;
     lambda_resources__follow(feed, version->time);
     if (version->value_size >= REFERENCE_BYTES_MIN)
         lambda_feed_ballot(feed->sink, version->revision,
                            host_entry_ballot(feed->lambdas->node->host, feed->group, version->revision));
     if (!lambda_skips(feed->lambda) || wire_key_internal(version->key, version->key_size))
         return lambda_feed_offer(feed->sink, version, origin);
-    struct version newest;
-    enum sluice_status status = versions_latest(host_group_versions(feed->lambdas->node->host, feed->group),
-                                                (struct slice){version->key, version->key_size}, false, &newest);
-    if (status == SLUICE_AGAIN || status == SLUICE_MEMORY) {
+    bool superseded = false;
+    if (!lambda_latest__superseded(feed, version, &superseded)) {
         atomic_store(&feed->lambdas->room, true); /* it is offered again in the next round */
         return false;
     }
-    bool superseded = status == SLUICE_OK && newest.version > version->version;
-    if (status == SLUICE_OK)
-        version_release(&newest);
     return (superseded ? lambda_feed_offer_superseded : lambda_feed_offer)(feed->sink, version, origin);
 }
 
@@ -148,6 +143,12 @@ static bool feed_offer_trigger(void *arg, const struct version *event, const str
     feed->events++;
     lambda_feed_passed(feed->sink, feed->events);
     return true;
+}
+
+static bool feed_accepts(void *arg, const struct version *version)
+{
+    const struct node__feed *feed = arg;
+    return lambda_feed_accepts(feed->sink, version);
 }
 
 static void feed_passed(void *arg, uint64_t revision)
@@ -206,6 +207,7 @@ static void versions_set(struct node__feed *feed, struct lambda *lambda, struct 
     feed->canary = canary == NULL ? NULL : lambda_ref(canary);
     feed->upcoming = upcoming == NULL ? NULL : lambda_ref(upcoming);
     feed->share = share;
+    feed->search.revision = 0; /* the label filter may differ */
 }
 
 static void feed_free(struct node__lambdas *self, struct node__feed *feed)
@@ -328,6 +330,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .unawaited = feed->everywhere,
         .internal_keys = true, /* the sink takes what asks for a replay */
         .pattern = feed_pattern,
+        .accepts = feed_accepts,
         .offer = feed->triggers ? feed_offer_trigger : feed_offer,
         /* The log of a trigger pool has nothing for lambdas, and nothing in it waits for them. */
         .passed = feed->triggers ? NULL : feed_passed,

@@ -38,6 +38,9 @@
     LIMIT(devices, "devices", SET, 4, 1, "cuda|opencl",                                                                \
           "Let a sandbox use these kinds of accelerator, separated by commas")                                         \
     OPTION(selector, "selector", SELECTOR, 4, 0, "SELECTOR",                                                           \
-           "Load and run the lambda only on nodes with these labels, such as gpu or gpu=a100,site=barn")
+           "Load and run the lambda only on nodes with these labels, such as gpu or gpu=a100,site=barn")               \
+    OPTION(label, "label", FILTER, 6, 0, "FILTER",                                                                     \
+           "Run only for deletes and for versions whose labels match NAME=VALUE, NAME!=VALUE, NAME or !NAME; "         \
+           "repeatable. video-index=0 selects a camera's key frames")
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/map/map.h"
+#include "protocol/stored_type.h"
 
 #define ROW(member, name, flag, kind, ...)                                                                             \
     {#name, flag, LAMBDA_OPTION_##kind, __VA_ARGS__, offsetof(struct lambda_options, member)},
@@ -23,7 +24,7 @@ static const char *member_of(const struct lambda_options *self, const struct lam
 static uint32_t value_of(const struct lambda_options *self, const struct lambda_option *option)
 {
     uint32_t value;
-    if (option->kind == LAMBDA_OPTION_SELECTOR)
+    if (option->kind == LAMBDA_OPTION_SELECTOR || option->kind == LAMBDA_OPTION_FILTER)
         return *member_of(self, option) != '\0';
     memcpy(&value, member_of(self, option), sizeof(value));
     return value;
@@ -90,11 +91,31 @@ static bool read_selector(const struct lambda_option *option, const json_t *json
     return false;
 }
 
+static bool read_filter(const struct lambda_option *option, const json_t *json, char *member, char *error, size_t size)
+{
+    struct sluice_labels filter = {0};
+    const bool list = json_is_array(json);
+    for (size_t i = 0; i < (list ? json_array_size(json) : 1); i++) {
+        const json_t *item = list ? json_array_get(json, i) : json;
+        const char *why = json_is_string(item)
+                              ? sluice_label_filter_add(&filter, json_string_value(item), json_string_length(item))
+                              : "expected a requirement such as \"cow=2716\", or a list of them";
+        if (why != NULL) {
+            (void)snprintf(error, size, "%s: %s", option->name, why);
+            return false;
+        }
+    }
+    memcpy(member, filter.text, LAMBDA_FILTER_BYTES);
+    return true;
+}
+
 static bool read_option(const struct lambda_option *option, const json_t *json, char *member, char *error, size_t size)
 {
     uint32_t value = 0;
     if (option->kind == LAMBDA_OPTION_SELECTOR)
         return read_selector(option, json, member, error, size);
+    if (option->kind == LAMBDA_OPTION_FILTER)
+        return read_filter(option, json, member, error, size);
     if (read_value(option, json, &value)) {
         memcpy(member, &value, sizeof(value));
         return true;
@@ -133,11 +154,25 @@ static json_t *choice_json(const struct lambda_option *option, uint32_t value)
     return json_stringn(text, size);
 }
 
+static json_t *filter_json(const char *text)
+{
+    json_t *list = json_array();
+    for (const char *end = NULL; (end = strchr(text, '\n')) != NULL; text = end + 1) {
+        if (json_array_append_new(list, json_stringn(text, (size_t)(end - text))) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+    }
+    return list;
+}
+
 static json_t *value_json(const struct lambda_options *self, const struct lambda_option *option)
 {
     uint32_t value = value_of(self, option);
     if (option->kind == LAMBDA_OPTION_SELECTOR)
         return json_string(member_of(self, option));
+    if (option->kind == LAMBDA_OPTION_FILTER)
+        return filter_json(member_of(self, option));
     if (option->kind == LAMBDA_OPTION_FLAG)
         return json_boolean(value != 0);
     if (option->kind == LAMBDA_OPTION_NUMBER)
@@ -181,6 +216,14 @@ uint32_t lambda_option_level(const char *name)
         return LAMBDA_PINS_LEVEL;
     const struct lambda_option *option = name == NULL ? NULL : lambda_option_find(name);
     return option != NULL ? option->level : MAP_LEVEL_OPTIONS;
+}
+
+bool lambda_options_accept(const struct lambda_options *self, bool deleted, const char *type, size_t type_size)
+{
+    if (self->label[0] == '\0' || deleted)
+        return true;
+    const struct stored_type parts = stored_type_read(type, type_size);
+    return sluice_labels_match(self->label, strlen(self->label), parts.labels, parts.labels_size);
 }
 
 uint64_t lambda_options_upload_ns(const struct lambda_options *self)

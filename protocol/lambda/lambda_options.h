@@ -8,13 +8,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "api/sluice_labels.h"
 #include "protocol/lambda/lambda_limits.h"
 #include "protocol/lambda/lambda_option_list.h"
 #include "protocol/map/labels.h"
 
 struct json_t;
 
-#define LAMBDA_BATCH_MAX 256u
+#define LAMBDA_BATCH_MAX    256u
+#define LAMBDA_FILTER_BYTES (SLUICE_LABELS_BYTES_MAX + 4U) /* with its NUL, and leaving no padding */
 
 enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
 
@@ -22,6 +24,7 @@ enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
 #define LAMBDA_MEMBER_CHOICE(name)                  uint32_t name; /* the index of the value */
 #define LAMBDA_MEMBER_NUMBER(name)                  uint32_t name;
 #define LAMBDA_MEMBER_SELECTOR(name)                char name[SELECTOR_BYTES];
+#define LAMBDA_MEMBER_FILTER(name)                  char name[LAMBDA_FILTER_BYTES]; /* see api/sluice_labels.h */
 #define LAMBDA_OPTION_MEMBER(name, flag, kind, ...) LAMBDA_MEMBER_##kind(name)
 #define LAMBDA_OPTION_INDEX(name, ...)              LAMBDA_OPTION_INDEX_##name,
 #define LAMBDA_OPTION_LISTED(name, ...)             ", " #name
@@ -38,7 +41,8 @@ enum lambda_option_kind {
     LAMBDA_OPTION_CHOICE,
     LAMBDA_OPTION_NUMBER,
     LAMBDA_OPTION_SET,
-    LAMBDA_OPTION_SELECTOR
+    LAMBDA_OPTION_SELECTOR,
+    LAMBDA_OPTION_FILTER
 };
 
 struct lambda_option {
@@ -71,6 +75,8 @@ bool lambda_options_write(const struct lambda_options *self, bool all, struct js
 const char *lambda_options_used(const struct lambda_options *self, const char *other);
 /* The cluster level that a manifest field needs, at least MAP_LEVEL_OPTIONS. Accepts NULL. */
 uint32_t lambda_option_level(const char *name);
+/* Does a version with this stored type (stored_type.h) pass the label filter? A delete always does. */
+bool lambda_options_accept(const struct lambda_options *self, bool deleted, const char *type, size_t type_size);
 /* What an upload adds to its timeout. A lambda is loaded twice: for validation, and for service. */
 uint64_t lambda_options_upload_ns(const struct lambda_options *self);
 

@@ -82,8 +82,13 @@ static enum sluice_status check_timed(const struct map__reading *reading, const 
         if (strcmp(lambda->placement, "all") == 0)
             return map__refuse(reading, "lambda %.64s: the placement \"all\" allows no timers, windows or fan-in",
                                lambda->name);
-        if ((strncmp(text, "window ", 7) == 0 || map_watch_is_fan_in(MAP_WATCH_TIMED, text)) &&
-            (lambda->options.batch > 1 || strcmp(map_lambda_order(lambda), "latest") == 0))
+        if (strncmp(text, "window ", 7) != 0 && !map_watch_is_fan_in(MAP_WATCH_TIMED, text))
+            continue;
+        if (lambda->options.label[0] != '\0')
+            return map__refuse(
+                reading, "lambda %.64s: windows and fan-in need a run for every version, so they allow no label filter",
+                lambda->name);
+        if (lambda->options.batch > 1 || strcmp(map_lambda_order(lambda), "latest") == 0)
             return map__refuse(reading,
                                "lambda %.64s: windows and fan-in need a run for every event, so they allow neither "
                                "batches nor the order \"latest\"",

@@ -121,16 +121,33 @@ static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
            (events == 0 || queued + bytes <= atomic_load(&feed->queued_bytes_max));
 }
 
-/* The version that has the key; NULL: that one does not watch it. Where there is one alone whoever offers has seen to
- * that. */
+static bool accepts(const struct lambda *lambda, const struct version *version)
+{
+    return lambda_options_accept(&lambda->options, (version->flags & VERSION_TOMBSTONE) != 0, version->content_type,
+                                 version->content_type_size);
+}
+
+static bool subscribes(const struct lambda *lambda, const struct version *version)
+{
+    return lambda__watched(lambda, version->key, version->key_size) && accepts(lambda, version);
+}
+
+/* The version that has the key; NULL: that one does not subscribe to the event. Where there is one alone, the caller
+ * has matched the key. */
 static struct lambda *whose(const struct lambda_feed *feed, const struct version *version, bool replays)
 {
     if (feed->canary == NULL && feed->upcoming == NULL)
-        return feed->serving;
+        return feed->serving->options.label[0] == '\0' || replays || accepts(feed->serving, version) ? feed->serving
+                                                                                                     : NULL;
     uint32_t place = replays ? lambda__replayed_place(version->value, version->value_size)
                              : map_key_place(version->key, version->key_size);
     struct lambda *lambda = place < feed->share ? feed->canary : feed->serving;
-    return replays || lambda__watched(lambda, version->key, version->key_size) ? lambda : NULL;
+    return replays || subscribes(lambda, version) ? lambda : NULL;
+}
+
+bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *version)
+{
+    return whose(feed, version, false) != NULL;
 }
 
 /* Memory may come back without any event of this feed leaving: the keeper tells. */
@@ -163,7 +180,7 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
         return true; /* a backfill does not repeat old replays */
     struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
     if (lambda == NULL)
-        return feed->upcoming == NULL || !lambda__watched(feed->upcoming, version->key, version->key_size);
+        return feed->upcoming == NULL || !subscribes(feed->upcoming, version);
     if (!has_room(feed, version->value_size)) {
         atomic_store(&feed->refused, true);
         /* A worker may have made room between the two: then nobody would tell. */
@@ -278,7 +295,10 @@ bool lambda__event_stays(const struct lambda__event *event)
     if (lambda_active(event->lambda) || event->item.feed->guest != NULL)
         return true;
     const struct lambda *heir = in_service(event);
-    return heir != NULL && !event->replays && !event->timer && !lambda__watched(heir, event->text, event->key_size);
+    return heir != NULL && !event->replays && !event->timer &&
+           (!lambda__watched(heir, event->text, event->key_size) ||
+            !lambda_options_accept(&heir->options, event->deleted, lambda__event_content_type(event),
+                                   event->content_type_size));
 }
 
 /* To the next version the event is new; but what has been handled, and only waits to be sent, stays handled. */

@@ -121,6 +121,8 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
 void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query);
 /* Does the key match one of the reader's patterns, and may the reader see it? */
 bool watch__wants(const struct host__reader *reader, const char *key, size_t size);
+/* For a version of a key that the feed wants. */
+bool watch__accepts(const struct host__reader *feed, const struct version *version);
 void watch__cancel(struct host *self, void *link, uint64_t request_id);
 void watch__link_down(struct host *self, void *link);
 void watch__writable(struct host *self, void *link);

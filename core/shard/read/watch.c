@@ -85,13 +85,19 @@ static void send_event(struct host__reader *reader, uint32_t flags, uint64_t tim
     host->env.send_client(host->env.arg, reader->link, parts, header.body_size > 0 ? 2 : 1, NULL, 0, 0);
 }
 
+bool watch__accepts(const struct host__reader *feed, const struct version *version)
+{
+    return feed->feed.accepts == NULL || feed->feed.accepts(feed->feed.arg, version);
+}
+
 static bool offer(struct host__reader *feed, const struct version *version, const struct run_origin *origin)
 {
-    if (!feed->replica->triggers && !wire_key_internal(version->key, version->key_size))
+    const bool event = !wire_key_internal(version->key, version->key_size) && watch__accepts(feed, version);
+    if (event && !feed->replica->triggers)
         unfinished__note(feed, version, origin->time);
     if (!feed->feed.offer(feed->feed.arg, version, origin))
         return false;
-    if (feed->tally != NULL)
+    if (event && feed->tally != NULL)
         missed__offered(feed, version);
     return true;
 }

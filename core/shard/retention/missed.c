@@ -124,6 +124,19 @@ static bool watches(const struct subscriber *self, struct slice key)
     return false;
 }
 
+/* The labels are taken from the entry, which is in memory. */
+static bool accepts(const struct subscriber *self, const struct wire_operation_view *view, struct version version)
+{
+    version.key = view->key;
+    version.key_size = view->operation->key_size;
+    version.content_type = view->content_type;
+    version.content_type_size = view->operation->content_type_size;
+    if (self->feed != NULL)
+        return watch__accepts(self->feed, &version);
+    return lambda_options_accept(&self->entry->options, (version.flags & VERSION_TOMBSTONE) != 0, version.content_type,
+                                 version.content_type_size);
+}
+
 /* An operation whose condition failed made no version, and so no event. */
 static uint64_t events_of(const struct replica *self, const struct subscriber *lambda, const struct entry *entry,
                           uint32_t first)
@@ -138,7 +151,7 @@ static uint64_t events_of(const struct replica *self, const struct subscriber *l
         if (number < first || !watches(lambda, key) ||
             versions_here(self->versions, key, 0, entry->time, &version) != SLUICE_OK)
             continue;
-        events += version.revision == entry->index && version.operation == number;
+        events += version.revision == entry->index && version.operation == number && accepts(lambda, &view, version);
         version_release(&version);
     }
     return events;
@@ -296,7 +309,7 @@ bool missed__prepare(struct replica *self, uint64_t time)
 void missed__offered(struct host__reader *feed, const struct version *version)
 {
     struct missed__tally *tally = feed->tally;
-    if (version->revision < tally->from || wire_key_internal(version->key, version->key_size))
+    if (version->revision < tally->from)
         return;
     for (uint32_t i = 0; i < tally->span_count; i++)
         if (version->revision <= tally->spans[i].end) {
