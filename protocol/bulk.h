@@ -22,7 +22,7 @@ struct bulk_condition {
     bool backfill;    /* the pool's lateness does not apply */
 };
 
-/* Frozen: bits 0 to 9, bit 10, and the rest. */
+/* Frozen: bits 0 to 9, bit 10, and the rest except BULK_PIPELINED. */
 static inline uint64_t bulk_condition_pack(struct bulk_condition condition)
 {
     return condition.ties | (uint64_t)condition.backfill << 10 | condition.follows << 11;
@@ -36,9 +36,25 @@ static inline struct bulk_condition bulk_condition_of(const struct wire_operatio
 }
 _Static_assert(BULK_TIES_MAX == 1U << 10, "frozen layout");
 
-static inline bool wire_is_bulk(const struct wire_operation *operation)
+/* With this bit in if_version, a put belongs to a pipeline and not to a bulk write. It is an ordinary put whose only
+ * condition is `follows`, which is in the low 32 bits. */
+#define BULK_PIPELINED (UINT64_C(1) << 63)
+#define PIPELINE_LEVEL 6U
+
+/* Can the put name a predecessor? */
+static inline bool wire_is_chained(const struct wire_operation *operation)
 {
     return (operation->flags & WIRE_BULK) != 0 && operation->kind == WIRE_PUT;
+}
+
+static inline bool wire_is_pipelined(const struct wire_operation *operation)
+{
+    return wire_is_chained(operation) && (operation->if_version & BULK_PIPELINED) != 0;
+}
+
+static inline bool wire_is_bulk(const struct wire_operation *operation)
+{
+    return wire_is_chained(operation) && !wire_is_pipelined(operation);
 }
 
 #endif

@@ -100,7 +100,7 @@ static enum sluice_status check_operation(const struct wire_operation *operation
     if (operation->kind < WIRE_PUT || operation->kind > WIRE_PATCH)
         return refuse(SLUICE_INVALID, "an operation must be a put, a delete or a patch", why);
     uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : WIRE_TENTATIVE);
-    if (wire_is_bulk(operation))
+    if (wire_is_chained(operation))
         known = WIRE_BULK | WIRE_OBJECT_TIME | WIRE_TENTATIVE;
     if ((operation->flags & ~known) != 0 || operation->reserved != 0)
         return refuse(SLUICE_INVALID, "an operation has an unknown flag", why);

@@ -417,8 +417,8 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
         self->ask.payload_size = (uint32_t)wire_pad(view.operation->value_size);
     }
     /* A single plain write finds its way itself, map or not. */
-    if (wire_is_bulk(view.operation) || (self->count == 1 && !self->epochs && !self->patches && !self->purges &&
-                                         !self->labeled && self->into == SLUICE_INTO_ANY))
+    if (wire_is_chained(view.operation) || (self->count == 1 && !self->epochs && !self->patches && !self->purges &&
+                                            !self->labeled && self->into == SLUICE_INTO_ANY))
         ask__start(&self->ask);
     else
         job__later(&self->job, go);

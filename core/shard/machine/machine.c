@@ -132,7 +132,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
             outcome->detail = "the key now belongs to another pool; fetch the cluster map";
             return SLUICE_OK;
         }
-        if (wire_is_bulk(operation)) {
+        if (wire_is_chained(operation)) {
             enum sluice_status checked = machine__bulk_check(self, entry, command, &view, number, outcome);
             if (checked != SLUICE_OK || outcome->status != SLUICE_OK)
                 return checked;

@@ -45,6 +45,10 @@ enum sluice_status machine__bulk_check(const struct machine *self, const struct 
                                        const struct wire_command *command, const struct wire_operation_view *view,
                                        uint32_t number, struct machine_outcome *outcome)
 {
+    if (wire_is_pipelined(view->operation))
+        return is_in_turn(self, command, (uint32_t)view->operation->if_version, entry->time)
+                   ? SLUICE_OK
+                   : refuse(outcome, BULK_OUT_OF_TURN, number);
     if (!is_in_turn(self, command, bulk_condition_of(view->operation).follows, entry->time))
         return refuse(outcome, BULK_OUT_OF_TURN, number);
     bool taken = false;

@@ -410,12 +410,12 @@ static bool is_purge(const struct wire_command *command)
     return wire_operation_next(command, &offset, &view) && (view.operation->flags & WIRE_PURGE) != 0;
 }
 
-static bool has_bulk_put(const struct wire_command *command)
+static bool has_put(const struct wire_command *command, bool (*is_wanted)(const struct wire_operation *))
 {
     struct wire_operation_view view;
     size_t offset = 0;
     while (wire_operation_next(command, &offset, &view))
-        if (wire_is_bulk(view.operation))
+        if (is_wanted(view.operation))
             return true;
     return false;
 }
@@ -432,7 +432,9 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     if (is_purge(command) && (host->level < MAP_LEVEL_EXPIRY || !retain__holds_follow(self, header->map_epoch)))
         return "the leader has not learnt the client's cluster map yet, or the cluster is below level 4; nothing was "
                "purged";
-    if (host->level < BULK_LEVEL && has_bulk_put(command))
+    if (host->level < PIPELINE_LEVEL && has_put(command, wire_is_pipelined))
+        return "pipelined puts need cluster level 6, which the leader has not reached";
+    if (host->level < BULK_LEVEL && has_put(command, wire_is_bulk))
         return "bulk writes need cluster level 5, which the leader has not reached";
     *status = SLUICE_STORAGE_FULL;
     why = disk__refusal(self, command);
