@@ -129,7 +129,8 @@ def test_a_released_gateway_is_recognized(release, tmp_path):
         old.cli("backup", tmp_path / "backup")
         old.cli("pool", "put", "bell", "--kind", "trigger", "--shards", 1)
         old.cli("put", "bell/door", input="ring")
-        assert "earlier release" in old.cli("pool", "set", "/", "--lateness", "2s", status=1).stderr
+        refused = release.level < 5
+        assert ("earlier release" in old.cli("pool", "set", "/", "--lateness", "2s", status=int(refused)).stderr) == refused
         cors = 'default_type application/json; if ($request_method = OPTIONS) { add_header Access-Control-Allow-Methods *; return 200 "{}"; }'
         for directives in "", cors:
             with Nginx(old.url, directives=directives) as nginx, sluice.Client(nginx.url, timeout=60) as proxied:

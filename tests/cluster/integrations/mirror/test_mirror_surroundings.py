@@ -145,9 +145,10 @@ def test_a_pull_spreads_one_value_over_time(two_sites, rate):
 
 
 @pytest.mark.deep
-def test_mirrors_work_with_the_previous_release_at_either_end(two_sites, released_4):
+@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5"], indirect=True)
+def test_mirrors_work_with_an_earlier_release_at_either_end(two_sites, release):
     old, new = Site(), two_sites[0]
-    old.nodes[1].command[0], old.gateway.command[0] = str(released_4 / "sluiced"), str(released_4 / "sluice-gateway")
+    old.nodes[1].command[0], old.gateway.command[0] = str(release.build / "sluiced"), str(release.build / "sluice-gateway")
     with old:
         for number, ends in enumerate([(old, new, "to"), (old, new, "from"), (new, old, "to"), (new, old, "from")]):
             with Mirror(f"mixed{number}", *ends) as mirror:

@@ -14,7 +14,7 @@ from storage_load import NODE_OPTIONS, StorageLoad
     (True, "shm", True),
     pytest.param(False, "tcp", False, marks=pytest.mark.deep),
 ], ids=["nodes-first", "gateway-first"])
-@pytest.mark.long_variants("a977242-gateway-first", "67483e2b-gateway-first")
+@pytest.mark.long_variants("a977242-gateway-first", "67483e2b-gateway-first", "502ddcb5-gateway-first")
 def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release, map_leader_first, fabric, released_gateway):
     with Mixed(release.build, release.build if released_gateway else BUILD, fabric=fabric) as cluster:
         cluster.wait_level(release.level)
@@ -49,12 +49,14 @@ def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release,
         assert_greets(cluster, "upgraded")
 
 
-def test_every_kind_of_write_survives_the_upgrade_and_restarts(released_4):
-    with Mixed(released_4, released_4, fabric="tcp", sluiced_options=NODE_OPTIONS) as cluster:
-        cluster.wait_level(4)
+@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5"], indirect=True)
+@pytest.mark.long_variants("67483e2b")
+def test_every_kind_of_write_survives_the_upgrade_and_restarts(release):
+    with Mixed(release.build, release.build, fabric="tcp", sluiced_options=NODE_OPTIONS) as cluster:
+        cluster.wait_level(release.level)
         load = StorageLoad(cluster, int(os.environ.get("SLUICE_SEED", "1")), slowdown=4)
-        upgrade, roll_back = (BUILD / "sluiced", LEVEL), (released_4 / "sluiced", 4)
-        for steps, level in (([(1, upgrade), (2, upgrade), (1, roll_back)], 4), ([(1, upgrade), (3, upgrade)], LEVEL), ([(2, upgrade)], LEVEL)):
+        upgrade, roll_back = (BUILD / "sluiced", LEVEL), (release.build / "sluiced", release.level)
+        for steps, level in (([(1, upgrade), (2, upgrade), (1, roll_back)], release.level), ([(1, upgrade), (3, upgrade)], LEVEL), ([(2, upgrade)], LEVEL)):
             with load.running() as progress:
                 for node, step in steps:
                     progress()

@@ -100,6 +100,7 @@ def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(sou
 
 
 @pytest.mark.deep
+@pytest.mark.parametrize("release", ["a977242", "67483e2b"], indirect=True)
 def test_holds_that_are_left_out_are_listed(source, release):
     with Site() as target, use_programs(Site(), release.build) as old:
         assert "the hold hold0: --no-holds" in target.cli("restore", "--no-holds", "-", input=stream(source, "--history")).stderr

@@ -108,13 +108,14 @@ def test_skipped_counts_frames_exactly(cause):
     with Cluster(nodes=1, sluiced_options=("--volatile-bytes", 32 * MIB, "--lambda-deadline-ms", 120000)) as cluster:
         make_pool(cluster, "cam", kind="volatile", shards=1, retention={"count": 3})
         client = cluster.http()
-        install_lambda(cluster, "slow", GATED.format(prefix="cam/in/", gate=cluster.directory / "gate", result='b""'), isolation="inprocess")
+        install_lambda(cluster, "slow", GATED.format(prefix="cam/in/", gate=cluster.directory / "gate", result='b""'), isolation="inprocess", label="!ignored")
         if cause == "disabled":
             client.call("POST", "/v1/lambdas/slow/disable")
             cluster.wait_for(lambda: lambda_status(cluster, "slow")["state"] == "disabled", PATIENCE_S, "not disabled")
         for number in range(120):
             put(client, f"cam/in/{number % 2}", FRAME)
             put(client, "cam/other", b"no event")
+            assert client.put("cam/in/2", b"no event", Sluice_Labels="ignored=").status in (200, 201)
             assert client.put("cam/in/0", b"no version", If_None_Match="*").status == 412
         (cluster.directory / "gate").touch()
         client.call("POST", "/v1/lambdas/slow/enable")

@@ -212,10 +212,11 @@ def test_the_site_of_a_released_cluster_is_restored_or_listed(release, tmp_path)
         old.cli("backup", tmp_path / "cut")
         old.cli("backup", "--history", "--tokens", "--mirrors", tmp_path / "history")
         old.works("backup", "--verify", tmp_path / "history")
+    whole = release.level >= 5
     for name, listed in ("own", "any quotas: the backup does not record them"), ("cut", "the hold audit: the backup lacks"), ("history", "restored 1 hold,"):
         with Site() as target:
-            assert listed in target.cli("restore", tmp_path / name).stderr
-            assert quotas(target) == ({"farm": {"objects": 5}} if level_4 and name != "own" else {})
+            assert ("restored 1 hold," if whole else listed) in target.cli("restore", tmp_path / name).stderr
+            assert quotas(target) == ({"farm": {"objects": 5}} if whole or (level_4 and name != "own") else {})
             if name == "history":
                 assert target.http().get("farm/cow", "?at=" + target.ok("GET", "holds/audit")["at_ns"]).body == b"held"
                 assert [each["state"] for each in target.ok("GET", "mirrors")["mirrors"]] == ["paused"] * level_4
