@@ -33,11 +33,13 @@ $(foreach d,$(shared_folders),$(call objects,$(d))): private CXXFLAGS += $(pic)
 $(out)/libsluice.symbols: $(library_headers) packaging/install.mk
 	$(call say,SYMBOLS,$@)cat $(library_headers) | $(CC) -I. -E -P - | grep -o '\bsluice_[a-z0-9_]*(' | tr -d '(' | \
 	sort -u | grep -vxF $(addprefix -e ,$(internal_functions)) >$@
-$(out)/libsluice.map: $(out)/libsluice.symbols
-	$(Q){ echo 'SLUICE_0 { global:'; sed 's/$$/;/' $<; echo 'local: *; };'; } >$@
-$(shared_library): $(out)/libsluice.map $(foreach d,$(shared_folders),$(call library,$(d)))
+# client/abi/README.md explains the symbol versions.
+$(out)/libsluice.map: client/abi/released.map $(out)/libsluice.symbols
+	$(Q){ cat $<; printf 'SLUICE_$(basename $(version)) {\nglobal:\n'; sed 's/.*/    &;/' $(out)/libsluice.symbols | grep -vxFf $<; \
+	printf 'local: *;\n};\n'; } >$@
+$(shared_library): $(out)/libsluice.map $(call objects,client/abi) $(foreach d,$(shared_folders),$(call library,$(d)))
 	$(call say,LINK,$@)$(CXX) $(mode) $(LDFLAGS) -shared -pthread -o $@ -Wl,-soname,$(soname),-z,defs,--version-script=$< \
-	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.a,$^) -Wl,--as-needed $(libs)
+	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.o %.a,$^) -Wl,--as-needed $(libs)
 all: $(if $(filter release lto,$(MODE)),$(shared_library))
 
 # --- Link-time optimization ------------------------------------------------------------------------------------------
@@ -45,7 +47,7 @@ all: $(if $(filter release lto,$(MODE)),$(shared_library))
 # GCC does not see the symbols that top-level assembly defines. Lambdas gain nothing, and are built as users build them.
 ifeq ($(MODE),lto)
 without_lto := $(patsubst %,$(out)/%.o,$(shell grep -lF .incbin $(call sources,$(folders) cli))) $(out)/gen/console/files.c.o \
-               $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter)
+               $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter client/abi)
 $(without_lto): private common += -fno-lto
 endif
 

@@ -72,7 +72,7 @@ def test_the_library_exports_its_public_functions_and_nothing_else(prefix):
     library = prefix / "lib/libsluice.so"
     dynamic = run("readelf", "-d", library)
     assert "[libsluice.so.0]" in dynamic and not re.search("rocksdb|grpc|microhttpd|TEXTREL", dynamic)
-    exported = set(re.findall(r" [A-Z] (\w+)", run("nm", "-D", "--defined-only", library))) - {"SLUICE_0"}
+    exported = set(re.findall(r" [B-Z] (\w+)", run("nm", "-D", "--defined-only", library)))
     headers = "".join(file.read_text() for file in (prefix / "include/sluice").glob("*.h") if "lambda" not in file.name)
     declared = set(re.findall(r"\b(sluice_\w+)\(", re.sub(r"/\*.*?\*/", "", headers, flags=re.S)))
     assert exported == declared - {"sluice_filter_read", "sluice_filter_write"}

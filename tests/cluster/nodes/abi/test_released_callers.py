@@ -1,0 +1,90 @@
+"""C programs that were built with a released libsluice run with this one."""
+
+import functools
+import pathlib
+import random
+import subprocess
+import time
+
+import pytest
+from corruption import corrupt_value
+from harness import ROOT, Cluster
+from mixed import RELEASES
+
+each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 4], indirect=True)
+READS = ["list", "backup_list", "range", "backup_range", "watch_start", "stream_open"]
+
+
+@pytest.fixture(scope="module")
+def build(library, tmp_path_factory):
+    """Builds a program with one release, and returns a function that runs it with today's library."""
+    @functools.cache
+    def built(tree, linked, source=pathlib.Path(__file__).with_name("caller.c")):
+        folder = tmp_path_factory.mktemp("caller")
+        (folder / "libsluice.so.0").symlink_to(library)
+        subprocess.run(["cc", f"-I{tree}", f"-I{tree}/api", source, linked, "-Wl,-z,now", "-o", folder / "caller"], check=True)
+        return lambda cluster, *arguments: subprocess.check_output(
+            [folder / "caller", cluster.addresses[1], *map(str, arguments)], env={"LD_LIBRARY_PATH": folder}, text=True, timeout=120)
+
+    return built
+
+
+@pytest.fixture
+def old(build, release, released_library):
+    return build(release.build.parent, released_library)
+
+
+@pytest.fixture(scope="module")
+def store():
+    """Under whole/ nothing is missing, two pools under farm/ have lost their past, and a value under bad/ is corrupt."""
+    with Cluster(nodes=1) as cluster:
+        http, value = cluster.http(), random.Random(1).randbytes(5000)
+        cluster.cli("pool", "put", "farm/live", "--kind", "volatile", "--shards", "1")
+        assert http.call("PUT", "/v1/pools/farm/short", '{"shards": 1, "retention": {"count": 1}}').status == 200
+        before = http.put("bad/a", value).json["time_ns"]
+        for key in "whole/a", "whole/b", "farm/gate", "farm/live/frame", "farm/short/a", "farm/short/a":
+            assert http.put(key, b"1").status in (200, 201)
+        after = http.call("GET", "/v1/objects").json["at_ns"]
+        corrupt_value(cluster, value)  # restarts the node
+        assert http.put("farm/live/frame", b"2").status == 201
+        cluster.wait_for(lambda: http.get("farm/short/a", "?version=1").status == 410, 60, "retention keeps the first version")
+        cluster.time_for = {call: after if "list" in call else before for call in READS}
+        yield cluster
+
+
+@each_release
+def test_the_released_example_runs(build, release, released_library, store):
+    assert build(release.build.parent, released_library, release.build.parent / "examples/hello.c")(store) == "hello\n"
+
+
+@each_release
+@pytest.mark.parametrize("call", READS)
+def test_an_old_program_gets_a_complete_result_or_an_error(old, store, call):
+    assert old(store, call, "whole/", store.time_for[call], 1).startswith("ok 2" if call in READS[:4] else "ok 0")
+    assert old(store, call, "farm/", store.time_for[call], 1).startswith(("gone", "epoch_lost"))
+
+
+@each_release
+@pytest.mark.parametrize("call", READS[:4])
+def test_an_old_program_gets_an_error_for_a_lost_value(old, store, call):
+    outcome = old(store, call, "bad/", store.time_for[call], 0)
+    assert outcome.startswith("corrupt 0") and "bad/a" in outcome
+
+
+@pytest.mark.parametrize("call", READS)
+def test_a_new_program_can_ask_for_gaps(build, library, store, call):
+    new = build(ROOT, library)
+    assert new(store, call, "farm/", store.time_for[call], 1).startswith("ok")
+    assert new(store, call, "farm/", store.time_for[call], 0).startswith(("gone", "epoch_lost"))
+
+
+@each_release
+def test_a_restore_ignores_padding_and_refuses_what_may_be_a_flag(old, build, library):
+    past = time.time_ns() - 60 * 10**9
+    with Cluster(nodes=1) as cluster:
+        assert old(cluster, "restore", "zeros", past, 0).startswith("ok")
+        assert old(cluster, "restore", "padding", past, 255).startswith("ok")
+        assert "rebuild it" in old(cluster, "restore", "refused", past, 1)
+        assert build(ROOT, library)(cluster, "restore", "ordered", past, 1).startswith("ok")
+        assert [cluster.http().get(key).status for key in ("zeros", "padding", "refused", "ordered")] == [200, 200, 404, 200]
+        assert [each["key"] for each in cluster.http().call("GET", f"/v1/history?to={past}").json["versions"]] == ["ordered"]
