@@ -12,6 +12,8 @@ WORKDIR /src
 COPY scripts/deps scripts/packages.txt scripts/
 RUN scripts/deps build && rm -rf /var/lib/apt/lists/*
 COPY . .
+# The context has no .git: pass --build-arg SLUICE_COMMIT="$(scripts/version --commit)".
+ARG SLUICE_COMMIT
 RUN make -j"$(nproc)" BUILD=/build MODE=lto CFLAGS=-g0 CXXFLAGS=-g0 install DESTDIR=/stage \
     && strip /stage/usr/local/bin/* /stage/usr/local/lib/libsluice.so.*.*
 

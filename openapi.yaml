@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Sluice
-  version: "1"
+  version: "0.6.0"
   summary: A replicated, versioned, real-time object store that runs user code when objects change.
   description: |-
     An object is a value and a content type under a key: a UTF-8 path of 1 to 1,024 bytes, such as `farm/cow2716`. Every
@@ -2145,6 +2145,7 @@ paths:
                         error: {description: "Why the node did not respond, if the gateway knows.", type: string}
                         last_seen_ms: {description: "Only if the node did not respond: the time since its last message to this gateway.", type: integer}
                         version: {description: The node's release. Older releases do not report it., type: string}
+                        commit: {description: "The commit that the node was built from, or `unknown`. Reported from 0.6.0 on.", type: string}
                         membership: {enum: [joining, up, draining, gone]}
                         absence: {description: "`dead`: absent for so long that its replicas move away. `returned`: back, and waiting for its share of them.", enum: [dead, returned]}
                         low_space: {description: Present if new replicas avoid the node., type: boolean}

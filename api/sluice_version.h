@@ -1,7 +1,7 @@
-/* The version of Sluice. The programs print it with --version, and the build reads it from this file. */
+/* The version of Sluice. The build reads it from this file; change it with scripts/version. */
 #ifndef SLUICE_VERSION_H
 #define SLUICE_VERSION_H
 
-#define SLUICE_RELEASE "0.1.0"
+#define SLUICE_RELEASE "0.6.0"
 
 #endif

@@ -14,15 +14,16 @@
 #include "cli/table/command.h"
 #include "cli/video/command.h"
 #include "node/node.h"
+#include "protocol/commit.h"
 
 static int version(int argc, char **argv)
 {
-    (void)argv;
-    if (argc > 1) {
-        fprintf(stderr, "sluice version: expected no argument\n");
+    const bool commit = argc == 2 && strcmp(argv[1], "--commit") == 0;
+    if (argc > 1 && !commit) {
+        fprintf(stderr, "sluice version: expected no argument, or --commit\n");
         return CLI_USAGE;
     }
-    puts("sluice " CLI_RELEASE);
+    puts(commit ? release_commit() : "sluice " CLI_RELEASE);
     return CLI_OK;
 }
 
@@ -58,7 +59,7 @@ static const struct cli_command commands[] = {
     {"cluster", "show and change nodes, shards and leaders", cli_cluster},
     {"doctor", "check this host and the cluster, and say what to do", cli_doctor},
     {"bench", "measure the rate and latency of a running cluster", cli_bench},
-    {"version", "print this program's version", version},
+    {"version", "print this program's version, or with --commit its commit", version},
     {0},
 };
 

@@ -11,6 +11,7 @@
 #include "core/versions/space.h"
 #include "node/activities.h"
 #include "node/node__.h"
+#include "protocol/commit.h"
 #include "protocol/map/generation.h"
 #include "protocol/map/pool_patch.h"
 
@@ -226,6 +227,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "refills", refills_json(self));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     json_object_set_new(document, "version", json_string(SLUICE_RELEASE));
+    json_object_set_new(document, "commit", json_string(release_commit()));
     json_object_set_new(document, "activities", node_activities_json(self));
     json_object_set_new(document, "scrub", scrub_status(self->host, false));
     json_object_set_new(document, "clock", clock_json(self));

@@ -8,7 +8,14 @@ PYTHONDIR ?= $(PREFIX)/lib/$(if $(filter /usr /usr/,$(PREFIX)),python3,$(python)
 # Runs the programs of a cross build, whose --help becomes the manual pages.
 EMULATOR ?=
 
-version := $(shell sed -n 's/.*SLUICE_RELEASE "\(.*\)"/\1/p' api/sluice_version.h)
+version := $(shell scripts/version)
+
+# A new commit compiles one file, and links only the programs that show it.
+commit := $(or $(shell SLUICE_COMMIT=$(call quoted,$(SLUICE_COMMIT)) scripts/version --commit),$(error scripts/version --commit failed))
+$(call stamp,$(out)/commit,$(commit))
+$(out)/commit.o: protocol/commit.c $(out)/commit $(out)/flags
+	$(call say,CC,$<)$(CC) $(cflags) -DSLUICE_COMMIT='"$(commit)"' -c -o $@ $<
+$(out)/sluice $(out)/sluiced: $(out)/commit.o
 
 # `sluice lambda new` embeds these files.
 $(out)/cli/lambda/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
@@ -116,7 +123,7 @@ uninstall: ## remove what `make install` wrote; data and edited configuration fi
 	@$(check_paths)
 	$(call say,REMOVE,$(call to,$(PREFIX)))rm -f $(foreach p,$(program_names) $(notdir $(video_program)),$(call to,$(PREFIX)/bin/$(p)) \
 	    $(call to,$(PREFIX)/share/man/man1/$(p).1) $(call to,$(PREFIX)/share/bash-completion/completions/$(p))) \
-	    $(foreach f,libsluice.so $(soname) $(notdir $(shared_library)) pkgconfig/sluice.pc,$(call to,$(LIBDIR)/$(f))) \
+	    $(foreach f,libsluice.so $(soname) pkgconfig/sluice.pc,$(call to,$(LIBDIR)/$(f))) $(call to,$(LIBDIR)/$(soname)).* \
 	    $(foreach f,$(addprefix systemd/system/,$(unit_files)) sysusers.d/sluice.conf sysusers.d/sluice-video.conf,$(call to,$(PREFIX)/lib/$(f)))
 	$(Q)rm -rf $(foreach d,lib include share/doc,$(call to,$(PREFIX)/$(d)/sluice))
 	$(Q)$(remove_python)

@@ -8,9 +8,20 @@
 
 #define NODE_MAX 63
 
+enum { OPTION_VERSIONS = 256 };
+
+struct overview {
+    struct cli_common common;
+    bool versions;
+};
+
 static error_t parse(int key, char *arg, struct argp_state *state)
 {
+    struct overview *self = state->input;
     switch (key) {
+    case OPTION_VERSIONS:
+        self->versions = true;
+        return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "unexpected argument: %s", arg);
         return 0;
@@ -122,6 +133,27 @@ static void show_nodes(const json_t *nodes)
         if (designated)
             add_designation(&table, node);
         bytes_free(&links);
+    }
+    cli_table_print(&table);
+}
+
+static void show_versions(const json_t *nodes)
+{
+    static const char *const names[] = {"NODE", "STATE", "VERSION", "COMMIT", "LEVEL"};
+    struct cli_table table = {.columns = 5};
+    char scratch[CLI_NUMBER_BYTES];
+    size_t i;
+    const json_t *node;
+    head(&table, names);
+    json_array_foreach(nodes, i, node)
+    {
+        const json_int_t level = json_integer_value(json_array_get(json_object_get(node, "levels"), 1));
+        cli_table_cell(&table, cli_member(node, "id", scratch));
+        cli_table_cell(&table, cli_member(node, "state", scratch));
+        cli_table_cell(&table, cli_member(node, "version", scratch));
+        cli_table_cell(&table, cli_member(node, "commit", scratch));
+        snprintf(scratch, sizeof(scratch), "%lld", (long long)level);
+        cli_table_cell(&table, level > 0 ? scratch : "-");
     }
     cli_table_print(&table);
 }
@@ -327,7 +359,12 @@ static void show_refill(const json_t *node)
 
 static int cluster_show(int argc, char **argv)
 {
+    static const struct argp_option options[] = {
+        {"versions", OPTION_VERSIONS, NULL, 0, "Show only each node's version, commit and highest cluster level", 0},
+        {0},
+    };
     static const struct argp argp = {
+        .options = options,
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "\nadd|remove|replace|transfer|scrub|recover …",
@@ -340,12 +377,14 @@ static int cluster_show(int argc, char **argv)
                "  sluice cluster add\n"
                "  sluice cluster replace 3\n"
                "  sluice cluster --json | jq '.shards[] | select(.leader == 0)'\n" CLI_EXIT_DOC};
-    struct cli_common self = {0};
+    struct overview self = {0};
     json_t *json = NULL;
     cli_parse(&argp, argc, argv, &self);
-    int code = http_get_json(&self, "/v1/cluster", NULL, &json);
-    if (code == CLI_OK && self.json) {
+    int code = http_get_json(&self.common, "/v1/cluster", NULL, &json);
+    if (code == CLI_OK && self.common.json) {
         cli_print_json(json);
+    } else if (code == CLI_OK && self.versions) {
+        show_versions(json_object_get(json, "nodes"));
     } else if (code == CLI_OK) {
         show_nodes(json_object_get(json, "nodes"));
         show_devices(json_object_get(json, "nodes"));

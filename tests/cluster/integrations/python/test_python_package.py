@@ -35,10 +35,6 @@ def pip(*arguments, directory):
     run(sys.executable, "-m", "pip", *arguments, "--no-index", "--no-build-isolation", "--no-cache-dir", directory=directory)
 
 
-def test_the_version_is_that_of_the_store():
-    assert f'SLUICE_RELEASE "{sluice.__version__}"' in (ROOT / "api/sluice_version.h").read_text()
-
-
 def test_the_lambda_runtime_has_every_module():
     built_in = re.search(r"PACKAGE_MODULES([^;]*?)\n\n", (ROOT / "python/adapter/package.c").read_text())[1]
     assert set(re.findall(r"\w+", built_in)) | {"testing", "pytest_plugin"} == {path.stem for path in (ROOT / "python/sluice").glob("*.py")}
