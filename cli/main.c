@@ -16,13 +16,32 @@
 #include "node/node.h"
 #include "protocol/commit.h"
 
+enum { OPTION_COMMIT = 256 };
+
+static error_t parse_version(int key, char *arg, struct argp_state *state)
+{
+    if (key == ARGP_KEY_ARG)
+        argp_error(state, "expected no argument; got: %s", arg);
+    if (key != OPTION_COMMIT)
+        return ARGP_ERR_UNKNOWN;
+    *(bool *)state->input = true;
+    return 0;
+}
+
 static int version(int argc, char **argv)
 {
-    const bool commit = argc == 2 && strcmp(argv[1], "--commit") == 0;
-    if (argc > 1 && !commit) {
-        fprintf(stderr, "sluice version: expected no argument, or --commit\n");
-        return CLI_USAGE;
-    }
+    static const struct argp_option options[] = {
+        {"commit", OPTION_COMMIT, NULL, 0, "Print the commit that it was built from instead, or \"unknown\"", 0},
+        {0},
+    };
+    static const struct argp argp = {
+        .options = options,
+        .parser = parse_version,
+        .doc = "Prints this program's version. `sluice cluster --versions` shows those of the nodes."};
+    bool commit = false;
+    argp_err_exit_status = CLI_USAGE;
+    if (argp_parse(&argp, argc, argv, 0, NULL, &commit) != 0)
+        return CLI_ERROR;
     puts(commit ? release_commit() : "sluice " CLI_RELEASE);
     return CLI_OK;
 }
@@ -59,7 +78,7 @@ static const struct cli_command commands[] = {
     {"cluster", "show and change nodes, shards and leaders", cli_cluster},
     {"doctor", "check this host and the cluster, and say what to do", cli_doctor},
     {"bench", "measure the rate and latency of a running cluster", cli_bench},
-    {"version", "print this program's version, or with --commit its commit", version},
+    {"version", "print this program's version", version},
     {0},
 };
 

@@ -37,7 +37,7 @@ def old(build, release, released_library):
 @pytest.fixture(scope="module")
 def store():
     """Under whole/ nothing is missing, two pools under farm/ have lost their past, and a value under bad/ is corrupt."""
-    with Cluster(nodes=1) as cluster:
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster:
         http, value = cluster.http(), random.Random(1).randbytes(5000)
         cluster.cli("pool", "put", "farm/live", "--kind", "volatile", "--shards", "1")
         assert http.call("PUT", "/v1/pools/farm/short", '{"shards": 1, "retention": {"count": 1}}').status == 200
