@@ -1021,9 +1021,10 @@ paths:
         Records are stored while the body arrives, so an error can leave some of them stored. A record is skipped if its
         key has a version with that event time and value; `Idempotency-Key` covers records without an event time. The
         timeout applies to each step. A body with a digest is verified first, and must fit the gateway's memory. Needs
-        cluster level 5.
+        cluster level 5. From level 6, a record that is older than its key's current value does not replace it.
       parameters:
         - {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
+        - {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
@@ -1036,7 +1037,7 @@ paths:
             example: '{"key": "farm/scale", "object_time": "2024-03-01T06:00:00Z", "value": {"kg": 612}}'
       responses:
         "200":
-          description: All records are stored.
+          description: All records are stored or skipped.
           content:
             application/json:
               schema:
@@ -1044,7 +1045,9 @@ paths:
                 required: [stored, skipped]
                 properties:
                   stored: {type: integer}
-                  skipped: {type: integer, description: Records that were stored already.}
+                  skipped: {type: integer, description: "Records that were stored already, or left out."}
+                  left_out: {type: integer, description: Records that are older than the readings which fill their key's history. Absent if 0.}
+                  displaced: {type: integer, description: "Records over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions. Absent if 0."}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}

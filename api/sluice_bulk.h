@@ -12,7 +12,7 @@ extern "C" {
 
 struct sluice_bulk_result {
     uint64_t stored;
-    uint64_t skipped; /* they were stored already */
+    uint64_t skipped; /* they were stored already, or left out */
     size_t failed;    /* after an error: the index of the record at which it occurred */
 };
 
@@ -35,8 +35,24 @@ struct sluice_put_many {
  * records, and the call may be repeated.
  *
  * A record is skipped if its key retains a version with that event time and value, and with its labels if it has any.
- * Equal records are all stored if no record with another event time lies between them. */
+ * Equal records are all stored if no record with another event time lies between them.
+ *
+ * From cluster level 6, a record that is older than its key's current value does not replace that value. One that would
+ * make retention remove newer readings is left out if its key's history is full, and is UNPROCESSABLE otherwise. */
 void sluice_put_many(struct sluice_client *client, const struct sluice_put_many *request, sluice_done done, void *arg);
+
+/* What the pools' limits have cost a bulk write. */
+struct sluice_bulk_losses {
+    size_t size;        /* set it to sizeof this struct */
+    uint64_t left_out;  /* of the skipped records: older than the readings that fill their key's history */
+    uint64_t displaced; /* of the stored records over an hour old: beyond a limit, so about as many older versions go */
+};
+
+#define SLUICE_IMPORT_EVICT 1U /* stores records even if retention then removes newer readings */
+
+/* sluice_put_many with SLUICE_IMPORT flags. `losses` may be NULL, and is complete when the result is. */
+void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
+                   struct sluice_bulk_losses *losses, sluice_done done, void *arg);
 
 #ifdef __cplusplus
 }

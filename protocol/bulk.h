@@ -1,4 +1,4 @@
-/* The puts of a bulk write. Their two conditions let a client keep many versions of one key in flight, and repeat them
+/* The puts of a bulk write. Their conditions let a client keep many versions of one key in flight, and repeat them
  * at any later time, without any new replicated state. See client/bulk/README.md. */
 #ifndef PROTOCOL_BULK_H
 #define PROTOCOL_BULK_H
@@ -15,24 +15,39 @@
 #define BULK_OUT_OF_TURN SLUICE_CONFLICT
 #define BULK_TIME_TAKEN  SLUICE_CONDITION_FAILED
 #define BULK_LATE        SLUICE_RANGE
+#define BULK_NOT_CURRENT SLUICE_UNSUPPORTED_MEDIA  /* the key's current value is not as the put assumes */
+#define BULK_NO_ROOM     SLUICE_METHOD_NOT_ALLOWED /* the leader's own: see bulk_room */
+
+/* What an old record may take in a shard that has a limit in bytes. */
+enum bulk_room { BULK_ROOM_FREE, BULK_ROOM_OLDER /* also the place of older readings */, BULK_ROOM_ANY };
 
 struct bulk_condition {
     uint64_t follows; /* not 0: the client's command that is so many sequence numbers earlier must have succeeded */
     uint32_t ties;    /* the key may have at most so many versions with this event time; below BULK_TIES_MAX */
     bool backfill;    /* the pool's lateness does not apply */
+    /* From BACKDATED_LEVEL on: a put with BACKDATED_LABEL needs a current value, and any other must not be older than
+     * that. The remaining fields need this one. */
+    bool guarded;
+    bool restates; /* instead of all that: version `follows` is the current value, and backdated versions follow it */
+    enum bulk_room room;
 };
 
-/* Frozen: bits 0 to 9, bit 10, and the rest except BULK_PIPELINED. */
+/* Frozen: bits 0 to 9, 10, 11 to 58, 59 and 60, 61, and 62. */
 static inline uint64_t bulk_condition_pack(struct bulk_condition condition)
 {
-    return condition.ties | (uint64_t)condition.backfill << 10 | condition.follows << 11;
+    return condition.ties | (uint64_t)condition.backfill << 10 | condition.follows << 11 |
+           (uint64_t)condition.room << 59 | (uint64_t)condition.restates << 61 | (uint64_t)condition.guarded << 62;
 }
 
 static inline struct bulk_condition bulk_condition_of(const struct wire_operation *operation)
 {
     const uint64_t bits = operation->if_version;
-    return (struct bulk_condition){
-        .ties = bits % BULK_TIES_MAX, .backfill = (bits >> 10 & 1) != 0, .follows = bits >> 11};
+    return (struct bulk_condition){.ties = bits % BULK_TIES_MAX,
+                                   .backfill = (bits >> 10 & 1) != 0,
+                                   .follows = bits << 5 >> 16,
+                                   .room = (enum bulk_room)(bits >> 59 & 3),
+                                   .restates = bits >> 61 == 3,
+                                   .guarded = bits >> 62 == 1};
 }
 _Static_assert(BULK_TIES_MAX == 1U << 10, "frozen layout");
 

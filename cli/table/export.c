@@ -12,6 +12,7 @@
 #include "cli/table/write_csv.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "protocol/backdated.h"
 #include "protocol/json_members.h"
 
 struct exporter {
@@ -24,13 +25,13 @@ struct exporter {
     FILE *lines;
     struct bytes pending, value, row, scratch;
     uint64_t versions, deletes;
-    json_t *numbers; /* by key, its last version; NULL while no pool has lost any */
+    json_t *numbers; /* by key, its last version, negated if that is backdated; NULL while no pool has lost any */
     bool stopped;    /* by take_line */
 };
 
 /* The members of a line of history, as JSON. */
 struct version_line {
-    struct json_text key, number, time, data, deleted, gap;
+    struct json_text key, number, time, data, deleted, gap, labels;
 };
 
 enum {
@@ -136,6 +137,8 @@ static struct version_line split_line(struct json_text line)
             out.time = members.value;
         else if (starts_with(members.name, "\"version\""))
             out.number = members.value;
+        else if (starts_with(members.name, "\"labels\""))
+            out.labels = members.value;
         else if (starts_with(members.name, "\"gap\""))
             out.gap = members.value;
         else if (starts_with(members.name, "\"data\""))
@@ -232,9 +235,14 @@ static bool follows(struct exporter *self, const struct version_line *version)
         return true;
     const json_int_t number = strtoll(version->number.data, NULL, 10);
     const json_t *last = json_object_getn(self->numbers, version->key.data, version->key.size);
-    if (last != NULL && json_integer_value(last) + 1 != number)
+    const json_int_t step = number - llabs(json_integer_value(last));
+    /* A history leaves out the restatement that follows a backdated version. */
+    if (last != NULL && step != 1 && (step != 2 || json_integer_value(last) > 0))
         return overtaken(self);
-    if (json_object_setn_new_nocheck(self->numbers, version->key.data, version->key.size, json_integer(number)) != 0)
+    const bool backdated = version->labels.size > 0 && memmem(version->labels.data, version->labels.size,
+                                                              BACKDATED_LABEL, strlen(BACKDATED_LABEL)) != NULL;
+    if (json_object_setn_new_nocheck(self->numbers, version->key.data, version->key.size,
+                                     json_integer(backdated ? -number : number)) != 0)
         cli_must_status(SLUICE_MEMORY);
     return true;
 }

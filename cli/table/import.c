@@ -21,7 +21,9 @@ struct import {
     const char *encoding;
     bool has_time, backfill, store_removed, dry_run, quiet;
     uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
-    uint64_t shown_ns;                 /* when progress was last shown */
+    uint64_t displaced;
+    bool knows_no_evict; /* the gateway is of an earlier release, and always evicts */
+    uint64_t shown_ns;   /* when progress was last shown */
 };
 
 enum {
@@ -61,9 +63,9 @@ static const struct argp_option options[] = {
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
     {"backfill", OPTION_BACKFILL, NULL, 0,
      "Store times that the pool's lateness does not allow. This changes final results, and needs the admin role", 4},
-    {"store-removed", OPTION_STORE_REMOVED, NULL, 0,
-     "Store rows again that retention has removed. They become the latest versions, and can push newer readings out",
-     4},
+    {"evict", OPTION_STORE_REMOVED, NULL, 0,
+     "Store all rows, also those that retention has removed before, even if they push newer readings out", 4},
+    {"store-removed", 0, NULL, OPTION_ALIAS, NULL, 4},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Print the records, and store nothing", 4},
     {"quiet", 'q', NULL, 0, "Show no progress", 4},
     {0},
@@ -177,6 +179,27 @@ static bool on_record(void *arg, struct json_text record, uint64_t time_ns)
            spool_add(&self->spool, record, time_ns);
 }
 
+static uint64_t count_of(const json_t *counts, const char *name)
+{
+    return (uint64_t)json_integer_value(json_object_get(counts, name));
+}
+
+static int post(const struct import *self, const struct bytes *body, struct http_answer *answer)
+{
+    static const char *const paths[2][2] = {{"/v1/bulk", "/v1/bulk?evict=true"},
+                                            {"/v1/bulk?backfill=true", "/v1/bulk?backfill=true&evict=true"}};
+    const bool evicts = self->store_removed && !self->knows_no_evict;
+    struct http_request request = {.method = "POST",
+                                   .path = paths[self->backfill][evicts],
+                                   .quiet = {evicts ? 400 : 0},
+                                   .body = body->data,
+                                   .body_size = body->size,
+                                   .repeatable = true,
+                                   .resumes = self->stored + self->skipped > 0};
+    http_add(&self->common, &request, "Content-Type", "application/x-ndjson");
+    return http_call(&self->common, &request, answer);
+}
+
 static int send_body(struct import *self, struct bytes *body)
 {
     const uint64_t removed = import_keys_drop_removed(&self->keys, body);
@@ -185,17 +208,18 @@ static int send_body(struct import *self, struct bytes *body)
     if (body->size == 0)
         return CLI_OK;
     struct http_answer answer = {0};
-    struct http_request request = {.method = "POST",
-                                   .path = self->backfill ? "/v1/bulk?backfill=true" : "/v1/bulk",
-                                   .body = body->data,
-                                   .body_size = body->size,
-                                   .repeatable = true,
-                                   .resumes = self->stored + self->skipped > 0};
-    http_add(&self->common, &request, "Content-Type", "application/x-ndjson");
-    int code = http_call(&self->common, &request, &answer);
+    int code = post(self, body, &answer);
+    if (answer.status == 400 && self->store_removed && !self->knows_no_evict) {
+        self->knows_no_evict = true;
+        http_answer_free(&answer);
+        answer = (struct http_answer){0};
+        code = post(self, body, &answer);
+    }
     json_auto_t *counts = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
-    self->stored += (uint64_t)json_integer_value(json_object_get(counts, "stored"));
-    self->skipped += (uint64_t)json_integer_value(json_object_get(counts, "skipped"));
+    self->stored += count_of(counts, "stored");
+    self->skipped += count_of(counts, "skipped");
+    self->removed += count_of(counts, "left_out");
+    self->displaced += count_of(counts, "displaced");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "backfill") != NULL)
         cli_complain(&self->common, "to import history into a pool with a lateness, give --backfill");
     if (answer.status == 404)
@@ -230,8 +254,13 @@ static void report(const struct import *self, int code)
     if (self->removed > 0)
         cli_complain(&self->common,
                      "skipped %" PRIu64 " rows that precede the history which their keys still have; --store-removed "
-                     "stores them as the latest versions, which can push newer readings out",
+                     "stores them, which can push newer readings out",
                      self->removed);
+    if (self->displaced > 0)
+        cli_complain(&self->common,
+                     "%" PRIu64
+                     " rows exceed their pools' limits, so retention removes about as many of the oldest versions",
+                     self->displaced);
     if (code != CLI_OK)
         cli_complain(&self->common,
                      "stopped in the request that follows %" PRIu64 " of %" PRIu64

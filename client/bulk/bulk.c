@@ -1,4 +1,5 @@
-/* A bulk write alternates between sending its pending records and comparing them with what is stored. */
+/* A bulk write runs in rounds. It sends its pending records, and looks at what is stored only if a shard refuses one.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,8 @@ static void deinit(struct task *task)
 {
     struct bulk *self = (struct bulk *)task;
     free(self->lanes);
+    free(self->keys);
+    bytes_free(&self->labels);
     free((void *)self->sorted);
     free(self->records);
     bytes_free(&self->identity);
@@ -20,7 +23,7 @@ bool bulk__fail(struct bulk *self, const struct bulk_record *record, enum sluice
 {
     const size_t index = (size_t)(record - self->records);
     self->interrupted = true;
-    if (self->status != SLUICE_OK && self->request.result->failed <= index)
+    if (self->status != SLUICE_OK && (self->request.result->failed <= index || self->visit == bulk__restate))
         return false;
     self->status = status;
     self->request.result->failed = index;
@@ -31,31 +34,52 @@ bool bulk__fail(struct bulk *self, const struct bulk_record *record, enum sluice
 static bool needs_round(struct bulk *self)
 {
     const uint64_t done = self->request.result->stored + self->request.result->skipped;
-    if (self->status != SLUICE_OK || done == self->request.record_count)
-        return false;
     if (done > self->done_before)
         task__renew(&self->task);
     self->done_before = done;
+    if (self->status != SLUICE_OK || done == self->request.record_count)
+        return false;
     return clock_monotonic_ns() < self->task.deadline_ns ||
            bulk__fail(self, self->records, SLUICE_BUSY, "the shards took no record before the timeout; try again");
+}
+
+static bool take(bool *due)
+{
+    const bool was_due = *due;
+    *due = false;
+    return was_due;
+}
+
+/* False: the bulk write has ended. Current values are restated after an error too. */
+static bool start_round(struct bulk *self)
+{
+    const bool pending = needs_round(self);
+    self->interrupted = false;
+    if (pending && take(&self->must_compare))
+        bulk__compare(self);
+    else if (pending && take(&self->must_plan))
+        bulk__each_key(self, bulk__plan);
+    else if (pending)
+        bulk__send(self);
+    else if (take(&self->must_restate))
+        bulk__each_key(self, bulk__restate);
+    else if (self->status == SLUICE_OK && take(&self->must_count))
+        bulk__each_key(self, bulk__count_displaced);
+    else
+        return false;
+    return true;
 }
 
 void bulk__call_ended(struct bulk *self)
 {
     while (--self->calls == 0) {
-        if (!needs_round(self)) {
+        self->calls = 1; /* a call that fails at once must not end the round */
+        if (!start_round(self)) {
             task__answer(&self->task, &(struct sluice_answer){.status = self->status,
                                                               .detail = self->detail,
                                                               .at_ns = self->task.client->seen_time});
             return;
         }
-        const bool compares = self->must_compare;
-        self->interrupted = self->must_compare = false;
-        self->calls = 1; /* a call that fails at once must not end the round */
-        if (compares)
-            bulk__compare(self);
-        else
-            bulk__send(self);
     }
 }
 
@@ -108,13 +132,25 @@ static bool allocate(struct bulk *self)
 
 void sluice_put_many(struct sluice_client *client, const struct sluice_put_many *request, sluice_done done, void *arg)
 {
+    sluice_import(client, request, 0, NULL, done, arg);
+}
+
+void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
+                   struct sluice_bulk_losses *losses, sluice_done done, void *arg)
+{
     *request->result = (struct sluice_bulk_result){0};
+    if (losses != NULL)
+        losses->left_out = losses->displaced = 0;
     struct bulk *self = task__create(client, sizeof(*self), &request->call, done, arg);
     if (self == NULL)
         return;
     self->task.deinit = deinit;
     self->request = *request;
-    if (request->record_count > SLUICE_BULK_RECORDS_MAX) {
+    self->evicts = (flags & SLUICE_IMPORT_EVICT) != 0;
+    self->losses = losses != NULL ? losses : &self->unreported;
+    if ((flags & ~SLUICE_IMPORT_EVICT) != 0) {
+        task__refuse(&self->task, SLUICE_INVALID, "the only flag of an import is SLUICE_IMPORT_EVICT");
+    } else if (request->record_count > SLUICE_BULK_RECORDS_MAX) {
         task__refuse(&self->task, SLUICE_TOO_LARGE, "one call takes at most 65536 records");
     } else if (!allocate(self)) {
         task__refuse(&self->task, SLUICE_MEMORY, "no memory for the records");

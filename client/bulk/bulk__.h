@@ -4,32 +4,63 @@
 
 #include "api/sluice_bulk.h"
 #include "client/objects/write__.h"
+#include "protocol/backdated.h"
 #include "protocol/bulk.h"
 
 #define BULK_BATCH_MAX 256U /* records in one command */
 #define BULK_READERS   16U
 
-enum bulk_state { BULK_PENDING, BULK_DONE, BULK_DUPLICATE /* of another record in this call */ };
+#define BULK_EVICTS_TEXT     "would push newer readings out; raise the limit, or allow that with the option evict"
+#define BULK_OVERLOADED_TEXT "the client is overloaded or closing; try again"
+
+enum bulk_state { BULK_PENDING, BULK_DONE, BULK_OMITTED /* a duplicate within this call, or left out */ };
 
 struct bulk_record {
     const struct sluice_operation *put;
     uint64_t time; /* its event time; 0: none */
-    struct bulk_lane *lane;
+    struct bulk_key *key;
     struct bulk_record *next;                   /* in its lane */
-    struct bulk_record *key_head;               /* one record that stands for the key */
-    uint64_t batch;                             /* of a key_head: the latest command that has the key */
-    uint64_t sent_time;                         /* of a key_head: the event time in that command */
+    struct bulk_record *later;                  /* of its key */
     uint32_t run;                               /* equal for consecutive records with one event time */
     uint32_t ties;                              /* see bulk_condition */
     uint32_t sent_count, sent_bytes, sent_cost; /* of the command that begins with this record */
     enum bulk_state state;
     bool matched; /* with a stored version, during a comparison */
+    bool guarded; /* see bulk_condition */
+    bool backdated;
+};
+
+/* What plan.c knows about a key. */
+struct bulk_plan {
+    uint64_t oldest, latest; /* version numbers; 0: none */
+    uint64_t oldest_time;
+    uint64_t until;        /* BACKDATED_LABEL's value for the records before oldest_time */
+    uint64_t pending;      /* records */
+    size_t at;             /* the next sorted record to admit */
+    uint64_t added;        /* versions, for the records before that one */
+    uint64_t evicted_time; /* the highest event time that those push out */
+};
+
+struct bulk_key {
+    struct bulk *bulk;
+    struct bulk_lane *lane;
+    struct bulk_record *records;  /* in their order */
+    size_t first, end;            /* of the sorted records */
+    uint64_t count_limit;         /* of its pool; 0: none */
+    uint64_t batch;               /* the latest command that has the key */
+    uint64_t sent_time;           /* the event time in that command */
+    uint64_t stored, stored_past; /* records; those that are not live and not yet counted as displacing */
+    uint64_t written;             /* the number of the last one */
+    uint64_t backdated;           /* the number of the last backdated one; 0: no restatement is due */
+    struct bulk_plan plan;
 };
 
 /* The records of one shard. */
 struct bulk_lane {
     struct bulk *bulk;
     uint32_t shard;
+    uint32_t refusals; /* earlier rounds that ended for lack of space */
+    bool refused;      /* so does this one */
     struct bulk_record *unsent;
     size_t cost_in_flight, bytes_in_flight;
     uint64_t sequence; /* of the latest command */
@@ -47,18 +78,26 @@ struct bulk_reader {
 struct bulk {
     struct task task;
     struct sluice_put_many request;
+    bool evicts;
+    struct sluice_bulk_losses *losses, unreported;
     char *subject;
     struct bytes identity; /* a record's position, then the idempotency key */
     struct bulk_record *records;
     struct bulk_record **sorted; /* by key, falling event time and position */
     struct bulk_lane *lanes;
     size_t lane_count;
-    size_t calls;         /* in flight */
-    uint64_t batches;     /* commands built so far */
-    uint64_t done_before; /* records that were done when this round began */
-    bool interrupted;     /* this round sends no more */
-    bool must_compare;
-    size_t compared; /* sorted records that have been given to a reader */
+    size_t calls;                                           /* in flight */
+    uint64_t batches;                                       /* commands built so far */
+    uint64_t done_before;                                   /* records that were done when this round began */
+    bool interrupted;                                       /* this round sends no more */
+    bool must_compare, must_plan, must_restate, must_count; /* rounds that are due, in this order */
+    bool has_compared, has_count_limit;
+    struct bulk_key *keys;
+    size_t key_count, visited;
+    bool (*visit)(struct bulk_key *key);
+    uint64_t largest_current; /* value, in bytes */
+    struct bytes labels;      /* of the batch */
+    size_t compared;          /* sorted records that have been given to a reader */
     struct bulk_reader readers[BULK_READERS];
     struct sluice_operation batch[BULK_BATCH_MAX];
     enum sluice_status status;
@@ -77,6 +116,23 @@ size_t bulk__ties_end(const struct bulk *self, size_t first);
 /* Sets the conditions of those records, given how many such versions are stored. Returns their end. */
 size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored);
 bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, struct slice labels);
+/* The labels with this one of protocol/backdated.h, which is empty for the value 0. Returns an error message or NULL.
+ */
+const char *bulk__mark(struct slice labels, const char *name, uint64_t value, struct sluice_labels *out);
+
+/* keys.c. Starts a round. If `visit` returns true, it has begun work that ends with bulk__key_done. */
+void bulk__each_key(struct bulk *self, bool (*visit)(struct bulk_key *key));
+void bulk__key_done(struct bulk_key *key);
+/* `done` gets the key as its argument. */
+void bulk__read_current(struct bulk_key *key, bool with_value, sluice_done done);
+void bulk__read_history(struct bulk_key *key, struct sluice_history history, sluice_done done);
+
+/* plan.c and finish.c, for bulk__each_key. */
+bool bulk__plan(struct bulk_key *key);
+bool bulk__restate(struct bulk_key *key);
+bool bulk__count_displaced(struct bulk_key *key);
+/* Returns why this value cannot be restated, or NULL. */
+const char *bulk__restated_labels(const struct sluice_object *current, struct sluice_labels *out);
 
 /* send.c and compare.c. Each starts a round. */
 void bulk__send(struct bulk *self);

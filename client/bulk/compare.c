@@ -47,7 +47,7 @@ static void take_span(struct bulk *self, struct bulk_reader *reader)
         const size_t first = self->compared;
         size_t end = first;
         while (end < count && end - first < SPAN_RECORDS && self->sorted[end]->time != 0 &&
-               self->sorted[end]->key_head == self->sorted[first]->key_head)
+               self->sorted[end]->key == self->sorted[first]->key)
             end = bulk__ties_end(self, end);
         self->compared = MAX(end, first + 1);
         if (has_pending(self, first, end)) {
@@ -90,7 +90,7 @@ static void match(struct bulk *self, size_t first, const struct sluice_object *v
         return;
     for (size_t i = first, end = bulk__ties_end(self, first); i < end; i++) {
         struct bulk_record *record = self->sorted[i];
-        if (record->matched || record->state == BULK_DUPLICATE)
+        if (record->matched || record->state == BULK_OMITTED)
             continue;
         /* Parsing every pair of a long run of ties would take seconds. */
         if (!bulk__is_stored_as(record, (struct slice){version->data, version->data_size},
@@ -100,6 +100,10 @@ static void match(struct bulk *self, size_t first, const struct sluice_object *v
         self->request.result->skipped += record->state == BULK_PENDING;
         record->state = BULK_DONE;
         record->matched = true;
+        if (record->guarded && labels_backdated(version->labels, version->labels_size)) { /* its writer may have died */
+            record->key->backdated = MAX(record->key->backdated, version->version);
+            self->must_restate = true;
+        }
         return;
     }
 }
@@ -147,6 +151,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
 void bulk__compare(struct bulk *self)
 {
     self->compared = 0;
+    self->has_compared = true;
     for (size_t i = 0; i < BULK_READERS; i++)
         take_span(self, &self->readers[i]);
 }

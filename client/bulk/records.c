@@ -1,4 +1,6 @@
 /* Groups the records of a bulk write by key, shard and event time. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +37,24 @@ static struct slice value_of(const struct sluice_operation *put)
     return (struct slice){operation_data(put), put->data_size};
 }
 
+static bool read_unmarked(struct slice labels, struct sluice_labels *out)
+{
+    struct sluice_labels scratch;
+    const char *text = labels_unmarked(labels.data, &labels.size, &scratch);
+    return sluice_labels_read(text, labels.size, out) == NULL;
+}
+
+const char *bulk__mark(struct slice labels, const char *name, uint64_t value, struct sluice_labels *out)
+{
+    char digits[24];
+    const size_t size = value == 0 ? 0 : (size_t)snprintf(digits, sizeof(digits), "%" PRIu64, value);
+    if (read_unmarked(labels, out) &&
+        sluice_labels_add(out, &(struct sluice_label){name, strlen(name), digits, size}) == NULL)
+        return NULL;
+    return "a record that is older than the key's current value, and that value, may each have at most 31 labels with "
+           "986 bytes";
+}
+
 bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, struct slice labels)
 {
     const struct sluice_operation *put = record->put;
@@ -42,8 +62,7 @@ bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, st
     if (!same_bytes(value_of(put), value))
         return false;
     return put->labels_size == 0 ||
-           (sluice_labels_read(put->labels, put->labels_size, &own) == NULL &&
-            sluice_labels_read(labels.data, labels.size, &other) == NULL &&
+           (read_unmarked((struct slice){put->labels, put->labels_size}, &own) && read_unmarked(labels, &other) &&
             same_bytes((struct slice){own.text, own.size}, (struct slice){other.text, other.size}));
 }
 
@@ -52,7 +71,7 @@ size_t bulk__ties_end(const struct bulk *self, size_t first)
     const struct bulk_record *record = self->sorted[first];
     size_t end = first + 1;
     while (record->time != 0 && end < self->request.record_count && self->sorted[end]->time == record->time &&
-           self->sorted[end]->key_head == record->key_head)
+           self->sorted[end]->key == record->key)
         end++;
     return end;
 }
@@ -97,7 +116,7 @@ static bool drop_duplicates(struct bulk *self, size_t first)
         return bulk__fail(self, self->sorted[first + BULK_TIES_MAX], SLUICE_UNPROCESSABLE, too_many_ties);
     for (size_t i = first + 1; i < end; i++)
         if (repeats_earlier_run(self, first, i)) {
-            self->sorted[i]->state = BULK_DUPLICATE;
+            self->sorted[i]->state = BULK_OMITTED;
             self->request.result->skipped++;
         }
     return true;
@@ -117,27 +136,48 @@ static bool find_lane(struct bulk *self, struct bulk_record *record)
         i++;
     if (i == self->lane_count)
         self->lanes[self->lane_count++] = (struct bulk_lane){.bulk = self, .shard = route->id};
-    record->lane = &self->lanes[i];
+    record->key->lane = &self->lanes[i];
+    record->key->count_limit = pool->retention_count;
+    self->must_count = self->has_count_limit |= pool->retention_count != 0;
     return true;
 }
 
-static bool assign_lanes(struct bulk *self)
+static bool begins_key(const struct bulk *self, size_t index)
 {
-    struct bulk_record *head = NULL;
+    return index == 0 || compare_keys(self->sorted[index - 1]->put, self->sorted[index]->put) != 0;
+}
+
+static bool assign_keys(struct bulk *self)
+{
+    const size_t count = self->request.record_count;
+    size_t keys = 0;
+    for (size_t i = 0; i < count; i++)
+        keys += begins_key(self, i);
+    self->keys = calloc(keys + 1, sizeof(*self->keys));
     self->lanes = calloc(self->task.client->map->shard_count + 1, sizeof(*self->lanes));
-    if (self->lanes == NULL)
+    if (self->keys == NULL || self->lanes == NULL)
         return bulk__fail(self, self->records, SLUICE_MEMORY, "no memory for the records");
-    for (size_t i = 0; i < self->request.record_count; i++) {
-        struct bulk_record *record = self->sorted[i];
-        if (head == NULL || compare_keys(head->put, record->put) != 0) {
-            head = record;
-            if (!find_lane(self, head))
-                return false;
-        }
-        record->key_head = head;
-        record->lane = head->lane;
+    for (size_t i = 0; i < count; i++) {
+        if (begins_key(self, i))
+            self->keys[self->key_count++] = (struct bulk_key){.bulk = self, .first = i};
+        struct bulk_key *key = self->sorted[i]->key = &self->keys[self->key_count - 1];
+        key->end = i + 1;
+        if (key->first == i && !find_lane(self, self->sorted[i]))
+            return false;
+    }
+    for (size_t i = count; i-- > 0;) {
+        struct bulk_record *record = &self->records[i];
+        record->later = record->key->records;
+        record->key->records = record;
     }
     return true;
+}
+
+/* Frames come in decode order, in which event times do not always rise. */
+static bool is_video_frame(const struct sluice_operation *put)
+{
+    static const char prefix[] = "video/h26";
+    return put->content_type_size > strlen(prefix) && memcmp(put->content_type, prefix, strlen(prefix)) == 0;
 }
 
 void bulk__group(struct bulk *self)
@@ -146,10 +186,12 @@ void bulk__group(struct bulk *self)
     for (size_t i = 0; i < count; i++) {
         struct bulk_record *record = self->sorted[i] = &self->records[i];
         record->time = record->put->has_object_time ? record->put->object_time_ns : 0;
+        record->guarded =
+            record->time != 0 && self->task.client->map->level >= BACKDATED_LEVEL && !is_video_frame(record->put);
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
     }
     qsort((void *)self->sorted, count, sizeof(struct bulk_record *), compare_records);
-    if (!assign_lanes(self))
+    if (!assign_keys(self))
         return;
     for (size_t first = 0; first < count && drop_duplicates(self, first);)
         first = bulk__expect_ties(self, first, 0);

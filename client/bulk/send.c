@@ -1,19 +1,24 @@
 /* Sends the pending records of each shard as a pipeline of commands, each of which names its predecessor. */
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "client/bulk/bulk__.h"
+#include "core/base/panic.h"
 
 #define BATCH_BYTES  (64U << 10)
 #define WINDOW       1024U /* records in flight to one shard */
 #define FALL_COST    16U   /* a record that goes back in time counts as so many: the shard must search its index */
 #define WINDOW_BYTES (1U << 20)
+#define MARK_BYTES   38U   /* of BACKDATED_LABEL */
 #define CALLS_MAX    2048U /* of the whole client; beyond that, each shard gets one command at a time */
 
 static size_t record_bytes(const struct bulk_record *record)
 {
     const struct sluice_operation *put = record->put;
-    return wire_operation_bytes(put->key_size, put->content_type_size + put->labels_size, put->data_size);
+    return wire_operation_bytes(put->key_size,
+                                put->content_type_size + put->labels_size + (record->backdated ? MARK_BYTES : 0),
+                                put->data_size);
 }
 
 static bool is_large(const struct bulk_record *record)
@@ -37,29 +42,57 @@ static bool has_room(const struct bulk_lane *lane)
 
 static bool joins_batch(const struct bulk *self, const struct bulk_record *first, const struct bulk_record *record)
 {
-    return record != NULL && record->key_head->batch != self->batches && first->sent_cost < BULK_BATCH_MAX &&
+    return record != NULL && record->key->batch != self->batches && first->sent_cost < BULK_BATCH_MAX &&
            first->sent_bytes + record_bytes(record) <= BATCH_BYTES && !needs_identity(self, first) &&
            !needs_identity(self, record);
 }
 
-static void fill_batch(struct bulk *self, struct bulk_lane *lane)
+/* self->labels has space for a whole batch, and so does not move. */
+static bool mark_backdated(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
+{
+    struct bulk_key *key = record->key;
+    struct sluice_labels labels;
+    const char *why = bulk__mark((struct slice){put->labels, put->labels_size}, BACKDATED_LABEL,
+                                 record->time < key->plan.oldest_time ? key->plan.until : 0, &labels);
+    if (why != NULL)
+        return bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
+    if (self->labels.size == 0 && bytes_reserve(&self->labels, BATCH_BYTES) != SLUICE_OK)
+        return bulk__fail(self, record, SLUICE_MEMORY, "no memory for the records");
+    ASSERT(self->labels.size + labels.size <= BATCH_BYTES);
+    put->labels = memcpy(self->labels.data + self->labels.size, labels.text, labels.size);
+    put->labels_size = labels.size;
+    self->labels.size += labels.size;
+    key->backdated = MAX(key->backdated, 1);
+    self->must_restate = true;
+    return true;
+}
+
+static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
 {
     struct bulk_record *first = lane->unsent;
     const uint64_t follows = lane->cost_in_flight == 0 ? 0 : self->task.client->sequence + 1 - lane->sequence;
+    const enum bulk_room room = lane->refusals == 0 ? BULK_ROOM_FREE : self->evicts ? BULK_ROOM_ANY : BULK_ROOM_OLDER;
     self->batches++;
+    self->labels.size = 0;
     first->sent_count = first->sent_bytes = first->sent_cost = 0;
     do {
         const struct bulk_record *record = lane->unsent;
         struct sluice_operation *put = &self->batch[first->sent_count++];
         *put = *record->put;
-        put->if_version = bulk_condition_pack(
-            (struct bulk_condition){.follows = follows, .ties = record->ties, .backfill = self->request.backfill});
+        put->if_version = bulk_condition_pack((struct bulk_condition){.follows = follows,
+                                                                      .ties = record->ties,
+                                                                      .backfill = self->request.backfill,
+                                                                      .guarded = record->guarded,
+                                                                      .room = record->guarded ? room : BULK_ROOM_FREE});
+        if (record->backdated && !mark_backdated(self, record, put))
+            return false;
         first->sent_bytes += (uint32_t)record_bytes(record);
-        first->sent_cost += record->time < record->key_head->sent_time ? FALL_COST : 1;
-        record->key_head->sent_time = record->time;
-        record->key_head->batch = self->batches;
+        first->sent_cost += record->time < record->key->sent_time ? FALL_COST : 1;
+        record->key->sent_time = record->time;
+        record->key->batch = self->batches;
         lane->unsent = record->next;
     } while (joins_batch(self, first, lane->unsent));
+    return true;
 }
 
 static void on_written(void *arg, const struct sluice_answer *answer);
@@ -67,7 +100,8 @@ static void on_written(void *arg, const struct sluice_answer *answer);
 static void send_batch(struct bulk *self, struct bulk_lane *lane)
 {
     struct bulk_record *first = lane->unsent;
-    fill_batch(self, lane);
+    if (!fill_batch(self, lane))
+        return;
     struct sluice_write write = {
         .call = self->task.call, .operations = self->batch, .operation_count = first->sent_count};
     if (needs_identity(self, first)) {
@@ -79,7 +113,7 @@ static void send_batch(struct bulk *self, struct bulk_lane *lane)
     }
     lane->sequence = write__bulk(self->task.client, &write, on_written, first);
     if (lane->sequence == 0) {
-        (void)bulk__fail(self, first, SLUICE_UNAVAILABLE, "the client is overloaded or closing; try again");
+        (void)bulk__fail(self, first, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
         return;
     }
     lane->large = is_large(first);
@@ -94,14 +128,36 @@ static void fill_window(struct bulk *self, struct bulk_lane *lane)
         send_batch(self, lane);
 }
 
+/* The next round skips the stored records, and lets the others displace older readings. The one after it also leaves
+ * out those that precede their keys' trimmed histories. */
+static void note_no_room(struct bulk *self, const struct bulk_record *record, const char *limit)
+{
+    struct bulk_lane *lane = record->key->lane;
+    char why[CLIENT_DETAIL_BYTES];
+    lane->refused = true;
+    self->must_compare |= !self->has_compared;
+    self->must_plan |= lane->refusals > 0;
+    if (lane->refusals < 2)
+        return;
+    (void)snprintf(why, sizeof(why), "%s, so the record " BULK_EVICTS_TEXT, limit);
+    (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
+}
+
 static void note_refusal(struct bulk *self, const struct bulk_record *first, const struct sluice_answer *answer)
 {
     const struct bulk_record *record = first;
     for (uint32_t i = 0; answer->object_count > 0 && i < MIN(answer->objects->operation, first->sent_count - 1); i++)
         record = record->next;
     self->interrupted = true;
-    if (answer->status == BULK_TIME_TAKEN)
+    /* Records that are stored already need no space. */
+    const bool is_full = answer->status == SLUICE_QUOTA_EXCEEDED || answer->status == SLUICE_STORAGE_FULL;
+    self->must_compare |= answer->status == BULK_NOT_CURRENT && self->has_count_limit;
+    if (answer->status == BULK_TIME_TAKEN || (is_full && !self->has_compared))
         self->must_compare = true;
+    else if (answer->status == BULK_NOT_CURRENT)
+        self->must_plan = true;
+    else if (answer->status == BULK_NO_ROOM)
+        note_no_room(self, record, answer->detail);
     else if (answer->status == BULK_LATE)
         (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
                          "the event time is older than the pool's lateness allows; the option backfill stores it all "
@@ -110,10 +166,25 @@ static void note_refusal(struct bulk *self, const struct bulk_record *first, con
         (void)bulk__fail(self, record, answer->status, answer->detail);
 }
 
+/* `version` is NULL if the response does not have it. */
+static void note_stored(struct bulk *self, struct bulk_record *record, const struct sluice_object *version)
+{
+    struct bulk_key *key = record->key;
+    record->state = BULK_DONE;
+    key->stored++;
+    if (record->backdated)
+        key->backdated = version != NULL ? MAX(key->backdated, version->version) : UINT64_MAX;
+    if (version == NULL)
+        return;
+    key->written = MAX(key->written, version->version);
+    if (record->guarded && record->time >= BACKDATED_ABSOLUTE_NS && record->time < version->time_ns - BACKDATED_LIVE_NS)
+        ++*(key->lane->refusals > 0 ? &self->losses->displaced : &key->stored_past);
+}
+
 static void on_written(void *arg, const struct sluice_answer *answer)
 {
     struct bulk_record *first = arg, *record = first;
-    struct bulk_lane *lane = first->lane;
+    struct bulk_lane *lane = first->key->lane;
     struct bulk *self = lane->bulk;
     struct sluice_bulk_result *result = self->request.result;
     lane->cost_in_flight -= first->sent_cost;
@@ -121,7 +192,7 @@ static void on_written(void *arg, const struct sluice_answer *answer)
     /* GONE: an earlier attempt was applied, and retention has removed its versions since. */
     if (answer->status == SLUICE_OK || answer->status == SLUICE_GONE) {
         for (uint32_t i = 0; i < first->sent_count; i++, record = record->next)
-            record->state = BULK_DONE;
+            note_stored(self, record, i < answer->object_count ? &answer->objects[i] : NULL);
         *(answer->replayed ? &result->skipped : &result->stored) += first->sent_count;
         lane->open = true;
         fill_window(self, lane);
@@ -134,13 +205,14 @@ static void on_written(void *arg, const struct sluice_answer *answer)
 void bulk__send(struct bulk *self)
 {
     for (size_t i = 0; i < self->lane_count; i++)
-        self->lanes[i] = (struct bulk_lane){.bulk = self, .shard = self->lanes[i].shard};
+        self->lanes[i] = (struct bulk_lane){
+            .bulk = self, .shard = self->lanes[i].shard, .refusals = self->lanes[i].refusals + self->lanes[i].refused};
     for (size_t i = self->request.record_count; i-- > 0;) {
         struct bulk_record *record = &self->records[i];
         if (record->state != BULK_PENDING)
             continue;
-        record->next = record->lane->unsent;
-        record->lane->unsent = record;
+        record->next = record->key->lane->unsent;
+        record->key->lane->unsent = record;
     }
     for (size_t i = 0; i < self->lane_count; i++)
         fill_window(self, &self->lanes[i]);

@@ -5,6 +5,8 @@
 #include "client/objects/write__.h"
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
+#include "protocol/backdated.h"
+#include "protocol/bulk.h"
 #include "protocol/stored_type.h"
 
 static const char *labels_error(const struct sluice_operation *operation)
@@ -51,18 +53,30 @@ static size_t value_bytes(const struct sluice_operation *operation)
     return operation->data_size + (operation->kind == SLUICE_PATCH ? sizeof(struct wire_delta) : 0);
 }
 
-static struct stored_type type_of(const struct sluice_operation *operation, const struct sluice_trace *trace)
+/* Only a bulk write and a mirror may set the labels of protocol/backdated.h. */
+static bool keeps_marks(const struct sluice_operation *operation)
 {
-    return (struct stored_type){.type = operation->content_type,
-                                .type_size = operation->content_type_size,
-                                .labels = operation->labels,
-                                .labels_size = operation->labels_size,
-                                .trace = trace};
+    const struct wire_operation head = {.if_version = operation->if_version};
+    return operation->mirrored || (!operation->if_match && bulk_condition_of(&head).guarded);
+}
+
+static struct stored_type type_of(const struct sluice_operation *operation, const struct sluice_trace *trace,
+                                  struct sluice_labels *scratch)
+{
+    struct stored_type type = {.type = operation->content_type,
+                               .type_size = operation->content_type_size,
+                               .labels = operation->labels,
+                               .labels_size = operation->labels_size,
+                               .trace = trace};
+    if (type.labels_size > 0 && !keeps_marks(operation))
+        type.labels = labels_unmarked(type.labels, &type.labels_size, scratch);
+    return type;
 }
 
 static size_t operation_bytes(const struct sluice_operation *operation, const struct sluice_trace *trace)
 {
-    const struct stored_type type = type_of(operation, trace);
+    struct sluice_labels scratch;
+    const struct stored_type type = type_of(operation, trace, &scratch);
     return wire_operation_bytes(operation->key_size, stored_type_size(&type), value_bytes(operation));
 }
 
@@ -70,7 +84,8 @@ static size_t operation_bytes(const struct sluice_operation *operation, const st
 static size_t put_operation(uint8_t *at, const struct sluice_operation *operation, const struct sluice_trace *trace,
                             bool with_value)
 {
-    const struct stored_type type = type_of(operation, trace);
+    struct sluice_labels scratch;
+    const struct stored_type type = type_of(operation, trace, &scratch);
     size_t type_size = stored_type_size(&type);
     size_t value_at = wire_operation_value_offset(operation->key_size, type_size);
     const struct wire_operation head = {

@@ -4,12 +4,14 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/backdated.h"
 #include "core/versions/cold/clock_run.h"
 #include "core/versions/retention.h"
 #include "core/versions/ties.h"
 #include "core/versions/versions__.h"
 
 #define ORDER_STEPS_MAX 32u                   /* kept versions among which a read looks for one that is in order */
+#define NEAREST_STEPS   1024u                 /* removed versions among which a read looks for an imported one */
 #define REIMPORT_NS     UINT64_C(60000000000) /* a live writer's object times are not this far before a removal */
 
 /* One of the runs that are merged, and where it stands. */
@@ -325,8 +327,8 @@ static void note_progress(const struct walk *self, const struct hot_instant *at)
     memcpy(search->key, self->key.data, self->key.size);
 }
 
-enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                           bool with_value, struct version *out)
+static enum sluice_status read_point(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+                                     bool with_value, struct version *out)
 {
     const struct hot_instant from = {time, UINT64_MAX};
     struct walk walk = {
@@ -355,6 +357,27 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
     else if (found)
         version_release(&version);
     return status;
+}
+
+enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+                                           bool with_value, struct version *out)
+{
+    const enum sluice_status status = read_point(self, key, time, known, with_value, out);
+    return status == SLUICE_GONE ? backdated__at(self, key, time, known, with_value, out) : status;
+}
+
+enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, bool forward,
+                                      uint64_t known, struct version *out)
+{
+    struct versions_search search = {.steps = NEAREST_STEPS};
+    struct walk walk = {.versions = self, .key = key, .forward = forward, .search = &search};
+    enum sluice_status status = walk_open(&walk, (struct hot_instant){time, forward ? 0 : UINT64_MAX}, time, known);
+    const struct run *nearest = walk_current(&walk);
+    const uint64_t number = nearest != NULL && is_there(&walk, &nearest->at) ? nearest->at.number : 0;
+    status = walk_close(&walk, status);
+    if (status != SLUICE_OK)
+        return status;
+    return number == 0 ? SLUICE_GONE : versions_by_version(self, key, number, false, out);
 }
 
 /* No version of the key, kept or removed, is on the object clock after `*out`. */
@@ -478,9 +501,10 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
         status = index_open(&delayed, &from);
     /* Whoever names where to begin, or goes on behind a version, hears it where something from there on has gone. */
     bool begins = span->from > 0 && (span->behind == 0 || span->descending);
-    if (status == SLUICE_OK && walk.first > 1 &&
-        ((begins && span->from <= walk.gone_until) || (span->behind != 0 && span->behind < walk.first)))
+    if (status == SLUICE_OK && span->behind != 0 && span->behind < walk.first)
         status = SLUICE_GONE;
+    if (status == SLUICE_OK && walk.first > 1 && begins && span->from <= walk.gone_until)
+        status = backdated__covers(self, key, span->from, span->to < walk.gone_until ? span->to : walk.gone_until);
     while (status == SLUICE_OK && more && !nowait_missed() && (next = next_of(&walk, &delayed)) != NULL) {
         const struct hot_instant at = walk_current(next)->at;
         struct version version;

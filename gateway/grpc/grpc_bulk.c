@@ -46,6 +46,7 @@ static void take_message(struct rpc *rpc)
     if (rpc->state == NULL) {
         const bool keyed = message != NULL && message->idempotency_key[0] != '\0';
         const struct bulk_options options = {.backfill = message != NULL && message->backfill,
+                                             .evict = message != NULL && message->evict,
                                              .idempotency_key = keyed ? message->idempotency_key : NULL,
                                              .progressed = on_progress,
                                              .arg = rpc};

@@ -76,6 +76,7 @@ bool lines__check(struct request *request)
         return false;
     }
     const struct bulk_options options = {.backfill = service_flag(&request->call, "backfill"),
+                                         .evict = service_flag(&request->call, "evict"),
                                          .deferred = request->digest != NULL && digest_active(request->digest),
                                          .idempotency_key = request->headers.idempotency_key,
                                          .progressed = on_progress,

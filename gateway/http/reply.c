@@ -6,6 +6,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/http__.h"
+#include "gateway/service/bulk.h"
 #include "gateway/service/pace.h"
 
 void reply__header(struct MHD_Response *response, const char *name, const char *value)
@@ -168,7 +169,7 @@ void reply__problem_emit(struct emit *out, enum sluice_status status, unsigned h
 {
     const char *title = sluice_status_text(status);
     emit_text(out, "{\"type\":\"about:blank\",\"title\":");
-    emit_string(out, title, strlen(title));
+    emit_string(out, title, bulk_is_partial(detail) ? bulk_cause_size(title) : strlen(title));
     emit_text(out, ",\"status\":");
     emit_u64(out, http);
     emit_text(out, ",\"code\":\"");

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "gateway/mirror/mirror__.h"
+#include "protocol/backdated.h"
 
 /* Takes `owner`. */
 static void raise_low(struct search *self, const struct sluice_object *found, struct sluice_answer *owner)
@@ -76,6 +77,23 @@ static bool confirm_absent(struct local_store *store, struct search *searches, s
     return good;
 }
 
+/* In the middle of an import, the version of that time is not the key's current value. */
+static bool resolve_backdated(struct local_store *store, struct search *searches, size_t count)
+{
+    for (struct search *each = searches; each < searches + count; each++) {
+        if (each->found == NULL || !labels_backdated(each->found->labels, each->found->labels_size))
+            continue;
+        local__get(store, each->latest, (struct sluice_get){.at_ns = each->found->time_ns, .head = true},
+                   &each->pending);
+        if (!local__await(store, &each->pending)) {
+            sluice_answer_free(each->pending);
+            return false;
+        }
+        raise_low(each, &each->pending->objects[0], each->pending);
+    }
+    return true;
+}
+
 bool search__run(struct local_store *store, uint64_t at_ns, struct search *searches, size_t count)
 {
     for (struct search *each = searches; each < searches + count; each++) {
@@ -96,5 +114,5 @@ bool search__run(struct local_store *store, uint64_t at_ns, struct search *searc
         }
         good = good && local__has_time(store);
     }
-    return good && confirm_absent(store, searches, count);
+    return good && resolve_backdated(store, searches, count) && confirm_absent(store, searches, count);
 }

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "api/sluice_bulk.h"
+#include "core/base/clock.h"
 #include "core/base/memory/buf.h"
+#include "gateway/service/bulk_rate.h"
 #include "gateway/service/data.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/times.h"
@@ -14,6 +16,8 @@
 #define RECORD_OVERHEAD 256U /* bytes of memory, here and in libsluice */
 #define CHUNK_BYTES     (4U << 20)
 #define CHUNK_BYTES_MAX ((uint64_t)RECORD_OVERHEAD * SLUICE_BULK_RECORDS_MAX)
+#define RATE_PAUSE_NS   (20 * NS_PER_MS)
+#define RATE_STALL_NS   (10 * NS_PER_S)
 
 struct chunk {
     struct chunk *next;
@@ -33,7 +37,12 @@ struct bulk_stream {
     bool sending, starting, has_sent;
     bool unrepeatable; /* a record has neither an event time nor an idempotency key */
     uint64_t added, stored, skipped, charged, last_time, at_ns;
+    uint64_t left_out, displaced;
     struct sluice_bulk_result result;
+    struct sluice_bulk_losses losses;
+    struct bulk_rate rate;
+    struct service_timer timer; /* armed while the first chunk waits for the rate */
+    uint64_t stalled_ns;        /* since when it has got no token; 0: it does not wait */
     enum sluice_status status;
     char text[2 * SERVICE_WHY_BYTES];
 };
@@ -50,6 +59,8 @@ struct bulk_stream *bulk_stream_create(struct service_call *call, const struct b
         return NULL;
     }
     self->call = call;
+    self->losses.size = sizeof(self->losses);
+    call->facts.backfills = options->backfill;
     self->memory = &call->service->shared->memory;
     self->options = *options;
     if (key != NULL)
@@ -70,6 +81,8 @@ static void drop_first(struct bulk_stream *self)
 
 void bulk_stream_destroy(struct bulk_stream *self)
 {
+    if (self->timer.armed)
+        service_timer_clear(self->call->service, &self->timer);
     self->call = NULL;
     if (self->sending)
         return;
@@ -80,12 +93,25 @@ void bulk_stream_destroy(struct bulk_stream *self)
 
 /* --- Errors --- */
 
+#define PARTIAL_TEXT "Other records may be stored"
+
+size_t bulk_cause_size(const char *message)
+{
+    const char *denial = strstr(message, "; nothing was ");
+    return denial != NULL ? (size_t)(denial - message) : strlen(message);
+}
+
+bool bulk_is_partial(const char *message)
+{
+    return strstr(message, ". " PARTIAL_TEXT) != NULL;
+}
+
 static const char *consequence(const struct bulk_stream *self)
 {
     if (!self->has_sent)
         return "No record of this request was stored";
-    return self->unrepeatable ? "Other records may be stored; a retry repeats those without an event time"
-                              : "Other records may be stored; a retry skips them";
+    return self->unrepeatable ? PARTIAL_TEXT "; a retry repeats those without an event time"
+                              : PARTIAL_TEXT "; a retry skips them";
 }
 
 static bool fail(struct bulk_stream *self, uint64_t index, enum sluice_status status, const char *why)
@@ -95,7 +121,10 @@ static bool fail(struct bulk_stream *self, uint64_t index, enum sluice_status st
     /* These two statuses tell clients that any request can be repeated. */
     const bool invites_retry = sluice_status_http(status) == 429 || sluice_status_http(status) == 503;
     self->status = invites_retry && self->has_sent && self->unrepeatable ? SLUICE_OUTCOME_UNKNOWN : status;
-    (void)snprintf(self->text, sizeof(self->text), "record %" PRIu64 ": %s. %s", index + 1, why, consequence(self));
+    if (self->timer.armed)
+        service_timer_clear(self->call->service, &self->timer);
+    (void)snprintf(self->text, sizeof(self->text), "record %" PRIu64 ": %.*s. %s", index + 1, (int)bulk_cause_size(why),
+                   why, consequence(self));
     return false;
 }
 
@@ -119,6 +148,8 @@ static void on_stored(void *arg, const struct sluice_answer *answer)
     }
     self->stored += self->result.stored;
     self->skipped += self->result.skipped;
+    self->left_out += self->losses.left_out;
+    self->displaced += self->losses.displaced;
     self->at_ns = answer->at_ns;
     self->has_sent = self->stored > 0 || sluice_status_http(answer->status) >= 500;
     if (answer->status != SLUICE_OK)
@@ -141,13 +172,43 @@ static void point_to_contents(struct sluice_operation *puts, size_t count, const
     }
 }
 
+static void on_timer(struct service_timer *timer)
+{
+    struct bulk_stream *self = (struct bulk_stream *)((char *)timer - offsetof(struct bulk_stream, timer));
+    send_next(self);
+    if (!self->timer.armed)
+        self->options.progressed(self->options.arg);
+}
+
+/* False: the stream waits, or has failed. */
+static bool pay_rate(struct bulk_stream *self)
+{
+    struct service *service = self->call->service;
+    const uint64_t paid = self->rate.paid, position = self->stored + self->skipped;
+    if (bulk_rate_pay(&self->rate, service->now_ns)) {
+        self->stalled_ns = 0;
+        return true;
+    }
+    if (self->stalled_ns == 0 || self->rate.paid > paid)
+        self->stalled_ns = service->now_ns;
+    if (service->draining)
+        return fail(self, position, SLUICE_UNAVAILABLE, "the gateway is stopping");
+    if (service->now_ns - self->stalled_ns > RATE_STALL_NS)
+        return fail(self, position, SLUICE_RATE_LIMITED, "other requests have used up a quota's rate for 10 s");
+    self->timer.run = on_timer;
+    service_timer_set(service, &self->timer, service->now_ns + RATE_PAUSE_NS);
+    return false;
+}
+
 static void send_next(struct bulk_stream *self)
 {
-    while (!self->sending && !self->starting && bulk_stream_backlog(self) > 0) {
+    while (!self->sending && !self->starting && !self->timer.armed && bulk_stream_backlog(self) > 0) {
         if (self->call->service->closing) {
             (void)fail(self, self->stored + self->skipped, SLUICE_UNAVAILABLE, "the gateway is stopping");
             return;
         }
+        if (!pay_rate(self))
+            return;
         struct sluice_operation *puts = (void *)self->first->puts.data;
         const struct sluice_put_many request = {.call = self->call->store,
                                                 .records = puts,
@@ -160,7 +221,8 @@ static void send_next(struct bulk_stream *self)
                                                 .result = &self->result};
         point_to_contents(puts, request.record_count, (const char *)self->first->contents.data);
         self->sending = self->starting = self->has_sent = true;
-        sluice_put_many(self->call->service->client, &request, on_stored, self);
+        sluice_import(self->call->service->client, &request, self->options.evict ? SLUICE_IMPORT_EVICT : 0,
+                      &self->losses, on_stored, self);
         self->starting = false;
     }
 }
@@ -230,6 +292,7 @@ bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, str
     if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put))
         return bulk_stream_refuse(self, self->call->status, self->call->why);
     self->unrepeatable |= !put->has_object_time && self->options.idempotency_key == NULL;
+    bulk_rate_add(&self->rate, self->call->service->client, put->key, put->key_size);
     self->last_time = put->object_time_ns;
     self->added++;
     return self->status == SLUICE_OK;
@@ -255,7 +318,12 @@ struct sluice_answer bulk_stream_answer(struct bulk_stream *self)
 {
     if (self->status != SLUICE_OK)
         return (struct sluice_answer){.status = self->status, .detail = self->text};
-    (void)snprintf(self->text, sizeof(self->text), "{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 "}", self->stored,
-                   self->skipped);
+    char left_out[40] = "", displaced[40] = "";
+    if (self->left_out > 0)
+        (void)snprintf(left_out, sizeof(left_out), ",\"left_out\":%" PRIu64, self->left_out);
+    if (self->displaced > 0)
+        (void)snprintf(displaced, sizeof(displaced), ",\"displaced\":%" PRIu64, self->displaced);
+    (void)snprintf(self->text, sizeof(self->text), "{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 "%s%s}", self->stored,
+                   self->skipped, left_out, displaced);
     return (struct sluice_answer){.status = SLUICE_OK, .detail = "", .json = self->text, .at_ns = self->at_ns};
 }

@@ -8,7 +8,7 @@
 struct bulk_stream;
 
 struct bulk_options {
-    bool backfill;
+    bool backfill, evict;
     bool deferred;               /* nothing is stored before bulk_stream_end */
     const char *idempotency_key; /* NULL: none */
     /* A chunk has been stored or has failed. Never called from within the functions below. */
@@ -32,5 +32,10 @@ size_t bulk_stream_backlog(const struct bulk_stream *self);
 bool bulk_stream_failed(const struct bulk_stream *self);
 /* The error, or the counts as a document. It points into the stream. */
 struct sluice_answer bulk_stream_answer(struct bulk_stream *self);
+
+/* Is this the message of a bulk write that may have stored some records? */
+bool bulk_is_partial(const char *message);
+/* The length of a single write's error message without its claim that nothing was applied. */
+size_t bulk_cause_size(const char *message);
 
 #endif

@@ -54,6 +54,18 @@ const struct sluice_quota_rate *rates_take(struct rates *self, const struct slui
     return empty;
 }
 
+uint64_t rates_take_spare(struct rates *self, const struct sluice_quota_rate *quota, uint64_t wanted, uint64_t now_ns)
+{
+    pthread_mutex_lock(&self->lock);
+    struct rates_bucket *bucket = refill(self, quota, now_ns);
+    const uint64_t half = (quota->rate + 1) / 2 * NS_PER_S;
+    const uint64_t spare = bucket->debt < half ? (half - bucket->debt) / NS_PER_S : 0;
+    const uint64_t taken = spare < wanted ? spare : wanted;
+    bucket->debt += taken * NS_PER_S;
+    pthread_mutex_unlock(&self->lock);
+    return taken;
+}
+
 uint64_t rates_refused(struct rates *self, uint64_t id)
 {
     pthread_mutex_lock(&self->lock);

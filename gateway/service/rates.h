@@ -31,6 +31,8 @@ struct rates {
  * bucket is empty. A bucket holds one second of requests. `now_ns` is monotonic. */
 const struct sluice_quota_rate *rates_take(struct rates *self, const struct sluice_quota_rate *quotas, size_t count,
                                            uint64_t now_ns);
+/* Takes up to `wanted` tokens from the upper half of the quota's bucket, and returns their number. */
+uint64_t rates_take_spare(struct rates *self, const struct sluice_quota_rate *quota, uint64_t wanted, uint64_t now_ns);
 /* How many requests the quota with this ID has refused. */
 uint64_t rates_refused(struct rates *self, uint64_t id);
 

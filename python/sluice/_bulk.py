@@ -30,10 +30,15 @@ _quoted = functools.lru_cache(4096)(json.dumps)
 
 @dataclasses.dataclass
 class BulkResult:
-    """How many records were stored, and how many were skipped because they were stored already."""
+    """How many records were stored, and how many were skipped because they were stored already or left out.
+
+    `left_out` counts the records that are older than the readings which fill their key's history. `displaced` counts
+    those over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions."""
 
     stored: int = 0
     skipped: int = 0
+    left_out: int = dataclasses.field(default=0, compare=False)
+    displaced: int = dataclasses.field(default=0, compare=False)
 
 
 def _line(record: Record) -> Line:
@@ -67,15 +72,27 @@ def _bodies(records: Iterable[Record]) -> Iterator[bytes]:
         yield "\n".join(lines).encode()
 
 
-def put_many(transport: _http.Transport, records: Iterable[Record], backfill: bool, idempotency_key: str | None) -> BulkResult:
+def _warn_of_losses(result: BulkResult) -> None:
+    losses = []
+    if result.left_out:
+        losses.append(f"{result.left_out} records were left out, because they would push newer readings out; evict=True stores them")
+    if result.displaced:
+        losses.append(f"{result.displaced} records exceed their pools' limits, so retention removes about as many of the oldest versions")
+    if losses:
+        _errors.warn(". ".join(losses))
+
+
+def put_many(transport: _http.Transport, records: Iterable[Record], options: dict[str, object], idempotency_key: str | None) -> BulkResult:
     result, identity = BulkResult(), idempotency_key or uuid.uuid4().hex
     try:
         for number, body in enumerate(_bodies(records)):
             headers = {"Content-Type": "application/x-ndjson", "Idempotency-Key": f"{identity}/{number}"}
-            request = _http.Request("POST", "/v1/bulk", {"backfill": backfill}, headers, body, writes=True, work_seconds=WORK_SECONDS)
+            request = _http.Request("POST", "/v1/bulk", options, headers, body, writes=True, work_seconds=WORK_SECONDS)
             counts = transport.call(request, _http.read_json)
             result.stored += counts["stored"]
             result.skipped += counts["skipped"]
+            result.left_out += counts.get("left_out", 0)
+            result.displaced += counts.get("displaced", 0)
     except Exception as error:
         if isinstance(error, _errors.OutcomeUnknown):
             error.idempotency_key = identity
@@ -84,6 +101,7 @@ def put_many(transport: _http.Transport, records: Iterable[Record], backfill: bo
         if done := result.stored + result.skipped:
             _errors.add_note(error, f"The first {done} records are stored; a record number in this error counts from there.")
         raise
+    _warn_of_losses(result)
     return result
 
 
@@ -110,11 +128,25 @@ def _rows(frame: Any) -> list[dict[str, Any]]:
     return rows
 
 
+def _levels_as_columns(frame: Any, used: list[str], time_column: str | None, bare: bool) -> Any:
+    """Keeps the levels of the index that tell rows apart. One without a name, beside `time_column`, only numbers them."""
+    names = list(frame.index.names)
+    if time_column is None:
+        is_time = sys.modules["pandas"].api.types.is_datetime64_any_dtype
+        times = [i for i, name in enumerate(names) if name not in used and is_time(frame.index.get_level_values(i))]
+        names = [name for i, name in enumerate(names) if [i] != times]
+    if None in names and frame.index.nlevels > 1 and (time_column is None or time_column in names):
+        raise ValueError("a level of the index has no name; name it with rename_axis, or remove it with droplevel")
+    levels = [name for name in names if name is not None and name not in frame.columns]
+    if bare and (unused := [name for name in levels if name not in used]):
+        raise ValueError(f"a Series stores bare values, which would lose the index level {unused[0]!r}; name it in the key, or use to_frame()")
+    return frame.reset_index(levels) if levels else frame
+
+
 def _frame_records(frame: Any, key: str, time_column: str | None, bare: bool) -> Iterator[Record]:
     named = list(dict.fromkeys(name for _, name, _, _ in string.Formatter().parse(key) if name is not None))
     used = named if time_column is None else [*named, time_column]
-    if levels := [name for name in frame.index.names if name in used and name not in frame.columns]:
-        frame = frame.reset_index(levels)
+    frame = _levels_as_columns(frame, used, time_column, bare)
     if missing := [name for name in used if name not in frame.columns]:
         raise ValueError(f"there is no column {missing[0]!r}; the columns are {list(frame.columns)}")
     if not frame.columns.is_unique:

@@ -186,13 +186,16 @@ class Client:
                 for operation, facts in zip(operations, response["results"], strict=True)]
 
     def put_many(self, records: Iterable[_bulk.Record] | Any, key: str | None = None, *, time_column: str | None = None,
-                 backfill: bool = False, idempotency_key: str | None = None) -> _bulk.BulkResult:
+                 backfill: bool = False, evict: bool = False, idempotency_key: str | None = None) -> _bulk.BulkResult:
         """Writes many versions, in order for each key, and skips those whose key, event time and value are stored.
 
         A record is `(key, value)`, `(key, value, event_time)` or a `Put`. A DataFrame or Series needs a `key`, which may
         name columns, as in "barn/{sensor}". Its index or `time_column` has the event times, and the other columns of a
-        row become a JSON object. `backfill` overrides the pool's lateness, which changes final results."""
-        return _bulk.put_many(self._transport, _bulk.records_of(records, key, time_column), backfill, idempotency_key)
+        row become a JSON object. `backfill` overrides the pool's lateness, which changes final results.
+
+        Old records never replace a key's current value. Only with `evict` may they make retention remove newer readings."""
+        options: dict[str, object] = {"backfill": backfill, "evict": evict or None}
+        return _bulk.put_many(self._transport, _bulk.records_of(records, key, time_column), options, idempotency_key)
 
     # Reads.
 

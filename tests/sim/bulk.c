@@ -1,5 +1,6 @@
 /* The log must have each record of the series once, in order for its key, and before its call succeeds. A record's
  * value is its position among those of its key. Event times rise, tie and fall.
+ * Unless they are relative, the key's current value is always its newest reading, and its history has each one once.
  * Where the pool drops history, a record may be stored again, and the replicas must only agree. */
 #include "tests/sim/bulk.h"
 
@@ -8,6 +9,7 @@
 
 #include "api/sluice_bulk.h"
 #include "core/shard/read/read__.h"
+#include "core/versions/backdated.h"
 #include "protocol/bulk.h"
 
 #define KEYS      2U
@@ -19,6 +21,7 @@ static const char *const keys[KEYS] = {"outbulk0", "outbulk1"};
 
 struct call {
     struct sluice_bulk_result result;
+    struct sluice_bulk_losses losses;
     uint64_t first, end; /* rows */
 };
 
@@ -27,14 +30,29 @@ static struct {
     uint8_t values[ROWS];
     struct sluice_operation records[ROWS * KEYS];
     uint64_t logged[KEYS], acknowledged;
+    uint64_t origin, newest[KEYS]; /* event times */
     struct call calls[CALLS_MAX];
     uint32_t call_count;
-    bool drops;
+    bool drops, leaves_out;
 } series;
 
 static uint64_t draw(uint64_t below)
 {
     return random_below(&series.random, below);
+}
+
+static void check_current(struct versions *versions, const struct version *latest, unsigned key)
+{
+    struct version current = {0};
+    bool repeats = true;
+    series.newest[key] = MAX(series.newest[key], latest->object_time);
+    if (versions_current(versions, (struct slice){latest->key, latest->key_size}, latest->version, false, &current) !=
+            SLUICE_OK ||
+        current.object_time != series.newest[key])
+        sim_fail("bulk: version %llu of %s has replaced a newer value", (unsigned long long)latest->version, keys[key]);
+    version_release(&current);
+    if (version_is_restated(latest) && (versions_repeats(versions, latest, &repeats) != SLUICE_OK || !repeats))
+        sim_fail("bulk: version %llu of %s counts twice", (unsigned long long)latest->version, keys[key]);
 }
 
 void sim_bulk_take(struct versions *versions, const struct entry *entry)
@@ -48,7 +66,12 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry)
             machine_made(versions, entry, command, &view, i, false, &version) != SLUICE_OK)
             continue;
         const unsigned key = view.key[7] == '1', row = *(const uint8_t *)view.value;
-        if ((row != series.logged[key]++ && !series.drops) || (version.flags & VERSION_LATE) != 0)
+        if (!bulk_condition_of(view.operation).guarded) /* below its level */
+            series.origin = 0;
+        if (series.origin != 0 && !series.drops)
+            check_current(versions, &version, key);
+        if ((!version_is_restated(&version) && row != series.logged[key]++ && !series.drops) ||
+            (version.flags & VERSION_LATE) != 0)
             sim_fail("bulk: version %llu of %s is row %u, or late", (unsigned long long)version.version, keys[key],
                      row);
         version_release(&version);
@@ -58,9 +81,10 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry)
 static void on_answer(void *arg, const struct sluice_answer *answer)
 {
     const struct call *call = arg;
+    series.leaves_out |= series.drops && call->losses.left_out > 0;
     if (answer->status != SLUICE_OK)
         return;
-    if (call->end > MIN(series.logged[0], series.logged[1]) ||
+    if ((call->end > MIN(series.logged[0], series.logged[1]) && !series.leaves_out) ||
         call->result.stored + call->result.skipped != (call->end - call->first) * KEYS)
         sim_fail("bulk: a call has succeeded without all of its records");
     series.acknowledged = MAX(series.acknowledged, call->end);
@@ -82,7 +106,7 @@ static void tick(struct sim_event *event)
                                             .backfill = true,
                                             .result = &call->result};
     sim.user = user;
-    sluice_put_many(user->client, &request, on_answer, call);
+    sluice_import(user->client, &request, 0, &call->losses, on_answer, call);
     sim.user = NULL;
     sim_user_turn(user);
     sim_after(1 + draw(draw(2) == 0 ? NS_PER_MS : 2 * TICK_NS), tick, NULL);
@@ -96,6 +120,7 @@ void sim_bulk_start(void)
         return;
     series.drops = sim.retains || sim.memory_only;
     random_seed(&series.random, sim.seed ^ UINT64_C(0x62756c6b));
+    series.origin = sim.seed / 13 % 3 == 2 ? 0 : SIM_EPOCH_NS / 2;
     for (uint32_t i = 0; i < ROWS * KEYS; i++) {
         const uint32_t row = i / KEYS;
         series.values[row] = (uint8_t)row;
@@ -105,7 +130,7 @@ void sim_bulk_start(void)
                                                       .data = &series.values[row],
                                                       .data_size = 1,
                                                       .has_object_time = true,
-                                                      .object_time_ns = 1 + row + draw(3)};
+                                                      .object_time_ns = series.origin + 1 + row + draw(3)};
     }
     sim_after(TICK_NS, tick, NULL);
 }

@@ -47,13 +47,15 @@ enum sluice_status machine__cursor_set(struct machine *self, const char *name, s
 }
 
 /* A condition that fails leaves its reason in the outcome. */
-static bool condition_holds(const struct wire_operation *operation, const struct version *latest, uint32_t number,
-                            struct machine_outcome *outcome)
+static bool condition_holds(const struct wire_operation *operation, const struct version *latest, uint64_t current,
+                            uint32_t number, struct machine_outcome *outcome)
 {
     bool live = latest->version != 0 && (latest->flags & VERSION_TOMBSTONE) == 0;
     const char *why = NULL;
     enum sluice_status status = SLUICE_CONDITION_FAILED;
-    if ((operation->flags & WIRE_IF_VERSION) && (!live || latest->version != operation->if_version))
+    const uint64_t named = operation->if_version;
+    if ((operation->flags & WIRE_IF_VERSION) &&
+        (!live || (named != latest->version && (current == 0 || named != current))))
         why = "If-Match names a version that is not the latest one; read the object again";
     else if ((operation->flags & WIRE_IF_PRESENT) && !live)
         why = "If-Match: * requires that the object exists, but it does not";
@@ -132,13 +134,16 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
             outcome->detail = "the key now belongs to another pool; fetch the cluster map";
             return SLUICE_OK;
         }
-        if (wire_is_chained(operation)) {
-            enum sluice_status checked = machine__bulk_check(self, entry, command, &view, number, outcome);
+        const struct slice key = {view.key, operation->key_size};
+        uint64_t current = 0;
+        if (wire_is_chained(operation) || (operation->flags & WIRE_IF_VERSION) != 0) {
+            enum sluice_status checked = wire_is_chained(operation)
+                                             ? machine__bulk_check(self, entry, command, &view, number, facts, outcome)
+                                             : machine__current_number(self, key, &current);
             if (checked != SLUICE_OK || outcome->status != SLUICE_OK)
                 return checked;
         }
         struct version latest;
-        const struct slice key = {view.key, operation->key_size};
         bool mirrored = (operation->flags & WIRE_MIRRORED) != 0;
         enum sluice_status status = operation->kind == WIRE_PUT && !mirrored
                                         ? versions_peek(self->versions, key, &latest)
@@ -150,7 +155,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         struct machine_outcome unheard,
             *verdict = (operation->flags & WIRE_EXPIRED) && operation->kind == WIRE_DELETE ? &unheard : outcome;
         bool holds = (!mirrored || follows_in_mirror(&view, &latest, outcome)) &&
-                     condition_holds(operation, &latest, number, verdict) &&
+                     condition_holds(operation, &latest, current, number, verdict) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
                                       latest.version == 0 ? machine__first_number(self) : latest.version + 1);

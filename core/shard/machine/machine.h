@@ -116,6 +116,8 @@ uint32_t machine_pins(const struct machine *self, struct machine_pin out[VERSION
 /* Bytes of versions that others took the place of, and how it came to so many: samples, the oldest first, few enough to
  * be kept with the shard. */
 uint64_t machine_superseded(const struct machine *self);
+/* The highest event time among users' versions that were superseded since this process has had the shard. */
+uint64_t machine_newest_superseded(const struct machine *self);
 struct machine_sample {
     uint64_t time, bytes;
 };

@@ -85,6 +85,7 @@ struct machine {
     struct clock_fact clock;
     bool tracks_ahead; /* the shard has that fact */
     bool tracks_order; /* see machine_order.h */
+    bool backdates;    /* the log has had a bulk put of BACKDATED_LEVEL */
     struct versions_ahead ahead;
     struct idempotency_clock dedup;
     struct machine_lateness lateness;
@@ -94,6 +95,7 @@ struct machine {
     uint64_t tombstone;      /* the highest number that one has had */
     uint64_t tombstone_time; /* none is later. Not replicated: after a start it is only a bound */
     uint64_t superseded;     /* bytes */
+    uint64_t newest_superseded;
     struct samples_fact samples;
     struct machine_live *live; /* NULL: nobody has asked for the size of the objects */
     struct answer_table answers;

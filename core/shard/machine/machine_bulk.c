@@ -2,7 +2,10 @@
 
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_predict.h"
+#include "core/versions/backdated.h"
 #include "core/versions/ties.h"
+
+#define BACKDATES_FACT "D"
 
 /* Replicas drop confirmed and expired records a few at a time, in an order that a restart can change. Such a
  * predecessor therefore counts as failed even if its record is still here, and the client sends this put anew. */
@@ -18,8 +21,8 @@ static bool is_in_turn(const struct machine *self, const struct wire_command *co
     return previous != NULL && previous->fact.status == SLUICE_OK;
 }
 
-enum sluice_status machine__bulk_time_taken(const struct machine *self, const struct wire_operation_view *view,
-                                            bool *out)
+static enum sluice_status check_time_taken(const struct machine *self, const struct wire_operation_view *view,
+                                           bool *out)
 {
     const struct wire_operation *put = view->operation;
     const struct slice key = {view->key, put->key_size};
@@ -28,8 +31,72 @@ enum sluice_status machine__bulk_time_taken(const struct machine *self, const st
     enum sluice_status status = SLUICE_OK;
     if ((put->flags & WIRE_OBJECT_TIME) != 0)
         status = versions_count_ties(self->versions, key, put->object_time, allowed + 1, &ties);
+    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded)
+        status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
     return status;
+}
+
+static bool is_backdated(const struct wire_operation_view *view)
+{
+    const struct stored_type type = stored_type_read(view->content_type, view->operation->content_type_size);
+    return labels_backdated(type.labels, type.labels_size);
+}
+
+/* Is the key's current value as a guarded put assumes? */
+static enum sluice_status check_current(const struct machine *self, const struct wire_operation_view *view, bool *holds)
+{
+    const struct wire_operation *put = view->operation;
+    const struct bulk_condition condition = bulk_condition_of(put);
+    const struct slice key = {view->key, put->key_size};
+    const bool backdated = !condition.restates && is_backdated(view);
+    struct version current;
+    *holds = !backdated && !condition.restates;
+    enum sluice_status status = versions_peek(self->versions, key, &current);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    const uint64_t latest = current.version;
+    status = backdated ? SLUICE_OK : versions_to_current(self->versions, key, false, &current);
+    if (status != SLUICE_OK)
+        return status;
+    if (condition.restates)
+        *holds =
+            current.version == condition.follows && current.version < latest && current.value_size == put->value_size;
+    else if ((current.flags & VERSION_TOMBSTONE) == 0)
+        *holds = backdated || put->object_time >= backdated_below(current.object_time, current.time);
+    version_release(&current);
+    return SLUICE_OK;
+}
+
+void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view)
+{
+    const struct bulk_condition condition = bulk_condition_of(view->operation);
+    bool unused = false;
+    if (!condition.restates)
+        (void)check_time_taken(self, view, &unused);
+    if (condition.guarded && !is_backdated(view))
+        (void)check_current(self, view, &unused);
+}
+
+enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out)
+{
+    struct version current;
+    *out = 0;
+    enum sluice_status status = self->backdates ? versions_peek(self->versions, key, &current) : SLUICE_NOT_FOUND;
+    if (status == SLUICE_OK)
+        status = versions_to_current(self->versions, key, false, &current);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    *out = current.version;
+    version_release(&current);
+    return SLUICE_OK;
+}
+
+bool machine__bulk_load(struct machine *self, struct slice name)
+{
+    const bool is_own = name.size == 1 && memcmp(name.data, BACKDATES_FACT, 1) == 0;
+    self->backdates |= is_own;
+    return is_own;
 }
 
 static enum sluice_status refuse(struct machine_outcome *outcome, enum sluice_status status, uint32_t number)
@@ -41,22 +108,30 @@ static enum sluice_status refuse(struct machine_outcome *outcome, enum sluice_st
     return SLUICE_OK;
 }
 
-enum sluice_status machine__bulk_check(const struct machine *self, const struct entry *entry,
+enum sluice_status machine__bulk_check(struct machine *self, const struct entry *entry,
                                        const struct wire_command *command, const struct wire_operation_view *view,
-                                       uint32_t number, struct machine_outcome *outcome)
+                                       uint32_t number, struct facts *facts, struct machine_outcome *outcome)
 {
     if (wire_is_pipelined(view->operation))
         return is_in_turn(self, command, (uint32_t)view->operation->if_version, entry->time)
                    ? SLUICE_OK
                    : refuse(outcome, BULK_OUT_OF_TURN, number);
-    if (!is_in_turn(self, command, bulk_condition_of(view->operation).follows, entry->time))
+    const struct bulk_condition condition = bulk_condition_of(view->operation);
+    if (condition.guarded && !self->backdates) {
+        self->backdates = true;
+        facts__add(facts, BACKDATES_FACT, 1, "\1", 1);
+    }
+    if (!condition.restates && !is_in_turn(self, command, condition.follows, entry->time))
         return refuse(outcome, BULK_OUT_OF_TURN, number);
-    bool taken = false;
-    const enum sluice_status status = machine__bulk_time_taken(self, view, &taken);
+    bool taken = false, holds = true;
+    enum sluice_status status = condition.restates ? SLUICE_OK : check_time_taken(self, view, &taken);
     if (status != SLUICE_OK)
         return status;
     if (taken)
         return refuse(outcome, BULK_TIME_TAKEN, number);
     /* A late version is not in the event-time index, so a retry would not find it. */
-    return machine_late_flag(self, entry, view->operation) != 0 ? refuse(outcome, BULK_LATE, number) : SLUICE_OK;
+    if (!condition.restates && machine_late_flag(self, entry, view->operation) != 0)
+        return refuse(outcome, BULK_LATE, number);
+    status = condition.guarded ? check_current(self, view, &holds) : SLUICE_OK;
+    return status != SLUICE_OK || holds ? status : refuse(outcome, BULK_NOT_CURRENT, number);
 }

@@ -5,12 +5,17 @@
 #include "core/shard/machine/machine.h"
 #include "protocol/bulk.h"
 
+struct facts;
+
 /* Checks one put. If a condition fails, `outcome` says which. */
-enum sluice_status machine__bulk_check(const struct machine *self, const struct entry *entry,
+enum sluice_status machine__bulk_check(struct machine *self, const struct entry *entry,
                                        const struct wire_command *command, const struct wire_operation_view *view,
-                                       uint32_t number, struct machine_outcome *outcome);
-/* The part of that check which may read from the disk. */
-enum sluice_status machine__bulk_time_taken(const struct machine *self, const struct wire_operation_view *view,
-                                            bool *out);
+                                       uint32_t number, struct facts *facts, struct machine_outcome *outcome);
+/* Makes those reads of that check which may need the disk. */
+void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view);
+/* The number of the key's current value, which a condition may name instead of the latest version's; 0: none. */
+enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out);
+/* Is it this file's fact? */
+bool machine__bulk_load(struct machine *self, struct slice name);
 
 #endif

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_bulk.h"
 #include "core/versions/floors.h"
 
 struct loaded_answer {
@@ -74,7 +75,7 @@ static void load_fact(void *arg, struct slice name, struct slice value)
     if (loading->status != SLUICE_OK || name.size == 0)
         return;
     if (machine__load_retention(loading->self, name, value, &loading->status) ||
-        machine__clock_load(loading->self, name, value, &loading->status) ||
+        machine__clock_load(loading->self, name, value, &loading->status) || machine__bulk_load(loading->self, name) ||
         machine__purge_load(loading->self, name, value, &loading->status) ||
         ledger__load(&loading->self->ledgers, name, value, &loading->status) ||
         runs__load(&loading->self->runs, name, value, &loading->status))

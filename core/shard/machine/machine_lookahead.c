@@ -51,7 +51,9 @@ static void read_operation(const struct machine *self, const struct wire_command
     if ((view->operation->flags & WIRE_OBJECT_TIME) != 0 && self->tracks_order)
         read_order(self->versions, key, wire_is_bulk(view->operation) ? view->operation->object_time : UINT64_MAX);
     if (wire_is_bulk(view->operation))
-        ignore(machine__bulk_time_taken(self, view, &(bool){false}));
+        machine__bulk_look_ahead(self, view);
+    if ((view->operation->flags & WIRE_IF_VERSION) != 0)
+        ignore(machine__current_number(self, key, &(uint64_t){0}));
     if ((view->operation->flags & WIRE_PURGE) == 0)
         return;
     read_version(self->versions, key, 1);

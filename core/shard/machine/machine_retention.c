@@ -50,6 +50,13 @@ void machine__superseded(struct machine *self, const struct version *latest)
     if (latest->version != 0)
         self->superseded += large_value_size(latest->content_type, latest->content_type_size, latest->value_size) +
                             MACHINE_VERSION_COST;
+    if (latest->object_time > self->newest_superseded && !wire_key_internal(latest->key, latest->key_size))
+        self->newest_superseded = latest->object_time;
+}
+
+uint64_t machine_newest_superseded(const struct machine *self)
+{
+    return self->newest_superseded;
 }
 
 uint32_t machine_samples(const struct machine *self, const struct machine_sample **out)

@@ -8,6 +8,7 @@
 #include "core/shard/replication/repair.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/backdated.h"
 #include "protocol/stored_type.h"
 
 struct page {
@@ -23,7 +24,8 @@ struct page {
     uint32_t skipped;        /* keys */
     struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
     const struct wire_query *query;
-    char *passed; /* by object time: the last key that was skipped */
+    versions_visit visit; /* behind current_visit or reading_visit */
+    char *passed;         /* by object time: the last key that was skipped */
     size_t passed_size;
     bool waited;                /* for a repair already */
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
@@ -149,6 +151,48 @@ static bool sparse_visit(void *arg, const struct version *version)
     return more;
 }
 
+/* For listings by commit timestamp. */
+static bool current_visit(void *arg, const struct version *latest)
+{
+    struct page *page = arg;
+    struct version current;
+    const bool backs_up = (page->query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
+    const bool with_value = page->with_values && page->visit == page_visit;
+    if ((page->query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 || (backs_up && !with_value) ||
+        !version_is_backdated(latest))
+        return page->visit(page, latest);
+    page->status = versions_current(page->replica->versions, (struct slice){latest->key, latest->key_size},
+                                    latest->version, with_value, &current);
+    if (page->status != SLUICE_OK)
+        return false;
+    /* The next incremental backup continues from the latest version's number. */
+    if (backs_up && large_find(current.content_type, current.content_type_size) == NULL) {
+        current.version = latest->version;
+        current.time = latest->time;
+    }
+    const bool more = page->visit(page, &current);
+    version_release(&current);
+    return more;
+}
+
+/* Does a history ask for one state of its key: by number, by commit timestamp, or as the latest up to a time? */
+static bool asks_for_state(const struct wire_query *query)
+{
+    const bool latest = (query->flags & WIRE_QUERY_DESCENDING) != 0 && query->limit == 1 && query->to == UINT64_MAX;
+    return (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 &&
+           (latest || query->from == query->to || query->time_from == query->time_to);
+}
+
+/* For histories. */
+static bool reading_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    bool repeats = false;
+    if (version_is_restated(version) && !asks_for_state(page->query))
+        page->status = versions_repeats(page->replica->versions, version, &repeats);
+    return page->status == SLUICE_OK && (repeats || page->visit(page, version));
+}
+
 /* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
  * record: the listing then yields, and resumes in the next round. All such listings share a round's time. */
 static bool page_skipped(void *arg, struct slice key)
@@ -228,6 +272,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .replaced_only = query->object_version != 0,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     const bool sparse = query->filter_size > 0 || page.replaced_only;
+    page.visit = sparse ? sparse_visit : page_visit;
     struct versions_range range = {
         .prefix = {wire_query_key(query), query->key_size},
         .except = {WIRE_INTERNAL_PREFIX, page.internal ? 0 : sizeof(WIRE_INTERNAL_PREFIX) - 1},
@@ -242,13 +287,14 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
         .provisional = object_time__reply_flags(self, header, query) == 0,
     };
     versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status = read__before_restored(self, query)
-                                    ? SLUICE_GONE
-                                    : versions_list(self->versions, &range, sparse ? sparse_visit : page_visit, &page);
-    if (status == SLUICE_CORRUPT && range.values) {
+    enum sluice_status status =
+        read__before_restored(self, query) ? SLUICE_GONE : versions_list(self->versions, &range, current_visit, &page);
+    if ((status == SLUICE_CORRUPT || page.status == SLUICE_CORRUPT) && range.values) {
         page_restart(&page);
         range.values = false;
-        status = versions_list(self->versions, &range, sparse_visit, &page);
+        page.status = SLUICE_OK;
+        page.visit = sparse_visit;
+        status = versions_list(self->versions, &range, current_visit, &page);
     }
     if (status == SLUICE_OK)
         status = page.status;
@@ -278,9 +324,11 @@ static enum sluice_status walk_history(struct replica *self, const struct wire_q
         .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
         .values = values,
     };
+    page->visit = visit;
     if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
-        return object_time__history(self, query, values, visit, page);
-    return versions_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span, visit, page);
+        return object_time__history(self, query, values, reading_visit, page);
+    return versions_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span,
+                            reading_visit, page);
 }
 
 void pages__serve_history(struct replica *self, void *link, const struct wire_header *header,

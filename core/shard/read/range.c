@@ -13,6 +13,7 @@
 #include "core/shard/replication/repair.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/backdated.h"
 #include "core/versions/step.h"
 #include "protocol/stored_type.h"
 
@@ -81,10 +82,22 @@ static bool is_stray(const struct range *self, const struct version *version, bo
     return stray;
 }
 
+/* Backups and mirrors need every version. */
+static enum sluice_status check_repeated(const struct range *self, const struct version *version, bool *out)
+{
+    const bool copies = self->query->object_version != 0 || (self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
+    *out = false;
+    return !copies && version_is_restated(version) ? versions_repeats(self->replica->versions, version, out)
+                                                   : SLUICE_OK;
+}
+
 static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)
 {
     const size_t at = self->body.size;
-    bool held = false;
+    bool held = false, repeated = false;
+    enum sluice_status status = check_repeated(self, version, &repeated);
+    if (status != SLUICE_OK || repeated)
+        return status;
     const bool stray = is_stray(self, version, &held);
     if (versions_deferred(self->replica->versions))
         return SLUICE_AGAIN;
@@ -102,7 +115,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return SLUICE_CORRUPT;
     }
     self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
-    enum sluice_status status = serve__append(&self->body, self->replica, version, self->flags, self->values);
+    status = serve__append(&self->body, self->replica, version, self->flags, self->values);
     if (status != SLUICE_OK)
         return status;
     struct wire_record *record = (struct wire_record *)(void *)(self->body.data + at);

@@ -8,6 +8,7 @@
 #include "core/shard/replication/replication__.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/backdated.h"
 #include "protocol/lambda/author.h"
 #include "protocol/stored_type.h"
 
@@ -224,8 +225,10 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
     } else if (query->flags & WIRE_QUERY_AT) {
         status = versions_by_time(self->versions, key, query->at, with_value, version);
     } else {
-        return versions_latest(self->versions, key, with_value, version);
+        status = versions_latest(self->versions, key, with_value, version);
     }
+    if (status == SLUICE_OK && (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0)
+        return versions_to_current(self->versions, key, with_value, version);
     return status == SLUICE_NOT_FOUND && read__before_restored(self, query) ? SLUICE_GONE : status;
 }
 

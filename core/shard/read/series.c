@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "core/shard/read/read_cut.h"
+#include "core/versions/backdated.h"
 #include "protocol/series/series.h"
 #include "protocol/series/table.h"
 #include "protocol/stored_type.h"
@@ -188,7 +189,11 @@ static bool visit(void *arg, const struct version *version)
     if (shown && version->time > self->query->offset &&
         !read_succeeded(self, version, read_cut__sees_version(self->replica->versions, self->query, version, &shown)))
         return false;
-    if (shown && !take(self, version, time))
+    bool repeats = false;
+    if (shown && version_is_restated(version) &&
+        !read_succeeded(self, version, versions_repeats(self->replica->versions, version, &repeats)))
+        return false;
+    if (shown && !repeats && !take(self, version, time))
         return false;
     position->version = version->version;
     position->time = time;

@@ -114,6 +114,16 @@ uint64_t budget__share(const struct replica *self)
     return left > least ? left : least;
 }
 
+/* A small version takes up to four times its bytes in memory. */
+enum sluice_status budget__keeps_history(const struct replica *self, uint64_t bytes)
+{
+    const struct peer_memory memory = fullest(self);
+    const uint64_t most = memory.bytes_max / 2 - memory.bytes_max / SLACK_SHARE / 2;
+    if (memory.bytes + bytes > most)
+        return SLUICE_STORAGE_FULL;
+    return memory.bytes + bytes + 4 * self->host->budget.load_bytes > most ? SLUICE_BUSY : SLUICE_OK;
+}
+
 static bool adds_values(const struct wire_command *command)
 {
     struct wire_operation_view view;

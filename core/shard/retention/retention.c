@@ -82,7 +82,8 @@ struct host__retain {
     struct tail_bytes tail_bytes;
     struct sample samples[SAMPLES_MAX];
     uint32_t sample_count;
-    uint64_t step; /* between two samples */
+    uint64_t step;      /* between two samples */
+    uint64_t inherited; /* history of unknown event times was committed up to this time; 0: none */
     /* For retain__sample. */
     const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
     uint64_t held_at;    /* at this time */
@@ -124,6 +125,7 @@ void retain__count_anew(struct replica *self)
     retain->share = budget__share(self);
     uint32_t kept_count = machine_samples(self->machine, &kept);
     retain->sample_count = 0;
+    retain->inherited = machine_superseded(self->machine) > 0 ? host_time(self->host) : 0;
     /* Bytes count from the first sample on, unless those before it are still there too. */
     if (!self->memory_only && keeps_all_superseded(self, kept, kept_count))
         retain->samples[retain->sample_count++] = (struct sample){0};
@@ -346,6 +348,31 @@ static uint64_t history_bytes(const struct replica *self)
     uint64_t bytes = superseded_since(self, dropped_before(self));
     /* Under a count limit, most of that may have gone already. */
     return self->memory_only ? lower(bytes, versions_hot_bytes(self->versions)) : bytes;
+}
+
+struct retain__room retain__room(const struct replica *self, uint64_t bytes)
+{
+    const struct host__retain *retain = self->retain;
+    if (retain == NULL || (!self->memory_only && retain->bytes == 0 && retain->expiry.max_bytes == 0))
+        return (struct retain__room){.status = SLUICE_OK};
+    const uint64_t size = retain->expiry.max_bytes, cutoff = dropped_before(self);
+    const uint64_t first = retain->samples[retain->samples[0].time == 0 && retain->sample_count > 1].time;
+    struct retain__room room = {.since = cutoff != 0 ? cutoff : first,
+                                .newest = higher(retain->inherited, machine_newest_superseded(self->machine))};
+    uint64_t most = retain->bytes == 0 ? UINT64_MAX : retain->bytes, live = 0;
+    if (size != 0) {
+        (void)machine_live_bytes(self->machine, &live);
+        most = lower(most, size - lower(size, live));
+        room.newest = live + bytes > size ? UINT64_MAX : room.newest; /* expiry would delete current values */
+    }
+    most -= most / 32; /* for the restatements that follow */
+    const uint64_t needed = superseded_since(self, cutoff) + bytes;
+    if (needed + 3 * (self->load_bytes - self->read_bytes) > most)
+        room.status = needed > most ? SLUICE_STORAGE_FULL : SLUICE_BUSY;
+    room.shared = room.status == SLUICE_OK && self->memory_only;
+    if (room.shared)
+        room.status = budget__keeps_history(self, bytes);
+    return room;
 }
 
 /* A volatile pool has a bounded memory, whatever its policy says: of history as much stays as leaves it half free, so

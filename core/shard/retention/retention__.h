@@ -17,6 +17,8 @@ void budget__release(struct replica *self);
 void budget__heard(struct host *self, uint16_t from, const void *data, size_t size);
 /* Twice what the replica may hold before its history is trimmed: what others leave, and an equal share at least. */
 uint64_t budget__share(const struct replica *self);
+/* Would so many more bytes leave all history in place? BUSY: that depends on the writes in flight. */
+enum sluice_status budget__keeps_history(const struct replica *self, uint64_t bytes);
 /* Are three quarters of the budget used, on any voter? */
 bool budget__tight(const struct replica *self);
 
@@ -30,6 +32,14 @@ uint64_t retain__compact_upto(const struct replica *self);
 bool retain__holds_follow(struct replica *self, uint64_t map_epoch);
 /* Memory is short: retention looks at once. Returns the bytes of history that it could still drop. */
 uint64_t retain__pressed(struct replica *self);
+/* Do versions of so many bytes fit without displacing any? */
+struct retain__room {
+    enum sluice_status status; /* OK, STORAGE_FULL, or BUSY if that depends on the writes in flight */
+    bool shared;               /* the limit is the memory budget */
+    uint64_t since;            /* the commit timestamp of the oldest history */
+    uint64_t newest;           /* the highest event time that could be displaced */
+};
+struct retain__room retain__room(const struct replica *self, uint64_t bytes);
 /* The state machine is another one, which has counted nothing yet. */
 void retain__count_anew(struct replica *self);
 /* Just before the first entry from `revision` on; UINT64_MAX: there is none. */

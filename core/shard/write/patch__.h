@@ -56,6 +56,7 @@ struct tip {
     struct version version;  /* as of versions_tip; its value may be missing */
     struct wire_delta delta; /* that made it; only the size: it is whole */
     struct buf *value;       /* where the value has an owner of its own */
+    uint64_t current;        /* not 0: `version` is backdated, and stands for the value of this one */
     bool live;
     bool known; /* else it must be read */
 };

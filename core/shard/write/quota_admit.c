@@ -5,6 +5,7 @@
 #include "core/shard/write/quota__.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/step.h"
+#include "protocol/bulk.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
 
@@ -106,7 +107,9 @@ static void demand_command(struct demand *self, const struct wire_command *comma
     struct wire_operation_view view;
     size_t offset = 0;
     while (wire_operation_next(command, &offset, &view) && !demand_chunk(self, command, &view))
-        demand_key(self, (struct slice){view.key, view.operation->key_size}, bytes_of(command, &view));
+        if (!wire_is_bulk(view.operation) ||
+            !bulk_condition_of(view.operation).restates) /* it ends a refused import too */
+            demand_key(self, (struct slice){view.key, view.operation->key_size}, bytes_of(command, &view));
 }
 
 /* ---- Writes that are admitted and not yet applied ---- */

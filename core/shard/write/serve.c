@@ -13,6 +13,7 @@
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/retention__.h"
+#include "core/shard/write/bulk_admit.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/mirrored.h"
 #include "core/shard/write/quota.h"
@@ -434,8 +435,9 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                "purged";
     if (host->level < PIPELINE_LEVEL && has_put(command, wire_is_pipelined))
         return "pipelined puts need cluster level 6, which the leader has not reached";
-    if (host->level < BULK_LEVEL && has_put(command, wire_is_bulk))
-        return "bulk writes need cluster level 5, which the leader has not reached";
+    why = has_put(command, wire_is_bulk) ? bulk_admit__refusal(self, command, status) : NULL;
+    if (why != NULL)
+        return why;
     *status = SLUICE_STORAGE_FULL;
     why = disk__refusal(self, command);
     if (why != NULL)

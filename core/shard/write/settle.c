@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/shard/write/patch__.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/backdated.h"
 #include "core/versions/delta.h"
 #include "protocol/stored_type.h"
 
@@ -23,6 +24,19 @@ void patch__tip_release(struct tip *tip)
     *tip = (struct tip){0};
 }
 
+/* A patch of a backdated version builds on the current value instead, so its entry must carry the whole result. */
+static enum sluice_status tip_to_current(struct versions *versions, struct slice key, struct tip *tip)
+{
+    const uint64_t number = tip->version.version, revision = tip->version.revision;
+    const enum sluice_status status = versions_to_current(versions, key, true, &tip->version);
+    tip->current = tip->version.version;
+    tip->version.version = number;
+    tip->version.revision = revision;
+    tip->version.flags &= ~VERSION_DELTA;
+    tip->delta = (struct wire_delta){.size = tip->version.value_size, .chain = WIRE_CHAIN_MAX};
+    return status;
+}
+
 /* What is applied of the key. AGAIN: the value is being read. CORRUPT: it is damaged here, and `*revision` is what must
  * be mended. */
 static enum sluice_status tip_read(struct replica *self, struct lane *lane, struct slice key, bool with_value,
@@ -32,6 +46,8 @@ static enum sluice_status tip_read(struct replica *self, struct lane *lane, stru
     patch__tip_release(tip);
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status = versions_tip(self->versions, key, with_value, &tip->version, &tip->delta);
+    if (status == SLUICE_OK && version_is_backdated(&tip->version))
+        status = tip_to_current(self->versions, key, tip);
     versions_read_as(self->versions, NULL);
     tip->known = true;
     if (status == SLUICE_AGAIN)
@@ -112,7 +128,8 @@ static bool settle_begin(const struct wire_operation_view *view, const struct wi
     out->own = (struct slice){view->content_type, operation->content_type_size};
     out->carried = (struct slice){(const uint8_t *)view->value + sizeof(*asked), asked->bytes};
     bool fails = (operation->flags & WIRE_IF_ABSENT) != 0 ||
-                 ((operation->flags & WIRE_IF_VERSION) != 0 && operation->if_version != base->version);
+                 ((operation->flags & WIRE_IF_VERSION) != 0 && operation->if_version != base->version &&
+                  (out->tip.current == 0 || operation->if_version != out->tip.current));
     bool large = large_find(base->content_type, base->content_type_size) != NULL;
     if (fails || large)
         refuse(out, fails ? SLUICE_UNPROCESSABLE : SLUICE_TOO_LARGE);
@@ -240,7 +257,7 @@ static enum sluice_status settle_coded(struct replica *self, struct host__patch 
 /* ---- The entry ---- */
 
 /* The object's content type, with the patch's trace context, and with the patch's labels if it has any. */
-static struct stored_type type_of(const struct settled *settled)
+static struct stored_type type_of(const struct settled *settled, struct sluice_labels *scratch)
 {
     const struct stored_type own = stored_type_read(settled->own.data, settled->own.size);
     struct stored_type type = stored_type_read(settled->type.data, settled->type.size);
@@ -249,6 +266,7 @@ static struct stored_type type_of(const struct settled *settled)
         type.labels = own.labels;
         type.labels_size = own.labels_size;
     }
+    type.labels = labels_unmarked(type.labels, &type.labels_size, scratch);
     return type;
 }
 
@@ -256,7 +274,8 @@ static size_t operation_bytes(const struct wire_operation *asked, const struct s
 {
     if (asked->kind != WIRE_PATCH)
         return asked->size;
-    const struct stored_type type = type_of(settled);
+    struct sluice_labels scratch;
+    const struct stored_type type = type_of(settled, &scratch);
     return wire_operation_bytes(asked->key_size, stored_type_size(&type),
                                 sizeof(settled->delta) + settled->carried.size);
 }
@@ -269,7 +288,8 @@ static void write_operation(uint8_t *at, const struct wire_operation_view *view,
         memcpy(at, view->operation, head.size);
         return;
     }
-    const struct stored_type type = type_of(settled);
+    struct sluice_labels scratch;
+    const struct stored_type type = type_of(settled, &scratch);
     size_t type_size = stored_type_size(&type);
     head.size = (uint32_t)operation_bytes(view->operation, settled);
     head.content_type_size = (uint16_t)type_size;

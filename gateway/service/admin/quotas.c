@@ -103,6 +103,11 @@ bool quotas__charge(struct service_call *call, enum parameter_type type, const c
                           empty->prefix, (unsigned long long)empty->rate);
 }
 
+uint64_t quotas__take_spare(const struct sluice_quota_rate *quota, uint64_t wanted, uint64_t now_ns)
+{
+    return rates_take_spare(&process_rates, quota, wanted, now_ns);
+}
+
 /* --- Metrics --- */
 
 static void emit_sample(struct prometheus *page, const char *prefix, enum quota_limit limit, long long value)

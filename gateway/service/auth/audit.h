@@ -17,7 +17,8 @@ struct audit_facts {
     const char *path; /* HTTP's, still encoded; borrowed */
     size_t path_size;
     unsigned http_status;
-    bool aborted; /* the client left before it got a response */
+    bool backfills; /* a bulk write that needs the admin role */
+    bool aborted;   /* the client left before it got a response */
 };
 
 /* `*out` is NULL if the options ask for neither log. */

@@ -68,6 +68,15 @@ def test_administration_and_denials_are_logged_on_both_transports(server, stubs)
     assert "logged/fine" not in server.audit.read_text()
 
 
+def test_a_bulk_write_is_logged_only_with_backfill(server, stubs):
+    with channel(server) as link:
+        for key, backfill in ("bulk/plain", False), ("bulk/backfilled", True):
+            message = stubs.pb.PutManyRequest(records=[stubs.pb.PutRequest(key=key)], backfill=backfill)
+            stubs.rpc.StoreStub(link).PutMany(iter([message]), metadata=server.root.metadata)
+    wait_for_event(server.audit, event="admin", subject="root", target="bulk/backfilled", arguments={"backfill": True})
+    assert "bulk/plain" not in server.audit.read_text()
+
+
 def test_a_line_names_the_quota_or_the_lambda_and_a_denial_its_remedy(server):
     team = server.root.create("admin:named/")
     team.call("DELETE", "/v1/quotas/named")

@@ -83,7 +83,7 @@ def test_a_repeated_import_does_not_replace_new_rows_with_removed_ones(cluster):
     again = run_import(cluster, "short/a", range(52))
     assert json.loads(again.stdout) == {"stored": 2, "skipped": 50, "ignored": 0}
     assert "skipped 45 rows" in again.stderr and exported(cluster, "short/a")[-5:] == [47, 48, 49, 50, 51]
-    assert json.loads(run_import(cluster, "short/a", range(-10, 0)).stdout)["stored"] == 10  # an older file
+    assert json.loads(run_import(cluster, "short/a", range(-10, 0)).stdout)["skipped"] == 10  # an older file
     assert json.loads(run_import(cluster, "short/a", range(52), "--store-removed").stdout)["stored"] >= 45
 
 

@@ -1,0 +1,64 @@
+/* Limits in bytes, and the memory budget, remove the oldest commits of all keys. Only the leader can tell whether old
+ * records would push newer readings out that way. The client checks the limit on each key's count. */
+#include "core/shard/write/bulk_admit.h"
+
+#include "core/shard/retention/retention__.h"
+#include "protocol/backdated.h"
+#include "protocol/bulk.h"
+#include "protocol/stored_type.h"
+
+/* The history of any volatile replica may have to make room for another's. */
+static uint64_t newest_at_risk(const struct replica *self, const struct retain__room *room)
+{
+    uint64_t newest = room->newest;
+    for (const struct replica *other = self->host->replicas; room->shared && other != NULL; other = other->next)
+        if (other->memory_only && other->machine != NULL && machine_newest_superseded(other->machine) > newest)
+            newest = machine_newest_superseded(other->machine);
+    return newest;
+}
+
+/* May the command go into a full shard? */
+static bool may_displace(struct replica *self, const struct wire_command *command, const struct retain__room *room)
+{
+    const uint64_t newest = newest_at_risk(self, room), now = host_time(self->host);
+    struct wire_operation_view view;
+    for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
+        const struct bulk_condition condition = bulk_condition_of(view.operation);
+        const uint64_t time = view.operation->object_time;
+        if (!condition.guarded || condition.restates || condition.room == BULK_ROOM_ANY)
+            continue;
+        const struct stored_type type = stored_type_read(view.content_type, view.operation->content_type_size);
+        if (labels_backdated_until(type.labels, type.labels_size) != 0)
+            return false; /* it is older than its own key's history */
+        const bool past = time >= BACKDATED_ABSOLUTE_NS && time < room->since && time + BACKDATED_LIVE_NS < now;
+        if (past && (condition.room == BULK_ROOM_FREE || time + BACKDATED_LIVE_NS < newest))
+            return false;
+    }
+    return true;
+}
+
+const char *bulk_admit__refusal(struct replica *self, const struct wire_command *command, enum sluice_status *status)
+{
+    struct wire_operation_view view;
+    uint32_t level = 0;
+    uint64_t bytes = 0;
+    for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
+        if (!wire_is_bulk(view.operation))
+            continue;
+        const bool is_new = level == BACKDATED_LEVEL || bulk_condition_of(view.operation).guarded;
+        level = is_new ? BACKDATED_LEVEL : BULK_LEVEL;
+        bytes += view.operation->value_size + MACHINE_VERSION_COST;
+    }
+    *status = SLUICE_AGAIN;
+    if (self->host->level < level)
+        return level == BULK_LEVEL ? "bulk writes need cluster level 5, which the leader has not reached"
+                                   : "the leader has not reached cluster level 6 yet";
+    if (level < BACKDATED_LEVEL)
+        return NULL;
+    const struct retain__room room = retain__room(self, bytes);
+    if (room.status == SLUICE_OK || may_displace(self, command, &room) || machine_answered(self->machine, command))
+        return NULL;
+    *status = room.status == SLUICE_BUSY ? BULK_OUT_OF_TURN : BULK_NO_ROOM;
+    return room.shared ? "the volatile pools' memory for history (half of --volatile-bytes) is used up"
+                       : "the shard has reached its share of the pool's limit in bytes";
+}
