@@ -70,6 +70,7 @@ void election__leave_for(struct step *step, uint64_t ballot)
     effect->ballot = ballot;
     effect->sequence = ++self->sequence;
     self->promise_sequence = self->sequence;
+    self->promised_ns = step->now;
     if (ballot > self->highest_seen)
         self->highest_seen = ballot;
 }
@@ -200,7 +201,7 @@ void election__stand(struct step *step)
         self->match_durable = self->match;
     election__leave_for(step, self->ballot);
     self->votes = 0;
-    self->asked = self->stalled = 0;
+    self->asked = self->stalled = self->refused = 0;
     ask_all(step);
     election__timer(self, step->now, voting_ns(self));
 }
@@ -208,6 +209,36 @@ void election__stand(struct step *step)
 static void leader_lives(struct paxos *self)
 {
     self->election_at_ns = 0;
+}
+
+/* Another ballot would only queue behind the promise that the disk still has. */
+static bool promise_unsynced(const struct paxos *self)
+{
+    return self->promised_durable != self->promised;
+}
+
+/* Bounds the wait for a voter that will never respond, such as one that has dropped its replica. */
+#define CANDIDACY_NS UINT64_C(5000000000)
+
+/* A candidate keeps its ballot while live voters that have not refused it can complete a quorum: their disks may be
+ * slower than its own. It repeats its request, which may also have been lost. */
+static bool ask_again(struct step *step)
+{
+    struct paxos *self = step->self;
+    if (self->role != PAXOS_CANDIDATE || step->now - self->promised_ns >= CANDIDACY_NS)
+        return false;
+    struct paxos_members members;
+    uint64_t awaited = 0;
+    governing(self, &members);
+    for (uint64_t rest = members.voters & self->asked & ~self->votes & ~self->refused; rest != 0; rest &= rest - 1)
+        if (pairs_alive(self->pairs, (uint16_t)__builtin_ctzll(rest), 0, step->now) &&
+            pairs_answers(self->pairs, (uint16_t)__builtin_ctzll(rest), step->now))
+            awaited |= rest & -rest;
+    if (awaited == 0 || !members__quorum(self, &members, self->votes | awaited))
+        return false;
+    for (uint64_t rest = awaited; rest != 0; rest &= rest - 1)
+        ask(step, (uint16_t)__builtin_ctzll(rest));
+    return true;
 }
 
 /* An idle group is watched through its leader's beats alone. */
@@ -232,7 +263,11 @@ void election__tick(struct step *step)
             return;
         }
     }
-    if (self->election_at_ns != 0 && step->now >= self->election_at_ns)
+    if (self->election_at_ns == 0 || step->now < self->election_at_ns)
+        return;
+    if (promise_unsynced(self) || ask_again(step))
+        election__timer(self, step->now, voting_ns(self));
+    else
         election__start(step);
 }
 
@@ -253,7 +288,7 @@ static bool would_promise(const struct paxos *self, const struct paxos_message *
     if ((self->options.amnesiac && self->options.memory_only) || message->ballot <= self->promised ||
         self->stable > message->last + self->options.window || message->stable < self->compacted)
         return false;
-    if (protected_from(self, message->from, now))
+    if (protected_from(self, message->from, now) || promise_unsynced(self))
         return false;
     return self->leader == message->from || !hears_leader(self, now);
 }
@@ -521,6 +556,13 @@ void election__persisted(struct step *step)
     if (self->promised_durable == self->promised || self->promise_sequence > self->sequence_durable)
         return;
     self->promised_durable = self->promised;
+    if (self->leader == 0) {
+        /* The election's time runs from here, and the other voters' disks may be as slow. */
+        const uint64_t due = step->now + voting_ns(self);
+        if (self->election_at_ns < due)
+            election__timer(self, step->now, voting_ns(self));
+        self->election_at_ns += paxos__sync_allowance(step->now - self->promised_ns);
+    }
     if (self->role == PAXOS_CANDIDATE && self->ballot == self->promised) {
         self->votes |= paxos_mask(self->options.node);
         if (votes_suffice(self))

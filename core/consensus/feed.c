@@ -298,7 +298,7 @@ void feed__tick(struct step *step)
              * no values, and who lags gets no page, and nobody a large entry, twice because a disk or a network is
              * slow. */
             bool first = !follower->probing && !follower->snapshot && follower->match >= self->stable &&
-                         follower->match >= follower->large;
+                         follower->match >= follower->large && follower->received <= follower->match;
             if (!follower->probing)
                 follower->next = follower->match + 1;
             relay__failed(step, node);

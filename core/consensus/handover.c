@@ -40,6 +40,23 @@ static void finish(struct step *step)
     election__timer(self, step->now, self->options.election_ns);
 }
 
+static void start(struct step *step, uint16_t node)
+{
+    struct paxos *self = step->self;
+    self->transfer_to = node;
+    self->transfer_began_ns = step->now;
+    self->transfer_until_ns = step->now + self->options.election_ns;
+    finish(step);
+}
+
+/* The successor's time runs from the last commit, and its disk may be as slow as the quorum's. */
+static uint64_t deadline(const struct paxos *self, uint64_t now)
+{
+    const uint64_t committed_ns = self->stable != self->last ? now : self->waiting_ns;
+    const uint64_t waited_ns = committed_ns > self->transfer_began_ns ? committed_ns - self->transfer_began_ns : 0;
+    return self->transfer_began_ns + 2 * paxos__sync_allowance(waited_ns) + self->options.election_ns;
+}
+
 enum sluice_status handover__begin(struct step *step)
 {
     struct paxos *self = step->self;
@@ -52,9 +69,7 @@ enum sluice_status handover__begin(struct step *step)
         node = successor(self, step->now);
     if (node == 0 || !members__votes(self, node) || self->pairs->peers[node].skewed)
         return SLUICE_AGAIN;
-    self->transfer_to = node;
-    self->transfer_until_ns = step->now + self->options.election_ns;
-    finish(step);
+    start(step, node);
     return SLUICE_OK;
 }
 
@@ -63,6 +78,7 @@ void handover__progress(struct step *step)
     struct paxos *self = step->self;
     if (self->transfer_to == 0 || self->role != PAXOS_LEADER)
         return;
+    self->transfer_until_ns = deadline(self, step->now);
     if (step->now >= self->transfer_until_ns)
         self->transfer_to = 0; /* it does not keep up: better a leader that is to go than none */
     else
@@ -79,9 +95,7 @@ void handover__if_unwanted(struct step *step)
     uint16_t node = successor(self, step->now);
     if (node == 0)
         return;
-    self->transfer_to = node;
-    self->transfer_until_ns = step->now + self->options.election_ns;
-    finish(step);
+    start(step, node);
 }
 
 /* Who was removed can't stand for its own ballot again, and its process goes on beating: to the members that is a

@@ -79,6 +79,7 @@ void pairs_set_member(struct pairs *self, uint16_t node, bool member)
         return;
     memset(&self->peers[node], 0, sizeof(self->peers[node]));
     self->peers[node].known = member;
+    self->unsynced[node].count = 0;
 }
 
 static void acknowledge(struct pairs *self, uint16_t node, uint64_t sent_ns, uint64_t lease_ns, uint64_t time,
@@ -135,6 +136,17 @@ uint64_t pairs_due_ns(const struct pairs *self)
     return due;
 }
 
+/* An outage says nothing about a disk. */
+static void time_sync(struct pairs *self, uint16_t node, uint64_t durable, uint64_t now_ns)
+{
+    struct ceilings_timer *timer = &self->sync_times[node];
+    if (self->peers[node].silent || self->peers[node].suspected)
+        *timer = (struct ceilings_timer){0};
+    else
+        ceilings_time(timer, self->ceiling_wanted, durable, now_ns);
+    self->sync_longest_ns = higher(self->sync_longest_ns, timer->took_ns);
+}
+
 void pairs_tick(struct pairs *self, uint64_t now_ns, uint64_t time, struct pairs_effects *effects, uint64_t *next_ns)
 {
     adapt_timeout(self, now_ns);
@@ -145,15 +157,18 @@ void pairs_tick(struct pairs *self, uint64_t now_ns, uint64_t time, struct pairs
         effect->ceiling = self->ceiling_wanted;
         effect->sequence = ++self->sequence;
         self->ceiling_own_pending = self->ceiling_wanted;
-        self->ceiling_own_sequence = self->sequence;
+        ceilings_add(&self->unsynced[self->options.node], effect->ceiling, effect->sequence);
         if (self->ceiling_wanted > self->ceiling_highest)
             self->ceiling_highest = self->ceiling_wanted;
     }
+    self->sync_longest_ns = 0;
+    time_sync(self, self->options.node, self->ceiling_own_durable, now_ns);
     for (uint16_t node = 1; node < PAIRS_NODES_MAX; node++) {
         struct pairs_peer *peer = &self->peers[node];
         if (!peer->known)
             continue;
         peer->silent = now_ns > peer->heard_ns + higher(lease_max(self), self->timeout_ns);
+        time_sync(self, node, peer->their_ceiling, now_ns);
         if (peer->next_beat_ns != 0)
             note_delay(self, peer->next_beat_ns, 0, now_ns);
         if (now_ns >= peer->next_beat_ns)
@@ -215,7 +230,7 @@ static void receive_beat(struct pairs *self, uint16_t from, const struct pairs_m
         effect->ceiling = message->ceiling;
         effect->sequence = ++self->sequence;
         peer->ceiling_pending = message->ceiling;
-        peer->ceiling_sequence = self->sequence;
+        ceilings_add(&self->unsynced[from], effect->ceiling, effect->sequence);
         if (message->ceiling > self->ceiling_highest)
             self->ceiling_highest = message->ceiling;
     }
@@ -287,6 +302,7 @@ enum sluice_status pairs_receive(struct pairs *self, uint16_t from, const struct
         receive_beat(self, from, message, now_ns, time, effects);
     else
         receive_ack(self, from, message);
+    time_sync(self, from, peer->their_ceiling, now_ns);
     if (message->type == PAIRS_BEAT_ACK && message->sent_ns != 0 &&
         message->peer_incarnation == self->options.incarnation) {
         note_round_trip(peer, now_ns - message->sent_ns);
@@ -297,12 +313,14 @@ enum sluice_status pairs_receive(struct pairs *self, uint16_t from, const struct
 
 void pairs_persisted(struct pairs *self, uint64_t sequence)
 {
-    if (self->ceiling_own_sequence <= sequence)
-        self->ceiling_own_durable = self->ceiling_own_pending;
+    self->ceiling_own_durable =
+        higher(self->ceiling_own_durable, ceilings_synced(&self->unsynced[self->options.node], sequence));
     for (uint16_t node = 1; node < PAIRS_NODES_MAX; node++) {
         struct pairs_peer *peer = &self->peers[node];
-        if (peer->known && peer->ceiling_sequence <= sequence && peer->ceiling_durable < peer->ceiling_pending) {
-            peer->ceiling_durable = peer->ceiling_pending;
+        const uint64_t synced = peer->known ? ceilings_synced(&self->unsynced[node], sequence) : 0;
+        if (synced > peer->ceiling_durable) {
+            ASSERT(synced <= peer->ceiling_pending);
+            peer->ceiling_durable = synced;
             peer->ceiling_news = true;
         }
     }

@@ -24,6 +24,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
+#include "core/consensus/ceilings.h"
 #include "core/consensus/delays.h"
 
 #define PAIRS_NODES_MAX 64 /* node identities are 1 … 63 */
@@ -71,8 +72,7 @@ struct pairs_peer {
     uint64_t defections;
     uint64_t ceiling_durable; /* of this peer's closings, durable here */
     uint64_t ceiling_pending; /* handed to the disk */
-    uint64_t ceiling_sequence;
-    bool ceiling_news; /* it became durable since the last acknowledgement */
+    bool ceiling_news;        /* it became durable since the last acknowledgement */
     /* As leader towards the peer. */
     uint64_t lease_until_ns;
     uint64_t leased_ns;    /* when the latest acknowledged heartbeat was sent; 0: none was acknowledged */
@@ -97,7 +97,6 @@ struct pairs {
     uint64_t ceiling_wanted;      /* ours, announced */
     uint64_t ceiling_own_durable; /* ours, durable on this node */
     uint64_t ceiling_own_pending;
-    uint64_t ceiling_own_sequence;
     uint64_t sequence;        /* of records handed to the disk */
     uint64_t ceiling_highest; /* of anyone's, durable or pending here: what a promise reports */
     bool abstains;            /* this node's clock is wrong or unconfirmed: the caller says so. See election.c */
@@ -106,6 +105,9 @@ struct pairs {
     uint64_t bystanders;      /* a mask of peers that vote nowhere, so their delays are ignored; set by the caller */
     struct delays delays;
     struct pairs_peer peers[PAIRS_NODES_MAX];
+    uint64_t sync_longest_ns;                           /* of sync_times */
+    struct ceilings_timer sync_times[PAIRS_NODES_MAX];  /* by node, including this one */
+    struct ceilings_unsynced unsynced[PAIRS_NODES_MAX]; /* by author, including this node */
 };
 
 struct pairs_effect {

@@ -245,6 +245,7 @@ static enum sluice_status receive(struct step *step)
         handover__take(step, message);
         break;
     default:
+        self->refused |= message->transfer == 0 ? paxos_mask(message->from) : 0;
         handover__rejected(self, message);
         follower__disclaimed(step, message);
         if (message->ballot > self->ballot && self->role != PAXOS_FOLLOWER)

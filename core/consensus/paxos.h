@@ -348,6 +348,8 @@ struct paxos {
     uint64_t free;                     /* nodes that are known to have promised a ballot above ours */
     uint64_t asked, votes;             /* candidate: masks of nodes */
     uint64_t stalled;                  /* of those asked: who has more to tell than there is room for */
+    uint64_t refused;                  /* of those asked: the nodes that have rejected the ballot */
+    uint64_t promised_ns;              /* when the latest promise was handed to the disk */
     uint64_t promise_sequence;         /* of the latest PERSIST_PROMISE */
     uint64_t acknowledged;             /* highest ballot that this process sent an ACCEPTED for */
     uint64_t acknowledged_incarnation; /* and to which process of its owner */
@@ -357,7 +359,7 @@ struct paxos {
     uint64_t promise_stable;
     uint64_t compacted;
     uint16_t transfer_to; /* leader: nothing is proposed until it has taken over, or transfer_until_ns */
-    uint64_t transfer_until_ns;
+    uint64_t transfer_began_ns, transfer_until_ns;
     uint64_t read_sequence, read_done; /* leader: rounds begun and done */
     uint64_t read_heard;               /* follower: the newest under `ballot` */
     uint16_t granted; /* who may place entries here by the direct path: the owner of `promised`, or 0 nobody */

@@ -5,6 +5,14 @@
 #include "core/base/panic.h"
 #include "core/consensus/paxos.h"
 
+/* A replica that has waited for a sync allows another replica as long again, up to this: two syncs of a second. */
+#define PAXOS__SYNC_ALLOWANCE_NS UINT64_C(2000000000)
+
+static inline uint64_t paxos__sync_allowance(uint64_t waited_ns)
+{
+    return waited_ns < PAXOS__SYNC_ALLOWANCE_NS ? waited_ns : PAXOS__SYNC_ALLOWANCE_NS;
+}
+
 /* One step under way. */
 struct step {
     struct paxos *self;

@@ -310,6 +310,8 @@ Test(handover, a_leader_whose_successor_does_not_keep_up_goes_on)
     cr_assert_eq(step((struct paxos_event){.type = PAXOS_EVENT_PROPOSE, .proposals = &proposal, .proposal_count = 1}),
                  SLUICE_OK);
     cr_assert_eq(step((struct paxos_event){.type = PAXOS_EVENT_TRANSFER, .node = 2}), SLUICE_OK);
+    persist();
+    accepted(3, 2);
     cr_assert_eq(paxos_room(&self), 0);
     now += 200 * MS;
     grant(2);
