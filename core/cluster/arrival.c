@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "core/shard/sync_times.h"
 #include "protocol/map/generation.h"
 
 #define REGISTER_EVERY_NS (200 * NS_PER_MS)
@@ -22,6 +23,9 @@
 #define LEAD_AFTER_NS   (3 * NS_PER_S)
 #define LEAD_AGAIN_NS   (30 * NS_PER_S)
 #define LEAD_OFFERS_MAX 8 /* to one node at a time */
+/* A leader gives way to replicas with faster disks once its own has been this slow at several looks in a row. */
+#define SLOW_SYNC_NS (500 * NS_PER_MS)
+#define SLOW_LOOKS   3
 
 static void bootstrap(struct participant *self)
 {
@@ -179,6 +183,7 @@ struct leading {
     struct participant *participant;
     const struct map *map;
     enum participant_disk disk;
+    bool slow; /* this node leads a shard that would be faster without it */
     uint64_t now;
 };
 
@@ -205,6 +210,35 @@ static uint16_t who_has_room(const struct leading *leading, const struct map_sha
     return enough || leading->disk == PARTICIPANT_DAMAGED ? found : 0;
 }
 
+/* A leader can be only a window ahead of its own disk, so a slow one holds back a quorum of faster ones. */
+static bool leave_to_faster(struct leading *leading, const struct host_group_status *status,
+                            const struct map_shard *shard)
+{
+    struct participant *self = leading->participant;
+    const uint64_t sync_ns = sync_times_of(self->host, self->options.node);
+    uint16_t found = 0;
+    uint32_t count = 0;
+    for (size_t i = shard->replica_count; sync_ns >= SLOW_SYNC_NS && i-- > 0;) {
+        const uint16_t node = shard->replicas[i].node;
+        if ((status->members >> node & 1) != 0 && has_room(leading, node) && host_peer_alive(self->host, node) &&
+            sync_times_lags(self->host, self->options.node, node)) {
+            found = node;
+            count++;
+        }
+    }
+    if (count < quorum_size((uint32_t)__builtin_popcountll(status->members)))
+        return false;
+    leading->slow = true;
+    sync_times_refresh(self->host);
+    if (self->slow_looks + 1 >= SLOW_LOOKS) {
+        LOG_INFO("cluster",
+                 "group=%u transferring leadership to node %u, because a write to the local disk takes %llu ms",
+                 status->group, found, (unsigned long long)(sync_ns / NS_PER_MS));
+        host_group_transfer(self->host, status->group, found);
+    }
+    return true;
+}
+
 /* The map prefers another leader, who is a member, has room and has been there for a while. */
 static void offer_lead(void *arg, const struct host_group_status *status)
 {
@@ -215,6 +249,8 @@ static void offer_lead(void *arg, const struct host_group_status *status)
     if (shard == NULL || shard->moving != 0 || shard->epoch != status->epoch || strcmp(status->role, "leader") != 0)
         return;
     bool sound = leading->disk == PARTICIPANT_SOUND;
+    if (sound && leave_to_faster(leading, status, shard))
+        return;
     uint16_t preferred = sound ? shard->replicas[0].node : who_has_room(leading, shard, status->members);
     if (preferred == 0 || preferred == self->options.node || !has_room(leading, preferred))
         return;
@@ -234,6 +270,9 @@ static void offer_lead(void *arg, const struct host_group_status *status)
     if (peer->lead_offers >= LEAD_OFFERS_MAX)
         return;
     peer->lead_offers++;
+    sync_times_refresh(self->host);
+    if (sound && sync_times_lags(self->host, preferred, self->options.node))
+        return; /* counts as a failed offer, so that the measurements become rare */
     LOG_DEBUG("cluster", "group=%u node %u may lead it again", status->group, preferred);
     host_group_transfer(self->host, status->group, preferred);
 }
@@ -252,6 +291,7 @@ void arrival__offer_leads(struct participant *self, const struct map *map, uint6
     if (self->disk != PARTICIPANT_SOUND || host_steady(self->host)->state == STEADY_SKEWED)
         exchange__tell_full(self);
     host_each_group(self->host, offer_lead, &leading);
+    self->slow_looks = leading.slow ? self->slow_looks + 1 : 0;
     for (uint16_t node = 1; node < PARTICIPANT_NODES; node++) {
         struct participant__peer *peer = &self->peers[node];
         /* It has taken none of those that were offered a moment ago. */

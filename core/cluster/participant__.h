@@ -51,6 +51,7 @@ struct participant {
     uint64_t settle_at_ns; /* when to look next whether shards that move have arrived */
     uint64_t report_at_ns; /* no report of that before this time */
     uint64_t lead_at_ns;   /* when to look next whether others should lead what this node leads */
+    uint32_t slow_looks;   /* such looks in a row at which this node's disk held a shard back */
     uint64_t erase_at_ns;  /* when to look next for what was left of shards that this node holds no more */
     uint32_t erase_from;   /* the first group that was not looked at yet */
     bool erased_left;
