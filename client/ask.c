@@ -483,13 +483,6 @@ static void wonder(struct ask *self, uint64_t now)
         ask__lost(self);
         return;
     }
-    if (leads && self->route->id == MAP_GROUP) {
-        /* Changes of the map can be repeated, and nobody but the leader can be asked who leads. */
-        self->patience_ns *= 2;
-        route__no_leader(self->route, self->peer);
-        ask__lost(self);
-        return;
-    }
     /* What is not sent yet says nothing of the other side. */
     if (leads && fabric_pending(self->peer->link) + fabric_bulk_pending(self->peer->link) == 0)
         route__probe(self->route, self->peer);

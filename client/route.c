@@ -365,7 +365,7 @@ void route__probe(struct route *self, const struct peer *silent)
     const struct map_shard *shard = NULL;
     size_t count = replica_count(self, &shard);
     struct peer *other = NULL;
-    if (self->probe != NULL || self->id == MAP_GROUP)
+    if (self->probe != NULL)
         return;
     for (size_t i = 0; i < count && other == NULL; i++) {
         other = replica_peer(self, shard, (self->turn + i) % count);

@@ -15,6 +15,7 @@
 
 #define JOIN_NS   (30 * NS_PER_S)
 #define ASK_MS    2000u
+#define ADD_MS    10000u /* waits for a commit, perhaps on slow disks */
 #define RETRY_MS  100u
 #define SEEDS_MAX (NODE_FOUNDERS_MAX * NODE_ADDRESSES_MAX)
 
@@ -232,7 +233,7 @@ static enum sluice_status look(struct sluice_client *client, struct answer *out)
 
 static enum sluice_status ask_in(struct node *self, struct sluice_client *client, struct answer *out)
 {
-    const struct sluice_call call = {.timeout_ms = ASK_MS, .admin = true};
+    const struct sluice_call call = {.timeout_ms = ADD_MS, .admin = true};
     char *text = request(members__find(self, self->options.id), self->options.compute);
     if (text == NULL)
         return SLUICE_MEMORY;

@@ -536,13 +536,12 @@ Test(lambda, what_the_nodes_say_is_added_up)
 
 static enum sluice_status refusal;
 
-/* Is silent on the first attempt, like a node whose disk is slow, and refuses the next. */
+/* Does not know what became of the first attempt, and refuses the next. */
 static void slow_to_refuse(struct fake *node, struct fabric_link *link, const struct wire_header *header,
                            const uint8_t *body)
 {
     step("change %.*s", (int)header->body_size, (const char *)body);
-    if (step_count > 1)
-        fake_refuse(node, link, header, refusal, "the cause");
+    fake_refuse(node, link, header, step_count > 1 ? refusal : SLUICE_OUTCOME_UNKNOWN, "the cause");
 }
 
 Test(control, a_repeated_change_gets_its_refusal_at_once)
