@@ -234,6 +234,7 @@ struct lambda_host {
     sem_t wake, keeper_wake;
     atomic_bool keeper_asleep;
     _Atomic uint64_t alive_ns; /* when the reactor last said that it leads; 0 never */
+    _Atomic uint64_t sync_ns;  /* see patience.h */
     atomic_bool closed;        /* no call of the env any more */
     atomic_uint env_calls;
     atomic_uint kept; /* runs whose memory lambdas have kept */

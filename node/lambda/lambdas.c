@@ -8,6 +8,8 @@
 #include "client/large/collect.h"
 #include "core/base/address.h"
 #include "core/base/memory/shared.h"
+#include "core/lambda/patience.h"
+#include "core/shard/sync_times.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/permissions.h"
 
@@ -522,6 +524,7 @@ void lambdas__round(struct node *node)
         return;
     /* Workers that find this stale ask whether the node still leads before they send anything. */
     lambda_host_alive(self->host);
+    patience_set(self->host, sync_times_longest(node->host));
     if (atomic_exchange(&self->changed, false))
         sync_feeds(self);
     if (atomic_exchange(&self->room, false))

@@ -1,5 +1,6 @@
 /* Sends the result of a run: first its commit, then its remaining effects in order. */
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/patience.h"
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/values__.h"
 #include "protocol/lambda/trigger_stamp.h"
@@ -14,6 +15,14 @@ enum { NOTE_PARK, NOTE_SETTLED, NOTE_PARK_AFTER_ALL };
 static uint32_t attempt_ms(const struct lambda__outbox *outbox, uint64_t bytes)
 {
     return LAMBDA__WRITE_MS + (outbox->map_stamp == 0 ? 0 : (uint32_t)(bytes / SLOWEST_BYTES_PER_MS));
+}
+
+/* What slow disks add to that. Without a ledger, half of the watermark's margin remains. */
+static uint32_t patience_ms(const struct lambda_host *host, const struct lambda__outbox *outbox)
+{
+    const uint64_t wanted_ns = patience_ns(host);
+    const uint64_t spare_ns = (host->options.watermark_ns - LAMBDA__WRITE_MS * NS_PER_MS - LAMBDA__ALIVE_NS) / 2;
+    return (uint32_t)((outbox->map_stamp == 0 && wanted_ns > spare_ns ? spare_ns : wanted_ns) / NS_PER_MS);
 }
 
 void lambda__pause_longer(struct lambda__event *event)
@@ -183,7 +192,8 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
     commit.feed.map_stamp = event->outbox.map_stamp;
     struct lambda_call call;
     uint64_t made = 0;
-    const uint32_t within_ms = attempt_ms(&event->outbox, event->outbox.arena.bytes);
+    const uint32_t within_ms =
+        attempt_ms(&event->outbox, event->outbox.arena.bytes) + patience_ms(host, &event->outbox);
     /* The node restarts a feed that began below RUN_LEVEL. */
     enum sluice_status status =
         feed->generation == 0 && !feed->triggers ? SLUICE_AGAIN : call_begin(host, event, within_ms, &call);
@@ -220,6 +230,7 @@ static enum lambda__outcome send_first(struct lambda_host *host, struct lambda__
     struct lambda_write write = lambda__write_of(&event->outbox, effect);
     struct lambda_call call;
     uint64_t made = 0;
+    write.timeout_ms += patience_ms(host, &event->outbox);
     write.watermark = watermark(event);
     write.generation = feed->generation;
     write.oldest = event->oldest;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/lambda/patience.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/lambda/window_origin.h"
 
@@ -145,7 +146,8 @@ static struct pending *pending_create(struct slice key, const struct lambda__tim
 
 static struct lambda_call call_of(const struct lambda__slot *slot, uint64_t within_ns)
 {
-    return (struct lambda_call){.lambda = slot->name, .deadline_ns = clock_monotonic_ns() + within_ns};
+    return (struct lambda_call){.lambda = slot->name,
+                                .deadline_ns = clock_monotonic_ns() + within_ns + patience_ns(slot->host)};
 }
 
 /* `call_ns` is how long the next attempt may take. The status OK stands for a window that waits for its upstream. */
@@ -154,7 +156,8 @@ static void note_unfired(struct lambda__slot *slot, uint64_t due, enum sluice_st
     const uint64_t now = clock_monotonic_ns();
     pthread_mutex_lock(&slot->host->lock);
     if (due <= slot->unfired.due || now >= slot->unfired.until_ns)
-        slot->unfired = (struct lambda__unfired){.due = due, .until_ns = now + call_ns + UNFIRED_NS, .status = status};
+        slot->unfired = (struct lambda__unfired){
+            .due = due, .until_ns = now + call_ns + patience_ns(slot->host) + UNFIRED_NS, .status = status};
     pthread_mutex_unlock(&slot->host->lock);
 }
 

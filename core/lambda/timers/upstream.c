@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/log/log.h"
+#include "core/lambda/patience.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/lambda/window_origin.h"
@@ -171,7 +172,8 @@ static void refresh(struct upstream *self, const struct lambda__slot *slot)
     const uint64_t began_ns = clock_monotonic_ns(), now = clock_realtime_ns();
     struct watermark input = {.time = now, .window_end = UINT64_MAX, .written = now};
     for (struct stage *stage = self->stages; stage < self->stages + self->count; input = stage++->reached) {
-        const struct lambda_call call = {.lambda = slot->name, .deadline_ns = clock_monotonic_ns() + CALL_NS};
+        const struct lambda_call call = {.lambda = slot->name,
+                                         .deadline_ns = clock_monotonic_ns() + CALL_NS + patience_ns(slot->host)};
         struct lambda_progress progress;
         enum sluice_status status = env->progress(env->arg, &call, stage->lambda, &progress);
         if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && stage->window_size != 0 && !progress.timed)) {
