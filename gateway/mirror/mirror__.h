@@ -142,7 +142,8 @@ struct runner {
 void *pump__run(void *arg);
 
 struct supervisor {
-    char holder[24]; /* names this gateway in leases */
+    uint64_t turn_ns; /* how long the last turn took */
+    char holder[24];  /* names this gateway in leases */
     struct runner *runners[MIRROR_OWN_MAX];
     struct sluice_answer *records; /* as last read; NULL: never */
 };

@@ -62,7 +62,8 @@ static struct view view_of(const struct local_store *store, const struct sluice_
     const struct sluice_object *lease = NULL, *state = NULL;
     struct view self = {.state = status__record(records, end->id, "state", &state),
                         .lease = status__record(records, end->id, "lease", &lease)};
-    self.error = error_of(end, self.lease, lease != NULL && lease->time_ns + STALE_NS < records->at_ns);
+    const uint64_t stale_ns = STALE_NS + member_number(self.lease, "turn_ms") * NS_PER_MS;
+    self.error = error_of(end, self.lease, lease != NULL && lease->time_ns + stale_ns < records->at_ns);
     self.paused = mirror_is_paused(end);
     self.closed = state__closed(self.state);
     uint64_t now = sluice_now_ns(store->client);

@@ -1,12 +1,15 @@
 /* Decides which mirrors this gateway runs. A lease only saves bandwidth: two gateways can safely run one mirror. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/log/log.h"
 #include "core/base/random.h"
 #include "gateway/mirror/mirror__.h"
 
-#define LEASE_NS (4 * NS_PER_S)
-#define TURN_NS  (3 * NS_PER_S)
+#define LEASE_NS    (4 * NS_PER_S)
+#define CONNECT_NS  (3 * NS_PER_S)
+#define STEP_NS     (5 * NS_PER_S) /* for the listing and for each lease: either may wait for slow disks */
+#define TURN_MS_MAX 60000u
 
 static void runner_free(struct runner *runner)
 {
@@ -53,12 +56,18 @@ static struct runner **slot_of(struct supervisor *self, uint64_t id)
     return vacant;
 }
 
+/* A holder renews once a turn, and on slow disks a turn takes seconds. */
+static uint64_t lease_ns(const json_t *lease)
+{
+    return LEASE_NS + 2 * MIN(member_number(lease, "turn_ms"), TURN_MS_MAX) * NS_PER_MS;
+}
+
 static bool hold_lease(struct supervisor *self, struct local_store *store, uint64_t id, struct runner *runner)
 {
     const struct sluice_object *object = NULL;
     json_auto_t *lease = status__record(self->records, id, "lease", &object);
     if (lease != NULL && strcmp(member_text(lease, "holder"), self->holder) != 0 &&
-        object->time_ns + LEASE_NS > self->records->at_ns)
+        object->time_ns + lease_ns(lease) > self->records->at_ns)
         return false;
     char error[MIRROR_WHY_BYTES] = "";
     if (runner != NULL) {
@@ -66,7 +75,9 @@ static bool hold_lease(struct supervisor *self, struct local_store *store, uint6
         memcpy(error, runner->error, sizeof(error));
         pthread_mutex_unlock(&runner->lock);
     }
-    json_auto_t *renewed = json_pack("{s:s, s:s}", "holder", self->holder, "error", error);
+    json_auto_t *renewed = json_pack("{s:s, s:s, s:I}", "holder", self->holder, "error", error, "turn_ms",
+                                     (json_int_t)(self->turn_ns / NS_PER_MS));
+    store->deadline_ns = clock_monotonic_ns() + STEP_NS;
     if (renewed != NULL && local__save(store, id, "lease", renewed, object != NULL ? object->version : 0))
         return true;
     /* Sending is what lets retention free a full disk. */
@@ -105,10 +116,12 @@ void supervisor__turn(struct supervisor *self, struct local_store *store)
 {
     if (self->holder[0] == '\0')
         emit_u64_text(random_os(), self->holder);
-    store->deadline_ns = clock_monotonic_ns() + TURN_NS;
+    store->deadline_ns = clock_monotonic_ns() + CONNECT_NS;
     if (!local__connect(store))
         return;
     retire_outdated(self, sluice__map(store->client));
+    const uint64_t began_ns = clock_monotonic_ns();
+    store->deadline_ns = began_ns + STEP_NS;
     struct sluice_answer *records = sluice__map(store->client)->mirror_count > 0 ? status__records(store) : NULL;
     if (records == NULL)
         return;
@@ -116,6 +129,7 @@ void supervisor__turn(struct supervisor *self, struct local_store *store)
     self->records = records;
     for (size_t i = 0; i < sluice__map(store->client)->mirror_count; i++)
         supervise(self, store, sluice__map(store->client)->mirrors[i]);
+    self->turn_ns = clock_monotonic_ns() - began_ns;
 }
 
 void supervisor__deinit(struct supervisor *self)
