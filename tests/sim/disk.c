@@ -165,7 +165,8 @@ static void written(struct sim_event *event)
 static void start_write(struct sim_node *node)
 {
     uint64_t most = sim_fault(sim.faults.stall) ? NS_PER_S : sim.faults.disk_ns_max;
-    struct sim_event *event = sim_after(50 * NS_PER_US + random_below(&sim.random, most), written, node);
+    uint64_t slow = node->disk.sync_ns + (node->disk.paused_until > sim.now ? node->disk.paused_until - sim.now : 0);
+    struct sim_event *event = sim_after(slow + 50 * NS_PER_US + random_below(&sim.random, most), written, node);
     event->c = node->incarnation;
     event->size = node->disk.tickets; /* one group commit takes along all that waits */
     node->disk.busy = true;

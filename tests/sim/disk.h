@@ -48,11 +48,13 @@ struct sim_disk {
     /* In some runs, the real value files beside it. */
     struct value_disk *value_disk;
     struct value_files *values;
-    bool lied;   /* at some time */
-    bool busy;   /* a write is under way */
-    bool dead;   /* the process has ended: nothing reaches the disk any more */
-    bool broken; /* a write has failed */
-    bool tear;   /* the next write is the last, and leaves some of its sectors */
+    uint64_t sync_ns;      /* added to each write */
+    uint64_t paused_until; /* no write begins before */
+    bool lied;             /* at some time */
+    bool busy;             /* a write is under way */
+    bool dead;             /* the process has ended: nothing reaches the disk any more */
+    bool broken;           /* a write has failed */
+    bool tear;             /* the next write is the last, and leaves some of its sectors */
 };
 
 /* Replays what the disk holds to the node's host. */

@@ -35,8 +35,8 @@ bool sim_mirror_pool(struct map_pool *out)
 {
     static char prefix[] = "copy";
     memset(&pool, 0, sizeof(pool));
-    if (sim.zoned_nodes != 0 || sim.healing_run || sim.seed % 4 != 1 || sim.memory_only || sim.group_count < 2 ||
-        sim.user_count == 0)
+    if (sim.zoned_nodes != 0 || sim.healing_run || sim.slow_disks_run || sim.seed % 4 != 1 || sim.memory_only ||
+        sim.group_count < 2 || sim.user_count == 0)
         return false;
     random_seed(&pool.random, sim.seed ^ UINT64_C(0x6d6972726f72));
     pool.group = sim.group_count;

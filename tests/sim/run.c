@@ -175,7 +175,8 @@ bool sim_may_crash(void)
 bool sim_crash(struct sim_node *node)
 {
     node->crash_point = SIM_CRASH_NOW;
-    if (sim.healing || sim.healing_run || !sim_may_crash()) /* that run times its own outages */
+    if (sim.healing || sim.healing_run || sim.slow_disks_run ||
+        !sim_may_crash()) /* those runs time their own outages */
         return false;
     sim_node_crash(node);
     /* At once, as a supervisor would, or after a while: what the former process had granted may run still. */

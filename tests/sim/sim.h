@@ -309,6 +309,7 @@ struct sim {
     struct sim_totals totals; /* of this run */
     uint64_t trace;           /* a digest of everything that happened, to prove that a seed replays */
     bool verbose;
+    bool slow_disks_run;  /* see slow_disks.c */
     bool healing_run;     /* see healing.c */
     uint32_t zoned_nodes; /* of a run of zones.c; else 0 */
 };

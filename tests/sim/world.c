@@ -19,6 +19,8 @@ void sim_fail(const char *format, ...)
     va_end(arguments);
     if (sim.healing_run)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--healing\n", (unsigned long long)sim.seed);
+    else if (sim.slow_disks_run)
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--slow-disks\n", (unsigned long long)sim.seed);
     else if (sim.zoned_nodes != 0)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--zones=%u\n", (unsigned long long)sim.seed,
                 sim.zoned_nodes);

@@ -480,6 +480,59 @@ static void heal(void)
         world_fail(&sim.world, "idle groups still send messages");
 }
 
+/* ---- Slow disks ---- */
+
+#define DISK_PAUSE_NS (10 * NS_PER_S)
+#define SLOW_HEAL_S   20u
+
+/* All disks take `most_ns` for a sync, or some do, or each takes its own time. */
+static void draw_syncs(uint64_t most_ns)
+{
+    const uint64_t kind = below(3);
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        sim.nodes[id].disk.sync_ns = kind == 0 ? most_ns : kind == 1 ? below(2) * most_ns : below(most_ns + 1);
+}
+
+/* Has a leader committed a write beyond `index`, and closed `time`? */
+static bool has_passed(uint32_t group, uint64_t index, uint64_t time)
+{
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        if (sim.nodes[id].groups[group].paxos.closed_time > time)
+            return sim.oracles[group].acknowledged > index;
+    return false;
+}
+
+static void demand_slow_progress(const char *when)
+{
+    const uint64_t time = node_time(&sim.nodes[1]) + NS_PER_S;
+    uint64_t before[SIM_GROUPS_MAX + 1];
+    for (uint32_t group = 1; group <= sim.group_count; group++)
+        before[group] = sim.oracles[group].acknowledged;
+    for (uint32_t group = 1, seconds = 0; group <= sim.group_count; group++)
+        for (; !has_passed(group, before[group], time); run_for(NS_PER_S))
+            if (seconds++ == SLOW_HEAL_S)
+                world_fail(&sim.world,
+                           "liveness: on slow disks, group %u commits nothing or closes no time for %u s %s", group,
+                           SLOW_HEAL_S, when);
+}
+
+static void survive_slow_disks(void)
+{
+    draw_syncs(NS_PER_S);
+    for (uint32_t id = 1; id <= sim.node_count && may_crash(); id++)
+        node_crash(&sim.nodes[id]);
+    all_up();
+    sim.idle = false;
+    world_after(&sim.world, 0, 0, work, NULL);
+    demand_slow_progress("after a restart");
+    for (uint32_t id = 1; id <= sim.node_count; id++) {
+        sim.nodes[id].disk.paused_until = below(4) == 0 ? 0 : sim.world.now + DISK_PAUSE_NS;
+        transfer(&sim.nodes[id], 1);
+    }
+    run_for(DISK_PAUSE_NS);
+    demand_slow_progress("after a pause");
+}
+
 static void run_seed(uint64_t seed, uint64_t steps)
 {
     world_init(&sim.world, seed);
@@ -492,11 +545,17 @@ static void run_seed(uint64_t seed, uint64_t steps)
     }
     for (uint32_t id = 1; id <= sim.node_count; id++)
         node_start(&sim.nodes[id]);
+    if (seed % 8 == 5)
+        draw_syncs(below(NS_PER_S / 2));
     world_after(&sim.world, FAULT_TICK_NS, 0, fault_tick, NULL);
     world_after(&sim.world, 0, 0, work, NULL);
     while (sim.world.events < (sim.ambushed == 0 ? steps : 4 * steps) && world_step(&sim.world))
         ;
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        sim.nodes[id].disk.sync_ns = 0;
     heal();
+    if (seed % 4 == 1)
+        survive_slow_disks();
 }
 
 static void clear(void)

@@ -204,6 +204,7 @@ static void start(struct world_disk *self)
     self->writing = self->submitted;
     self->writing_ticket = self->tickets;
     uint64_t delay = DISK_NS_MIN + world_below(self->world, self->world->faults.disk_ns_max + 1);
+    delay += self->sync_ns + (self->paused_until > self->world->now ? self->paused_until - self->world->now : 0);
     world_after(self->world, delay, 0, finished, self)->a = self->life;
 }
 

@@ -75,6 +75,8 @@ struct world_disk {
     uint8_t *records; /* not durable yet: [0, writing) is being written, [writing, submitted) waits for that */
     size_t count, capacity, writing, submitted;
     uint64_t tickets, writing_ticket, life;
+    uint64_t sync_ns;      /* added to each group commit */
+    uint64_t paused_until; /* no group commit begins before */
     /* Calls for each record that has become durable, in order; then once for the group commit. */
     void (*durable)(void *arg, const void *record);
     void (*done)(void *arg, uint64_t ticket);
