@@ -181,7 +181,7 @@ $(call unit,versions): LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pi
 $(call unit,versions): LDFLAGS += -Wl,--wrap=sched_yield
 # The CLI is a program and no archive: its tests see what its commands share.
 $(call unit,cli): $(patsubst %,$(out)/cli/%.c.o,common/common lambda/draw common/show common/sse remote/layout)
-$(call unit,cli): $(out)/video/capture_clock.c.o
+$(call unit,cli): $(out)/video/capture_clock.c.o $(out)/video/capture_delay.c.o
 # So is fabric-perf.
 $(call unit,rdma): $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
@@ -379,7 +379,7 @@ fuzzers: $(addprefix $(out)/,$(fuzzers))
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remote/layout)
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
-$(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show cli/video/address video/bitstream)
+$(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show cli/video/address $(addprefix video/,bitstream rtsp/auth rtsp/message rtsp/rtp)) $(call objects,video/syntax)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
 $(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell convert date read_csv read_lines survey table write_csv))
 $(out)/sluice $(out)/fuzz_table: LDLIBS += -lcsv

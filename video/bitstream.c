@@ -12,20 +12,45 @@ enum { H264_IDR = 5, H264_SPS = 7, H264_AUD = 9 };                        /* ITU
 enum { H265_BLA_N_LP = 18, H265_CRA = 21, H265_VPS = 32, H265_AUD = 35 }; /* ITU-T H.265, table 7-1 */
 enum { JPEG_END_OF_IMAGE = 0xd9, JPEG_START_OF_SCAN = 0xda };
 
+/* The offset of the next start code, or `size`. memchr is vectorized, and memmem is not. */
+static size_t next_code(const uint8_t *data, size_t size, size_t from)
+{
+    for (size_t at = from + 2; at < size; at++) {
+        const uint8_t *one = memchr(data + at, 1, size - at);
+        if (one == NULL)
+            break;
+        at = (size_t)(one - data);
+        if (one[-1] == 0 && one[-2] == 0)
+            return at - 2;
+    }
+    return size;
+}
+
 /* The offset of the next NAL unit's header, or `size`. */
 static size_t next_unit(const uint8_t *data, size_t size, size_t from)
 {
-    const uint8_t *code = from < size ? memmem(data + from, size - from, "\0\0\1", START_CODE_BYTES) : NULL;
-    return code != NULL ? (size_t)(code - data) + START_CODE_BYTES : size;
+    const size_t code = next_code(data, size, from);
+    return code < size ? code + START_CODE_BYTES : size;
 }
 
 static size_t unit_end(const uint8_t *data, size_t size, size_t unit)
 {
-    const uint8_t *code = memmem(data + unit + 1, size - unit - 1, "\0\0\1", START_CODE_BYTES);
-    size_t end = code != NULL ? (size_t)(code - data) : size;
+    size_t end = next_code(data, size, unit + 1);
     while (end > unit + 1 && data[end - 1] == 0)
         end--;
     return end;
+}
+
+bool annex_b_next(struct slice *rest, struct slice *out_unit)
+{
+    const uint8_t *data = rest->data;
+    const size_t unit = next_unit(data, rest->size, 0);
+    if (unit == rest->size)
+        return false;
+    const size_t end = unit_end(data, rest->size, unit);
+    *out_unit = (struct slice){data + unit, end - unit};
+    *rest = (struct slice){data + end, rest->size - end};
+    return true;
 }
 
 static int role_of(bool h265, uint8_t header)

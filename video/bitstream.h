@@ -1,4 +1,4 @@
-/* The little that Sluice reads of a frame's bytes itself: the types of NAL units in Annex B, and JPEG's end marker. */
+/* NAL units and parameter sets in Annex B, and JPEG's end marker. */
 #ifndef VIDEO_BITSTREAM_H
 #define VIDEO_BITSTREAM_H
 
@@ -15,6 +15,8 @@ struct parameter_sets {
     struct bytes units[PARAMETER_SET_TYPES];
 };
 
+/* Moves `rest` past its next NAL unit. */
+bool annex_b_next(struct slice *rest, struct slice *out_unit);
 /* Remembers the sets that precede the first slice. Returns whether all types were there. */
 bool parameter_sets_read(struct parameter_sets *self, const uint8_t *data, size_t size);
 /* A copy of the frame with the remembered sets. */

@@ -10,6 +10,8 @@
 #include "video/input.h"
 
 #define STOP_GRACE_MS 3000u
+#define IDLE_S        10u /* without a stored frame, until a warning */
+#define IDLE_REPEAT_S 600u
 #define AT(member)    offsetof(struct camera, member)
 
 static struct cameras_options options;
@@ -106,6 +108,34 @@ static void await_cameras(const sigset_t *signals, uint32_t ms)
         (void)sigtimedwait(signals, NULL, &(struct timespec){ms / 1000, (long)(ms % 1000 * NS_PER_MS)});
 }
 
+/* Called once a second. */
+static void report_idle_cameras(void)
+{
+    static struct {
+        uint64_t stored;
+        unsigned idle_s;
+    } seen[CAMERAS_MAX];
+    for (size_t i = 0; i < options.count; i++) {
+        struct camera *camera = &cameras[i];
+        /* The last two have warnings of their own. */
+        if (camera->stored != seen[i].stored || camera->options->kind == SOURCE_FILE || camera->stopping ||
+            camera->standing_by) {
+            seen[i].stored = camera->stored;
+            seen[i].idle_s = 0;
+            diagnosis_forget_messages(&camera->diagnosis);
+        } else if (++seen[i].idle_s % IDLE_REPEAT_S == IDLE_S) {
+            struct bytes cause = {0};
+            if (camera->store_waiting > 0 || camera->frames.count > 1 || camera->store_refuses)
+                cli_must_status(bytes_printf(&cause, "the store does not accept frames"));
+            else
+                diagnosis_append(&camera->diagnosis, &cause);
+            LOG_WARN(CAMERA_LOG, "%s: nothing stored for %u s: %s", camera->options->key, seen[i].idle_s,
+                     cli_text(&cause));
+            bytes_free(&cause);
+        }
+    }
+}
+
 static int run_cameras(const sigset_t *signals)
 {
     pthread_t threads[CAMERAS_MAX];
@@ -113,8 +143,9 @@ static int run_cameras(const sigset_t *signals)
     running = count;
     for (size_t i = 0; i < count; i++)
         threads[i] = start_thread(run_camera, &cameras[i]);
-    int received = 0, status = CLI_OK;
-    (void)sigwait(signals, &received);
+    while (sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1}) < 0)
+        report_idle_cameras();
+    int status = CLI_OK;
     for (size_t i = 0; i < count; i++)
         cameras[i].stopping = true;
     await_cameras(signals, options.common.timeout_ms);
@@ -137,14 +168,17 @@ int video_bridge(int argc, char **argv)
         return check_cameras();
     log_set_json(options.common.json);
     log_begin("sluice", 0);
+    (void)signal(SIGPIPE, SIG_IGN);
+    if (options.probe)
+        return video_probe(&options);
     files_raise_limit();
     for (size_t i = 0; i < options.count; i++) {
         cameras[i].bridge = &options;
         cameras[i].options = &options.cameras[i];
+        pthread_mutex_init(&cameras[i].diagnosis.lock, NULL);
         backlog_init(&cameras[i].frames, options.cameras[i].buffer_bytes);
         backlog_init(&cameras[i].pictures, options.cameras[i].buffer_bytes);
     }
-    (void)signal(SIGPIPE, SIG_IGN);
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, SIGTERM);

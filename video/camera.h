@@ -5,6 +5,7 @@
 #include "cli/video/options.h"
 #include "core/base/log/repeat.h"
 #include "video/backlog.h"
+#include "video/diagnosis.h"
 
 #define CAMERA_LOG "camera"
 
@@ -12,9 +13,10 @@ struct camera {
     const struct cameras_options *bridge;
     const struct camera_options *options;
     struct backlog frames, pictures;
+    struct diagnosis diagnosis;
     atomic_bool stopping;   /* read no more, but store the backlog */
     atomic_bool abandoning; /* store no more either */
-    atomic_bool failed;
+    atomic_bool failed, store_refuses;
     _Atomic uint64_t standing_by; /* another writer has the key */
     _Atomic uint64_t connected, uses_rtcp, disconnects, stored, stored_bytes, stored_pictures, gaps, store_waiting;
 };

@@ -20,6 +20,7 @@ struct frame {
     int64_t time_ns;
     const char *gap; /* static: why the frame before it is missing; NULL if it is not */
     bool key;
+    bool refreshing; /* intra refresh: its picture also needs the previous group */
 };
 
 /* NULL, or AV_CODEC_ID_NONE, for a codec that Sluice does not store. */

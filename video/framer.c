@@ -2,10 +2,9 @@
 
 #include "video/camera.h"
 
-#define FRAME_BYTES_MAX (60u << 20)
-#define MISORDERED_MAX  5               /* before a warning; a loss can look like one */
-#define TIME_MAX        (INT64_MAX / 4) /* so that differences cannot overflow */
-#define NANOSECONDS     ((AVRational){1, (int)NS_PER_S})
+#define MISORDERED_MAX 5               /* before a warning; a loss can look like one */
+#define TIME_MAX       (INT64_MAX / 4) /* so that differences cannot overflow */
+#define NANOSECONDS    ((AVRational){1, (int)NS_PER_S})
 
 static void close_parser(struct framer *self)
 {
@@ -37,6 +36,7 @@ static enum input_result open_parser(struct framer *self, const uint8_t *header,
     if (av_bsf_init(self->to_annex_b) < 0 || avcodec_parameters_to_context(self->parser_codec, converted) < 0)
         return input_refuse(self->input, "the video's header is corrupt");
     (void)parameter_sets_read(&self->sets, converted->extradata, (size_t)converted->extradata_size);
+    continuity_read_sets(&self->continuity, (struct slice){converted->extradata, (size_t)converted->extradata_size});
     /* FFmpeg would put the header's sets behind a key frame's own, where they replace newer ones. */
     if (self->sets.h265)
         converted->extradata_size = 0;
@@ -50,9 +50,12 @@ enum input_result framer_init(struct framer *self, struct input *input)
         .input = input,
         .packet = cli_must(av_packet_alloc()),
         .sets = {.h265 = stream->codec_id == AV_CODEC_ID_HEVC, .changed = true},
+        .continuity.is_h265 = stream->codec_id == AV_CODEC_ID_HEVC,
         .format = {.codec = stream->codec_id, .reorder = stream->video_delay},
         .splits = input->options->kind == SOURCE_RTSP && stream->codec_id != AV_CODEC_ID_MJPEG,
     };
+    diagnosis_set_cause("the camera accepts the connection, but sends no frames; check that the stream is enabled, and "
+                        "that no firewall blocks UDP");
     return stream->codec_id == AV_CODEC_ID_MJPEG ? INPUT_OK : open_parser(self, NULL, 0);
 }
 
@@ -61,6 +64,7 @@ void framer_deinit(struct framer *self)
     close_parser(self);
     av_packet_free(&self->packet);
     parameter_sets_deinit(&self->sets);
+    continuity_deinit(&self->continuity);
 }
 
 static int64_t nanoseconds(int64_t count, AVRational unit)
@@ -77,9 +81,7 @@ static void read_times(struct framer *self)
     times->pts = nanoseconds(self->packet->pts, input->stream->time_base);
     times->arrival = times->reported = CAPTURE_UNKNOWN;
     if (input->options->kind != SOURCE_FILE) {
-        times->arrival = (int64_t)clock_realtime_ns();
-        if (input->options->kind == SOURCE_HTTP) /* FFmpeg would assume 25 frames a second */
-            times->pts = CAPTURE_UNKNOWN;
+        times->arrival = input->arrival_ns;
         if (report != NULL && !input->options->ignore_rtcp)
             times->reported = nanoseconds(report->wallclock, AV_TIME_BASE_Q);
     }
@@ -99,7 +101,7 @@ static enum input_result read_packet(struct framer *self)
     if (result != INPUT_OK)
         return result;
     self->pending_bytes += (size_t)self->packet->size;
-    if (self->pending_bytes > FRAME_BYTES_MAX)
+    if (self->pending_bytes > INPUT_FRAME_BYTES_MAX)
         return input_refuse(input, "a frame is larger than the limit of 60 MiB");
     read_times(self);
     if (self->parser == NULL || self->splits)
@@ -128,6 +130,8 @@ static struct slice parse(struct framer *self)
     if (!self->splits ||
         (size == 0 && (self->frame_times.pts != self->packet_times.pts || self->frame_times.arrival == 0)))
         self->frame_times = self->packet_times;
+    else if (size == 0)
+        self->frame_times.transfer = self->packet_times.arrival - self->frame_times.arrival;
     return (struct slice){data, (size_t)size};
 }
 
@@ -151,28 +155,62 @@ static void check_order(struct framer *self, int64_t pts)
     self->last_pts = pts;
 }
 
+static struct continuity_verdict check_continuity(struct framer *self, struct slice bytes, int64_t pts)
+{
+    if (self->parser == NULL)
+        return (struct continuity_verdict){
+            .incomplete = !jpeg_is_complete(bytes.data, bytes.size), .after_loss = self->lost, .key = true};
+    const bool live = self->input->options->kind != SOURCE_FILE && pts != CAPTURE_UNKNOWN;
+    const struct continuity_frame frame = {bytes, live ? pts : CONTINUITY_NO_TIME, self->parser->output_picture_number,
+                                           is_key(self, bytes), self->lost};
+    return continuity_next(&self->continuity, &frame);
+}
+
+/* Records what the cause would be if nothing were stored from now on. */
+static void diagnose(struct framer *self, const struct frame *frame)
+{
+    const bool loss = self->lost || frame->gap != NULL;
+    self->has_loss |= loss;
+    self->has_key = !self->lost && (frame->key || (self->has_key && !loss));
+    if (self->has_key)
+        diagnosis_set_cause("the camera has stopped sending frames");
+    else if (self->has_invalid_key)
+        diagnosis_set_cause("the key frames do not decode; turn the camera's stream encryption off, and let it send "
+                            "its parameter sets (SPS and PPS)");
+    else if (self->has_loss)
+        diagnosis_set_cause("data was lost, and no complete key frame has come since; lower the camera's bit rate and "
+                            "key-frame interval, or check the network");
+    else
+        diagnosis_set_cause("the camera sends no key frame; set its key-frame interval to 1 or 2 s, and turn intra "
+                            "refresh and smart codecs off");
+}
+
 /* False: the frame is corrupt. */
-static bool make_frame(struct framer *self, struct slice bytes, struct frame *out)
+static bool make_frame(struct framer *self, struct slice bytes, int64_t pts, struct frame *out)
 {
     const bool jpeg = self->parser == NULL;
+    const struct continuity_verdict verdict = check_continuity(self, bytes, pts);
     if (self->suspect > 0) {
         self->suspect--;
         return false;
     }
-    if (jpeg && !jpeg_is_complete(bytes.data, bytes.size))
+    if (verdict.incomplete)
         return false;
     /* An H.264 stream need not declare that it reorders frames. */
     if (self->format.codec == AV_CODEC_ID_H264 && !jpeg && self->parser->pict_type == AV_PICTURE_TYPE_B &&
         self->format.reorder == 0)
         self->format.reorder = 2;
-    *out = (struct frame){
-        .key = jpeg || is_key(self, bytes), .format = self->format, .gap = self->lost ? "corrupt" : NULL};
+    *out = (struct frame){.key = verdict.key,
+                          .refreshing = verdict.refreshing,
+                          .format = self->format,
+                          .gap = verdict.after_loss ? "corrupt" : NULL};
     const bool has_sets = jpeg || parameter_sets_read(&self->sets, bytes.data, bytes.size);
     out->data = out->key && !has_sets ? parameter_sets_insert(&self->sets, bytes.data, bytes.size)
                                       : cli_must(buf_dup(bytes.data, (uint32_t)bytes.size));
     if (!jpeg && !(out->key && self->sets.changed))
         return true;
-    if (!frame_probe(out)) {
+    self->has_invalid_key = !frame_probe(out);
+    if (self->has_invalid_key) {
         buf_unref(out->data);
         return false;
     }
@@ -196,7 +234,8 @@ enum input_result framer_next(struct framer *self, struct frame *out, struct cap
         *out_times = self->frame_times.arrival != 0 ? self->frame_times : self->packet_times;
         self->frame_times = self->packet_times;
         self->pending_bytes = 0;
-        self->lost = !make_frame(self, bytes, out);
+        self->lost = !make_frame(self, bytes, out_times->pts, out);
+        diagnose(self, out);
         if (!self->lost) {
             if (self->parser != NULL)
                 check_order(self, out_times->pts);

@@ -8,6 +8,7 @@
 #include "video/capture_clock.h"
 #include "video/frame.h"
 #include "video/input.h"
+#include "video/syntax/continuity.h"
 
 struct framer {
     struct input *input;
@@ -17,15 +18,18 @@ struct framer {
     AVCodecParserContext *parser; /* NULL for MJPEG, like the filter */
     AVCodecContext *parser_codec;
     struct parameter_sets sets;
+    struct continuity continuity;
     struct video_format format;
     struct capture_sample packet_times, frame_times;
     int64_t misordered;
     int64_t last_pts;
-    int last_position;    /* of the last frame, in display order */
-    size_t pending_bytes; /* in the parser */
-    bool splits;          /* packets are parts of frames */
-    int suspect;          /* how many of the next frames may be incomplete */
-    bool lost;            /* since the last frame */
+    int last_position;      /* of the last frame, in display order */
+    size_t pending_bytes;   /* in the parser */
+    bool splits;            /* packets are parts of frames */
+    int suspect;            /* how many of the next frames may be incomplete */
+    bool has_key, has_loss; /* a key frame since the last loss; any loss so far */
+    bool has_invalid_key;
+    bool lost; /* since the last frame */
 };
 
 /* Takes an open input. Call framer_deinit also after a failure. */

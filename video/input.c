@@ -1,23 +1,34 @@
 #include "video/input.h"
 
+#include <curl/curl.h>
 #include <dlfcn.h>
+#include <libavutil/avstring.h>
+#include <libavutil/opt.h>
 #include <pthread.h>
 
 #include "core/base/clock.h"
 #include "protocol/bom.h"
-#include "video/frame.h"
+#include "video/camera.h"
+#include "video/mjpeg.h"
+#include "video/rtsp/source.h"
 
 #define DEVICE_LIBRARY "libavdevice.so." AV_STRINGIFY(LIBAVFORMAT_VERSION_MAJOR)
+#define UNKNOWN_OPTION "--input-options: FFmpeg has no option %.100s for this source"
 #define PASSWORD_BYTES 256
 
 static _Thread_local struct input *current;
 
-/* FFmpeg reports these two losses only in its log. */
 static void on_log(void *context, int level, const char *format, va_list arguments)
 {
-    (void)context, (void)arguments;
-    if (current != NULL && level <= AV_LOG_WARNING &&
-        (strstr(format, "RTP: missed") != NULL || strstr(format, "File ended prematurely") != NULL))
+    if (level > AV_LOG_WARNING)
+        return;
+    diagnosis_add_message(format, arguments);
+    if (current == NULL || context != current->format)
+        return;
+    /* FFmpeg's RTSP client hides the packets' numbers, so any warning counts as a loss. The Matroska reader reports a
+     * truncated file only here. */
+    if (current->options->kind == SOURCE_RTSP ? current->rtsp == NULL
+                                              : strstr(format, "File ended prematurely") != NULL)
         current->lost = true;
 }
 
@@ -25,6 +36,7 @@ void input_setup(void)
 {
     av_log_set_callback(on_log);
     (void)avformat_network_init();
+    (void)curl_global_init(CURL_GLOBAL_DEFAULT);
 }
 
 enum input_result input_refuse(struct input *self, const char *format, ...)
@@ -36,14 +48,15 @@ enum input_result input_refuse(struct input *self, const char *format, ...)
     return INPUT_REFUSED;
 }
 
-static enum input_result explain(struct input *self, int code)
+enum input_result input_explain(struct input *self, int code)
 {
     const enum source_kind kind = self->options->kind;
     if (kind == SOURCE_FILE)
         return input_refuse(self, "cannot read the source as a video file: %s%s", av_err2str(code),
                             code == AVERROR(ENOENT) ? "; a camera's address begins with rtsp:// or http://" : "");
     if (code == AVERROR_HTTP_UNAUTHORIZED || code == AVERROR_HTTP_FORBIDDEN)
-        return input_refuse(self, "the camera refused the user name or password");
+        return input_refuse(self, "the camera refused the user name or password%s",
+                            self->rtsp == NULL ? "; if they are right, set its digest algorithm to MD5 alone" : "");
     if (code == AVERROR_HTTP_NOT_FOUND)
         return input_refuse(self, "the camera has no stream at this path (404); its manual lists the paths");
     if (self->frozen)
@@ -54,6 +67,9 @@ static enum input_result explain(struct input *self, int code)
         return input_refuse(self, "the address does not serve an MJPEG stream (multipart/x-mixed-replace)");
     else if (kind == SOURCE_DEVICE && (code == AVERROR(EINVAL) || code == AVERROR(ENOTTY)))
         return input_refuse(self, "the device is not a V4L2 camera that offers H.264 or MJPEG");
+    else if (kind == SOURCE_HTTP && self->verifies && code == AVERROR(EIO))
+        (void)input_refuse(self,
+                           "cannot connect to the camera: its certificate is not trusted, or its name is unknown");
     else
         (void)input_refuse(self, "cannot connect to the camera: %s",
                            code == AVERROR(EIO) ? "unknown host name, or an I/O error" : av_err2str(code));
@@ -99,35 +115,68 @@ void input_extend_deadline(struct input *self)
     self->deadline_ns = clock_monotonic_ns() + self->options->frozen_s * NS_PER_S;
 }
 
-static int is_interrupted(void *arg)
+int input_is_interrupted(void *input)
 {
-    struct input *self = arg;
+    struct input *self = input;
     self->frozen = self->options->kind != SOURCE_FILE && clock_monotonic_ns() > self->deadline_ns;
     return self->frozen || (*self->stopping && !self->closing);
+}
+
+const char *input_setting(const struct input *self, const char *name, const char *otherwise)
+{
+    const AVDictionaryEntry *entry = av_dict_get(self->settings, name, NULL, 0);
+    return entry != NULL ? entry->value : otherwise;
+}
+
+/* Runs before a connection is made, because a misspelled option may have been meant to protect the password. */
+static enum input_result read_settings(struct input *self)
+{
+    if (av_dict_parse_string(&self->settings, self->options->input_options, "=", ",", 0) < 0)
+        return input_refuse(self, "--input-options: expected NAME=VALUE, separated by commas");
+    if (self->options->kind != SOURCE_RTSP && self->options->kind != SOURCE_HTTP)
+        return INPUT_OK;
+    const AVClass *all = avformat_get_class();
+    bool names_trust = false;
+    for (const AVDictionaryEntry *each = NULL; (each = av_dict_get(self->settings, "", each, AV_DICT_IGNORE_SUFFIX));) {
+        if (av_opt_find(&all, each->key, NULL, 0, AV_OPT_SEARCH_CHILDREN | AV_OPT_SEARCH_FAKE_OBJ) == NULL)
+            return input_refuse(self, UNKNOWN_OPTION, each->key);
+        names_trust |= av_match_name(each->key, "ca_file,cafile,verifyhost") != 0;
+    }
+    self->verifies = !av_match_name(input_setting(self, "tls_verify", names_trust ? "1" : "0"), "0,false,no,off");
+    if (self->verifies && av_dict_set(&self->settings, "tls_verify", "1", 0) < 0)
+        cli_must(NULL);
+    const char *source = self->options->source;
+    if (self->verifies && !av_stristart(source, "rtsps:", NULL) && !av_stristart(source, "https:", NULL))
+        return input_refuse(self, "--input-options asks to verify a certificate, which needs rtsps:// or https://");
+    return INPUT_OK;
+}
+
+void input_create_format(struct input *self)
+{
+    self->format = cli_must(avformat_alloc_context());
+    self->format->interrupt_callback = (AVIOInterruptCB){input_is_interrupted, self};
+    /* libavformat's own parsing loses the first frame's timestamp, and gives each frame the next one's RTCP time. */
+    if (self->options->kind != SOURCE_FILE)
+        self->format->flags |= AVFMT_FLAG_NOPARSE | AVFMT_FLAG_NOFILLIN;
+    if (self->options->kind == SOURCE_DEVICE)
+        self->format->flags |= AVFMT_FLAG_NONBLOCK; /* its blocking reads cannot be interrupted */
 }
 
 /* `defaults` are FFmpeg's options, as NAME=VALUE,... */
 static enum input_result open_as(struct input *self, const char *url, const char *demuxer, const char *defaults)
 {
     AVDictionary *settings = NULL;
-    if (av_dict_parse_string(&settings, defaults, "=", ",", 0) < 0 ||
-        av_dict_parse_string(&settings, self->options->input_options, "=", ",", 0) < 0) {
-        av_dict_free(&settings);
-        return input_refuse(self, "--input-options: expected NAME=VALUE, separated by commas");
-    }
-    self->format = cli_must(avformat_alloc_context());
-    self->format->interrupt_callback = (AVIOInterruptCB){is_interrupted, self};
-    /* libavformat's own parsing loses the first frame's timestamp, and gives each frame the next one's RTCP time. */
-    if (self->options->kind != SOURCE_FILE)
-        self->format->flags |= AVFMT_FLAG_NOPARSE | AVFMT_FLAG_NOFILLIN;
-    if (self->options->kind == SOURCE_DEVICE)
-        self->format->flags |= AVFMT_FLAG_NONBLOCK; /* its blocking reads cannot be interrupted */
-    const int code =
-        avformat_open_input(&self->format, url, demuxer != NULL ? av_find_input_format(demuxer) : NULL, &settings);
+    if (av_dict_parse_string(&settings, defaults, "=", ",", 0) < 0 || av_dict_copy(&settings, self->settings, 0) < 0)
+        cli_must(NULL);
+    input_create_format(self);
+    const int code = self->options->kind == SOURCE_HTTP
+                         ? mjpeg_open(self, url, &settings)
+                         : avformat_open_input(&self->format, url,
+                                               demuxer != NULL ? av_find_input_format(demuxer) : NULL, &settings);
     const AVDictionaryEntry *unused = av_dict_get(settings, "", NULL, AV_DICT_IGNORE_SUFFIX);
-    enum input_result result = code < 0 ? explain(self, code) : INPUT_OK;
+    enum input_result result = code < 0 ? input_explain(self, code) : INPUT_OK;
     if (result == INPUT_OK && unused != NULL)
-        result = input_refuse(self, "--input-options: FFmpeg has no option %.100s for this source", unused->key);
+        result = input_refuse(self, UNKNOWN_OPTION, unused->key);
     av_dict_free(&settings);
     return result;
 }
@@ -155,20 +204,40 @@ static enum input_result open_device(struct input *self, const char *path)
     return open_as(self, path, "v4l2", "input_format=mjpeg");
 }
 
+/* FFmpeg's client knows more transports and dialects, but cannot verify a certificate. */
+static enum input_result open_rtsp(struct input *self, const char *url)
+{
+    enum input_result result = rtsp_source_open(self, url);
+    if (result != INPUT_UNSUPPORTED || self->verifies)
+        return result == INPUT_UNSUPPORTED ? INPUT_UNAVAILABLE : result;
+    const bool tried = self->rtsp != NULL;
+    char reason[INPUT_ERROR_BYTES];
+    memcpy(reason, self->error, sizeof(reason));
+    rtsp_source_close(self);
+    /* Without a queue, FFmpeg does not check the sequence numbers of packets over TCP. */
+    result =
+        open_as(self, url, "rtsp", "rtsp_transport=tcp+udp_multicast,allowed_media_types=video,reorder_queue_size=2");
+    if (result == INPUT_OK)
+        LOG_WARN_ONCE(CAMERA_LOG, "%s: using FFmpeg's RTSP client, which detects losses less exactly: %s",
+                      self->options->key, reason);
+    if (result == INPUT_UNAVAILABLE && tried)
+        memcpy(self->error, reason, sizeof(reason));
+    return result;
+}
+
 static enum input_result open_url(struct input *self, const char *url)
 {
     switch (self->options->kind) {
     case SOURCE_RTSP:
-        /* Without a queue, FFmpeg does not check the sequence numbers of packets over TCP. */
-        return open_as(self, url, "rtsp", "rtsp_transport=tcp,allowed_media_types=video,reorder_queue_size=2");
+        return open_rtsp(self, url);
     case SOURCE_HTTP:
-        return open_as(self, url, "mpjpeg", NULL);
+        return open_as(self, url, NULL, NULL);
     case SOURCE_DEVICE:
         return open_device(self, url);
     default: {
         const enum input_result result = open_as(self, url, NULL, NULL);
         const int code = result == INPUT_OK ? avformat_find_stream_info(self->format, NULL) : 0;
-        return code < 0 ? explain(self, code) : result;
+        return code < 0 ? input_explain(self, code) : result;
     }
     }
 }
@@ -199,10 +268,22 @@ enum input_result input_open(struct input *self)
     struct bytes url = {0};
     input_extend_deadline(self);
     enum input_result result = input_url(self, &url);
+    diagnosis_hide(cli_text(&url));
+    if (result == INPUT_OK)
+        result = read_settings(self);
     if (result == INPUT_OK)
         result = open_url(self, cli_text(&url));
     bytes_free(&url);
     return result == INPUT_OK ? choose_stream(self) : result;
+}
+
+static int read_packet(struct input *self, AVPacket *out)
+{
+    if (self->rtsp != NULL)
+        return rtsp_source_read(self, out);
+    const int code = self->options->kind == SOURCE_HTTP ? mjpeg_read(self, out) : av_read_frame(self->format, out);
+    self->arrival_ns = (int64_t)clock_realtime_ns();
+    return code;
 }
 
 enum input_result input_read(struct input *self, AVPacket *out)
@@ -210,11 +291,11 @@ enum input_result input_read(struct input *self, AVPacket *out)
     current = self;
     for (;;) {
         av_packet_unref(out);
-        const int code = is_interrupted(self) ? AVERROR_EXIT : av_read_frame(self->format, out);
+        const int code = input_is_interrupted(self) ? AVERROR_EXIT : read_packet(self, out);
         if (code == AVERROR(EAGAIN))
             (void)nanosleep(&(struct timespec){.tv_nsec = 5 * NS_PER_MS}, NULL);
         else if (code < 0)
-            return code == AVERROR_EOF && self->options->kind == SOURCE_FILE ? INPUT_END : explain(self, code);
+            return code == AVERROR_EOF && self->options->kind == SOURCE_FILE ? INPUT_END : input_explain(self, code);
         else if (out->stream_index == self->stream->index && (out->flags & AV_PKT_FLAG_CORRUPT) != 0)
             self->lost = true;
         else if (out->stream_index == self->stream->index && out->size > 0)
@@ -227,6 +308,9 @@ void input_close(struct input *self)
     /* Cameras allow few sessions, so the request that ends this one must not be interrupted. */
     self->closing = true;
     self->deadline_ns = clock_monotonic_ns() + NS_PER_S;
+    rtsp_source_close(self);
     avformat_close_input(&self->format);
+    av_dict_free(&self->settings);
+    bytes_free(&self->jpeg.data);
     current = NULL;
 }

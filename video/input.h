@@ -5,29 +5,38 @@
 #include <libavformat/avformat.h>
 
 #include "cli/video/options.h"
+#include "video/syntax/jpeg.h"
 
-#define INPUT_ERROR_BYTES 512
+#define INPUT_ERROR_BYTES     512
+#define INPUT_FRAME_BYTES_MAX (60u << 20)
 
 enum input_result {
     INPUT_OK,
     INPUT_END,         /* of a file */
     INPUT_UNAVAILABLE, /* a retry may help */
     INPUT_REFUSED,     /* the user has to change something */
+    INPUT_UNSUPPORTED, /* only within input_open: another way may work */
 };
 
 /* Start with zeros and the first two members. */
 struct input {
     const struct camera_options *options;
     const atomic_bool *stopping;
+    bool prefers_udp;         /* input_close sets it for the next connection */
+    AVDictionary *settings;   /* from --input-options */
+    bool verifies;            /* they ask to verify the camera's certificate */
+    struct rtsp_source *rtsp; /* NULL also with FFmpeg's RTSP client */
+    struct jpeg_scanner jpeg; /* for HTTP */
     AVFormatContext *format;
     AVStream *stream;
+    int64_t arrival_ns; /* of the last packet */
     uint64_t deadline_ns;
     bool closing, frozen;
     bool lost;                     /* data is missing before the last packet; the caller resets it */
     char error[INPUT_ERROR_BYTES]; /* contains nothing of the address */
 };
 
-/* Once for the process. It also silences FFmpeg, whose messages can contain passwords. */
+/* Once for the process. FFmpeg's messages, which can contain passwords, then go only to a diagnosis. */
 void input_setup(void);
 /* Appends the URL to open, with its password. */
 enum input_result input_url(struct input *self, struct bytes *out);
@@ -40,5 +49,13 @@ void input_extend_deadline(struct input *self);
 /* Sets the error, and returns INPUT_REFUSED. */
 enum input_result input_refuse(struct input *self, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void input_close(struct input *self);
+
+/* For the sources in mjpeg.c and rtsp/. */
+
+/* Sets the error from FFmpeg's error code. */
+enum input_result input_explain(struct input *self, int code);
+const char *input_setting(const struct input *self, const char *name, const char *otherwise);
+int input_is_interrupted(void *input);
+void input_create_format(struct input *self);
 
 #endif

@@ -1,9 +1,11 @@
 /* The thread that connects to a camera again and again, gives its frames their event times, and queues them. */
+#include <math.h>
+
 #include "video/framer.h"
 #include "video/store.h"
 
-#define PREVIEW_FRAMES   256
-#define PREVIEW_NS       ((int64_t)(300 * NS_PER_MS))
+#define WAITING_MAX      1024
+#define RATE_ERROR       0.1 /* before a warning */
 #define PAUSE_NS_MIN     (100 * NS_PER_MS)
 #define PAUSE_NS_MAX     (2 * NS_PER_S)
 #define PAUSE_NS_REFUSED (30 * NS_PER_S) /* some cameras lock an account after many attempts */
@@ -14,6 +16,12 @@ struct reader {
     struct capture_clock clock;
     const char *gap; /* before the next frame */
     uint64_t key_frames, since_key_frame;
+    bool prefers_udp, warned_of_rate;
+    /* The frames whose event times depend on later ones. */
+    struct frame frames[WAITING_MAX];
+    struct capture_sample times[WAITING_MAX];
+    int waiting;
+    uint64_t waiting_bytes;
 };
 
 /* Takes the frame's data. */
@@ -32,6 +40,11 @@ static void queue(struct reader *self, struct frame *frame, const struct capture
         LOG_WARN(CAMERA_LOG,
                  "%s: no key frame in %d frames; shorten the camera's key frame interval, and turn intra refresh off",
                  options->key, GROUP_FRAMES_MAX);
+    if (fabs(self->clock.rate - 1) > RATE_ERROR && !self->warned_of_rate) {
+        self->warned_of_rate = true;
+        LOG_WARN(CAMERA_LOG, "%s: the camera's timestamps run at %.2f times real time; correcting its event times",
+                 options->key, 1 / self->clock.rate);
+    }
     camera->connected = true;
     camera->uses_rtcp = self->clock.uses_rtcp;
     if (!backlog_push(&camera->frames, frame, false))
@@ -42,36 +55,37 @@ static void queue(struct reader *self, struct frame *frame, const struct capture
     buf_unref(frame->data);
 }
 
-static enum input_result begin_stream(struct reader *self, struct framer *framer)
+static void release_frames(struct reader *self, bool all)
 {
-    struct frame frames[PREVIEW_FRAMES];
-    struct capture_sample times[PREVIEW_FRAMES] = {0};
-    enum input_result result = INPUT_OK;
-    int count = 0;
-    while (result == INPUT_OK && count < PREVIEW_FRAMES &&
-           (count == 0 || times[count - 1].arrival - times[0].arrival < PREVIEW_NS)) {
-        result = framer_next(framer, &frames[count], &times[count]);
-        count += result == INPUT_OK;
+    while (self->waiting > 0) {
+        const bool full = self->waiting == WAITING_MAX || self->waiting_bytes > self->camera->options->buffer_bytes / 2;
+        const int count = capture_clock_release(&self->clock, self->times, self->waiting, all || full);
+        if (count == 0) {
+            if (self->times[self->waiting - 1].arrival - self->times[0].arrival > (int64_t)NS_PER_S)
+                diagnosis_set_cause("frames arrive late, and wait for their event times; lower the camera's bit rate, "
+                                    "or check the network");
+            return;
+        }
+        for (int i = 0; i < count; i++) {
+            self->waiting_bytes -= self->frames[i].data->size;
+            queue(self, &self->frames[i], &self->times[i]);
+        }
+        self->waiting -= count;
+        memmove(self->frames, self->frames + count, (size_t)self->waiting * sizeof(self->frames[0]));
+        memmove(self->times, self->times + count, (size_t)self->waiting * sizeof(self->times[0]));
     }
-    capture_clock_init(&self->clock, self->clock.latest.time);
-    capture_clock_preview(&self->clock, times, count);
-    for (int i = 0; i < count; i++)
-        queue(self, &frames[i], &times[i]);
-    return result;
 }
 
 static enum input_result read_frames(struct reader *self, struct input *input)
 {
     struct framer framer;
     enum input_result result = framer_init(&framer, input);
-    if (result == INPUT_OK)
-        result = begin_stream(self, &framer);
+    capture_clock_init(&self->clock, self->clock.latest.time);
     while (result == INPUT_OK) {
-        struct frame frame;
-        struct capture_sample times;
-        result = framer_next(&framer, &frame, &times);
+        result = framer_next(&framer, &self->frames[self->waiting], &self->times[self->waiting]);
         if (result == INPUT_OK)
-            queue(self, &frame, &times);
+            self->waiting_bytes += self->frames[self->waiting++].data->size;
+        release_frames(self, result != INPUT_OK);
     }
     framer_deinit(&framer);
     return result;
@@ -82,11 +96,14 @@ static void read_until_stopped(struct reader *self)
     struct camera *camera = self->camera;
     const struct camera_options *options = camera->options;
     for (uint64_t pause_ns = 0; camera_sleep(&camera->stopping, pause_ns);) {
-        struct input input = {.options = options, .stopping = &camera->stopping};
+        struct input input = {.options = options, .stopping = &camera->stopping, .prefers_udp = self->prefers_udp};
         enum input_result result = input_open(&input);
         if (result == INPUT_OK)
             result = read_frames(self, &input);
+        if (!input.frozen || input.stream == NULL) /* otherwise the framer knows more */
+            diagnosis_set_cause(input.error);
         input_close(&input);
+        self->prefers_udp = input.prefers_udp;
         const bool was_connected = atomic_exchange(&camera->connected, false);
         if (camera->stopping)
             return;
@@ -106,6 +123,7 @@ static void read_until_stopped(struct reader *self)
 void *reader_run(void *camera)
 {
     struct reader self = {.camera = camera};
+    diagnosis_attach(&self.camera->diagnosis);
     capture_clock_init(&self.clock, store_latest_time(camera));
     read_until_stopped(&self);
     backlog_close(&self.camera->frames);

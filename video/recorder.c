@@ -37,6 +37,8 @@ static json_t *next_labels(struct recorder *self, const struct frame *frame)
         self->group_ns = frame->time_ns;
         self->count = 0;
     }
+    if (frame->refreshing)
+        add_label(labels, "video-refresh", json_string("1"));
     add_label(labels, "video-group", json_sprintf("%" PRId64, self->group_ns));
     add_label(labels, "video-index", json_sprintf("%" PRIu64, self->count++));
     return labels;
@@ -90,6 +92,7 @@ static void store_frames(struct recorder *self, const struct frame *frames, size
         json_decref(labels[i]);
         buf_unref(frames[i].data);
     }
+    camera->store_refuses = stored < count;
     if (stored == count)
         return;
     camera->frames.gap = "store";

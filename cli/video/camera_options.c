@@ -10,7 +10,7 @@
 #define MEMBER(name) OPTION_MEMBER(struct camera_options, name)
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-enum { KEY_CHECK = 256, KEY_START, KEY_PASSWORD, KEY_SOURCE, KEY_FIRST_ROW };
+enum { KEY_CHECK = 256, KEY_PROBE, KEY_START, KEY_PASSWORD, KEY_SOURCE, KEY_FIRST_ROW };
 
 static bool refuse(const char *why, char error[OPTION_ERROR_BYTES])
 {
@@ -140,8 +140,10 @@ static const char *check_camera(const struct cameras_options *self, const struct
 static bool finish(struct cameras_options *self, unsigned arguments, char error[OPTION_ERROR_BYTES])
 {
     const struct option_reader reader = {.table = table, .settings = self, .set = set_from_file, .section = add_camera};
+    if (self->probe && self->config == NULL && arguments == 1) /* it needs no key */
+        arguments += add_camera(self, "camera", error);
     if (arguments != (self->config != NULL ? 0 : 2))
-        return refuse("expected either SOURCE and KEY, or --config FILE", error);
+        return refuse("expected either SOURCE and KEY, SOURCE and --probe, or --config FILE", error);
     if (self->config != NULL && strstr(self->config, "://") != NULL)
         return refuse("--config takes a file; a camera's address is the first argument", error);
     if (self->config != NULL && !option_read_file(&reader, self->config, error))
@@ -175,6 +177,8 @@ static error_t parse(int key, char *text, struct argp_state *state)
         self->config = text;
     } else if (key == KEY_CHECK) {
         self->check_only = true;
+    } else if (key == KEY_PROBE) {
+        self->probe = true;
     } else if (key == KEY_START) {
         cli_store_time(state, text, self->start);
     } else if (key == KEY_PASSWORD) {
@@ -203,22 +207,25 @@ static error_t parse(int key, char *text, struct argp_state *state)
 
 void cameras_options_parse(int argc, char **argv, struct cameras_options *out)
 {
-    struct argp_option options[5 + COUNT(table)] = {
+    struct argp_option options[6 + COUNT(table)] = {
         {"config", 'c', "FILE", 0, "Record the cameras of an INI file, which has a section [KEY] for each", 0},
         {"check-config", KEY_CHECK, NULL, 0, "Check the options and password files, list the keys, and exit", 0},
+        {"probe", KEY_PROBE, NULL, 0,
+         "Store nothing; print the codec, size, real rate, key-frame interval, clock error and bytes a day", 0},
         {"start", KEY_START, "TIME", 0, "Event time of a file's first frame (default: the file ends now)", 0},
         /* Without these, the first would abbreviate --password-file, and both would show their value in an error. */
         {"password", KEY_PASSWORD, "TEXT", OPTION_HIDDEN, NULL, 0},
         {"source", KEY_SOURCE, "TEXT", OPTION_HIDDEN, NULL, 0},
     };
     for (int i = 1; table[i].help != NULL; i++)
-        options[4 + i] = (struct argp_option){table[i].name, KEY_FIRST_ROW + i, table[i].argument, 0, table[i].help, 0};
+        options[5 + i] = (struct argp_option){table[i].name, KEY_FIRST_ROW + i, table[i].argument, 0, table[i].help, 0};
     const struct argp argp = {
         .options = options,
         .parser = parse,
-        .args_doc = "SOURCE KEY\n--config FILE",
+        .args_doc = "SOURCE KEY\nSOURCE --probe\n--config FILE",
         .doc = "Record H.264, H.265 or MJPEG video without re-encoding, as one version per frame. Audio is left out.\v"
-               "SOURCE is an RTSP address, the HTTP address of an MJPEG stream, a V4L2 device or a file.\n\n"
+               "SOURCE is an RTSP address, the HTTP address of an MJPEG stream, a V4L2 device, a file or a folder of "
+               "recordings.\n\n"
                "Examples:\n"
                "  sluice bridge camera rtsp://admin@gate.example/main cams/gate \\\n"
                "      --password-file gate.password\n"

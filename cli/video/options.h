@@ -23,7 +23,7 @@ struct cameras_options {
     struct cli_common common;
     const char *config, *metrics_address;
     char start[CLI_TIME_BYTES]; /* empty: not given */
-    bool check_only;
+    bool check_only, probe;
     uint32_t given; /* a bit for each setting on the command line */
     struct camera_options defaults, cameras[CAMERAS_MAX];
     size_t count;

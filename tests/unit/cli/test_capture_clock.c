@@ -1,32 +1,38 @@
 /* Simulated cameras with bad clocks, behind a network with jitter. */
 #include <criterion/criterion.h>
+#include <string.h>
 
 #include "core/base/random.h"
 #include "tests/unit/seed.h"
 #include "video/capture_clock.h"
 
-#define MS       INT64_C(1000000)
-#define SECOND   (1000 * MS)
-#define HOUR     (3600 * SECOND)
-#define INTERVAL (40 * MS)
-#define LATENCY  (150 * MS)
-#define JITTER   (60 * MS)
-#define START    (1800000000 * SECOND)
+#define MS          INT64_C(1000000)
+#define SECOND      (1000 * MS)
+#define HOUR        (3600 * SECOND)
+#define INTERVAL    (40 * MS)
+#define LATENCY     (150 * MS)
+#define JITTER      (60 * MS)
+#define PROMISE     (250 * MS)
+#define WAITING_MAX 1024
+#define START       (1800000000 * SECOND)
 
 struct world {
     struct capture_clock clock;
     struct random random;
-    int64_t now, pts, arrival, time; /* of the last frame; `now` is its true capture time */
-    int64_t drift;                   /* per frame */
+    int64_t now, pts, arrival, time;  /* of the last frame; `now` is its true capture time */
+    int64_t interval, step;           /* between captures, and between timestamps */
+    int64_t latency, noise, transfer; /* the noise is in the timestamps */
     int64_t report_error;
     bool reports, untimed;
-    int breaks;
+    struct capture_sample samples[WAITING_MAX];
+    int64_t captured[WAITING_MAX];
+    int waiting, waits, breaks;
     int64_t worst_error, worst_interval; /* in the last run: from the capture time plus `offset`, and from INTERVAL */
 };
 
 static struct world make_world(void)
 {
-    struct world self = {.now = START};
+    struct world self = {.now = START, .interval = INTERVAL, .step = INTERVAL, .latency = LATENCY};
     capture_clock_init(&self.clock, 0);
     random_seed(&self.random, next_seed());
     return self;
@@ -37,23 +43,41 @@ static int64_t larger(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
+static void release(struct world *self, int64_t offset)
+{
+    for (int count; (count = capture_clock_release(&self->clock, self->samples, self->waiting,
+                                                   self->waiting == WAITING_MAX)) > 0;) {
+        for (int i = 0; i < count; i++) {
+            const int64_t before = self->time;
+            if (capture_clock_next(&self->clock, &self->samples[i], &self->time))
+                cr_assert(self->time > before);
+            else
+                self->breaks++;
+            self->worst_error = larger(self->worst_error, llabs(self->time - self->captured[i] - offset));
+            self->worst_interval = larger(self->worst_interval, llabs(self->time - before - self->interval));
+        }
+        self->waiting -= count;
+        memmove(self->samples, self->samples + count, (size_t)self->waiting * sizeof(self->samples[0]));
+        memmove(self->captured, self->captured + count, (size_t)self->waiting * sizeof(self->captured[0]));
+    }
+    self->waits += self->waiting > 0;
+}
+
 static void run(struct world *self, int seconds, int64_t offset)
 {
-    self->worst_error = self->worst_interval = 0;
-    for (int i = 0; i < seconds * 25; i++) {
-        self->now += INTERVAL;
-        self->pts += INTERVAL + self->drift;
-        self->arrival = larger(self->arrival, self->now + LATENCY + (int64_t)random_below(&self->random, JITTER));
-        const struct capture_sample sample = {self->untimed ? CAPTURE_UNKNOWN : self->pts, self->arrival,
-                                              self->reports ? self->now + self->report_error : CAPTURE_UNKNOWN,
-                                              .key = i % 25 == 0};
-        const int64_t before = self->time;
-        if (capture_clock_next(&self->clock, &sample, &self->time))
-            cr_assert(self->time > before);
-        else
-            self->breaks++;
-        self->worst_error = larger(self->worst_error, llabs(self->time - self->now - offset));
-        self->worst_interval = larger(self->worst_interval, llabs(self->time - before - INTERVAL));
+    self->worst_error = self->worst_interval = self->waits = 0;
+    for (int i = 0; i < seconds * SECOND / self->interval; i++) {
+        self->now += self->interval;
+        self->pts += self->step;
+        self->arrival = larger(self->arrival + self->transfer,
+                               self->now + self->latency + (int64_t)random_below(&self->random, JITTER));
+        const int64_t pts = self->pts + (int64_t)random_below(&self->random, (uint64_t)self->noise + 1);
+        self->captured[self->waiting] = self->now;
+        self->samples[self->waiting++] =
+            (struct capture_sample){self->untimed ? CAPTURE_UNKNOWN : pts, self->arrival,
+                                    self->reports ? self->now + self->report_error : CAPTURE_UNKNOWN,
+                                    .key = i % 25 == 0, .transfer = self->transfer};
+        release(self, offset);
     }
 }
 
@@ -63,14 +87,14 @@ static void expect_to_settle(struct world *self, int64_t offset)
     run(self, 60, offset);
     cr_assert(self->worst_error < 20 * MS && self->worst_interval < MS / 2, "%ld ns, %ld ns", self->worst_error,
               self->worst_interval);
-    cr_assert(self->breaks == 0);
+    cr_assert(self->breaks == 0 && self->waits == 0);
 }
 
 Test(capture_clock, jitter_and_drift_are_removed)
 {
     for (int sign = -1; sign <= 1; sign++) {
         struct world world = make_world();
-        world.drift = sign * INTERVAL / 2000;
+        world.step += sign * INTERVAL / 2000;
         run(&world, 600, 0);
         expect_to_settle(&world, LATENCY);
     }
@@ -110,6 +134,66 @@ Test(capture_clock, frames_that_a_stall_delays_keep_their_times)
     cr_assert(world.worst_error < 20 * MS);
 }
 
+Test(capture_clock, frames_on_a_congested_link_keep_their_times)
+{
+    struct world world = make_world();
+    expect_to_settle(&world, LATENCY);
+    world.transfer = 2 * INTERVAL;
+    run(&world, 5, LATENCY);
+    world.transfer = INTERVAL / 4;
+    run(&world, 30, LATENCY);
+    cr_assert(world.worst_error < JITTER, "%ld ns", world.worst_error);
+}
+
+Test(capture_clock, a_relay_that_delivers_in_batches_does_not_show)
+{
+    struct world world = make_world();
+    for (int i = 0; i < 30; i++) {
+        world.arrival = world.now + 2 * SECOND + LATENCY;
+        run(&world, 2, LATENCY);
+        cr_assert(world.worst_error < 2 * JITTER, "batch %d: %ld ns", i, world.worst_error);
+    }
+}
+
+Test(capture_clock, the_rate_of_the_timestamps_is_learned)
+{
+    const int64_t steps[] = {INTERVAL / 90, INTERVAL / 2, INTERVAL * 5 / 6, INTERVAL * 6 / 5, INTERVAL * 2};
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        struct world world = make_world();
+        world.step = steps[i];
+        run(&world, 40, LATENCY);
+        world.arrival += 2 * SECOND;
+        run(&world, 40, LATENCY);
+        cr_assert(world.worst_error < 2 * JITTER && world.worst_interval < INTERVAL / 4, "step %zu: %ld ns, %ld ns", i,
+                  world.worst_error, world.worst_interval);
+    }
+}
+
+#define ONE_OF(world, ...)                                                                                             \
+    (int64_t[]){__VA_ARGS__}[random_below(&(world).random, sizeof((int64_t[]){__VA_ARGS__}) / sizeof(int64_t))]
+
+Test(capture_clock, times_are_true_on_a_steady_link_whatever_the_camera_stamps)
+{
+    for (int camera = 0; camera < 100; camera++) {
+        struct world world = make_world();
+        world.latency = 0;
+        world.reports = ONE_OF(world, 0, 1);
+        world.untimed = ONE_OF(world, 0, 0, 0, 0, 1);
+        for (int phase = 0; phase < 6; phase++) {
+            world.interval = ONE_OF(world, 20, 40, 40, 50, 80, 200, 1000) * MS;
+            world.step = ONE_OF(world, world.interval, world.interval, INTERVAL, INTERVAL, world.interval * 101 / 100,
+                                MS, 0, -INTERVAL, 4 * SECOND);
+            world.noise = ONE_OF(world, 0, 0, 0, 30, 700) * MS;
+            world.pts += ONE_OF(world, 0, 0, 300 * MS, -300 * MS, HOUR, -HOUR);
+            world.report_error = ONE_OF(world, 0, -450 * MS, 300 * MS, HOUR);
+            run(&world, 30, 0);
+            cr_assert(world.worst_error < PROMISE && world.breaks == 0,
+                      "camera %d, phase %d: %ld ms off with interval %ld, step %ld, noise %ld", camera, phase,
+                      world.worst_error / MS, world.interval / MS, world.step / MS, world.noise / MS);
+        }
+    }
+}
+
 Test(capture_clock, times_follow_a_step_of_this_machines_clock)
 {
     struct world world = make_world();
@@ -137,7 +221,8 @@ Test(capture_clock, a_first_burst_of_old_frames_lies_in_the_past)
     struct capture_sample burst[50];
     for (int i = 0; i < 50; i++)
         burst[i] = (struct capture_sample){i * INTERVAL, START, .reported = CAPTURE_UNKNOWN};
-    capture_clock_preview(&world.clock, burst, 50);
+    cr_assert(capture_clock_release(&world.clock, burst, 50, false) == 0);
+    cr_assert(capture_clock_release(&world.clock, burst, 50, true) == 50);
     for (int i = 0; i < 50; i++)
         cr_assert(capture_clock_next(&world.clock, &burst[i], &world.time) &&
                   world.time == START - (49 - i) * INTERVAL);
@@ -150,7 +235,7 @@ Test(capture_clock, corrections_keep_b_frames_in_display_order)
     for (int i = 0; i <= 1000; i++) {
         const int shown = i == 0 ? 0 : i + (int[]){-1, 3, 0, -2}[i % 4];
         const int64_t reported = START + shown * INTERVAL - (int64_t)random_below(&world.random, SECOND);
-        const struct capture_sample sample = {shown * INTERVAL, START + i * INTERVAL, reported, true, i == 0};
+        const struct capture_sample sample = {shown * INTERVAL, START + i * INTERVAL, reported, true, .key = i == 0};
         cr_assert(capture_clock_next(&world.clock, &sample, &times[shown]));
     }
     for (int i = 1; i <= 1000; i++)

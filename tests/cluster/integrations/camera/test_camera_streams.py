@@ -249,7 +249,7 @@ def test_a_lost_packet_leaves_a_gap_and_no_garbled_frame(store, key, footage, tm
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("error_s", [-0.25, 3600])
+@pytest.mark.parametrize("error_s", [-0.15, 3600])
 @pytest.mark.long_variants("3600")
 def test_event_times_follow_only_plausible_reports(store, key, footage, tmp_path, error_s):
     stamps, reports = [], []

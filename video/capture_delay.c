@@ -1,0 +1,160 @@
+/* Tells frames that the network delayed from frames whose timestamps are wrong: only the former come in a burst. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "video/capture_clock.h"
+
+#define MS           INT64_C(1000000)
+#define PREVIEW      (400 * MS)
+#define WAIT         (3000 * MS)
+#define WAIT_MAX     (20000 * MS) /* while the link looks congested */
+#define WAIT_FRAMES  3
+#define DISTRUST     (10000 * MS)
+#define STALL        (500 * MS)
+#define INTERVAL_MAX (2000 * MS)
+
+/* The second half of the time that the frames have waited. */
+struct tail {
+    int64_t interval, longest_pause;
+    bool saturated; /* packets came most of the time */
+};
+
+static struct tail measure_tail(const struct capture_sample *samples, int count)
+{
+    const int64_t end = samples[count - 1].arrival, middle = end - (end - samples[0].arrival) / 2;
+    struct tail tail = {0};
+    int64_t busy = 0;
+    int first = count - 1;
+    for (; first > 0 && samples[first].arrival > middle; first--) {
+        tail.longest_pause = MAX(tail.longest_pause, samples[first].arrival - samples[first - 1].arrival);
+        busy += samples[first - 1].transfer;
+    }
+    tail.interval = (end - samples[first].arrival) / MAX(count - 1 - first, 1);
+    tail.saturated = busy > (end - samples[first].arrival) / 2;
+    return tail;
+}
+
+/* The mean step of the timestamps, or 0 if they go back. The highest is left out, because its B-frames are still to
+ * come. */
+static int64_t stamped_interval(const struct capture_sample *samples, int count)
+{
+    int64_t highest = samples[0].pts, interval = 0;
+    for (int i = 1; i < count; i++) {
+        if (samples[i].pts < highest && !samples[i].reorders)
+            return 0;
+        if (samples[i].pts <= highest)
+            continue;
+        interval = i > 1 ? (highest - samples[0].pts) / (i - 1) : samples[i].pts - highest;
+        highest = samples[i].pts;
+    }
+    return MIN(interval, INTERVAL_MAX);
+}
+
+/* A camera may start with a burst of old frames. If that seems not to end, its timestamps run fast instead. */
+static int release_first(struct capture_clock *self, struct capture_sample *samples, int count, bool force)
+{
+    const int64_t waited = llabs(samples[count - 1].arrival - samples[0].arrival);
+    const int64_t stamped = stamped_interval(samples, count), measured = measure_tail(samples, count).interval;
+    const bool fast = waited >= PREVIEW && measured < stamped * 4 / 5;
+    if (!force && waited < (fast ? WAIT : PREVIEW))
+        return 0;
+    const int64_t interval = fast ? measured : stamped;
+    int64_t gain = CAPTURE_JITTER / 2;
+    int last = 0;
+    for (int i = 1; i < count; i++) {
+        const int64_t ahead = i * interval - (samples[i].arrival - samples[0].arrival) * 3 / 2;
+        last = ahead > gain ? i : last;
+        gain = MAX(gain, ahead);
+    }
+    for (int i = last - 1; i >= 0; i--)
+        samples[i].arrival = MIN(samples[i].arrival, samples[i + 1].arrival - interval);
+    self->interval = interval;
+    return last + 1;
+}
+
+/* How far a frame is behind the rhythm of the earlier arrivals. */
+static int64_t lag_of(const struct capture_clock *self, const struct capture_sample *samples, int i)
+{
+    return samples[i].arrival - self->cadence - (self->run + 1 + i) * self->interval;
+}
+
+/* Subtracts from each frame as much as later frames have caught up, by both the timestamps and the rhythm. The
+ * timestamps are more exact, but may be wrong. */
+static void subtract_delay(const struct capture_clock *self, struct capture_sample *samples, int count,
+                           int64_t interval)
+{
+    int64_t least = INT64_MAX, earliest = INT64_MAX;
+    for (int i = count - 1; i >= 0; i--) {
+        const int64_t lateness = MAX(capture_clock__lateness(self, &samples[i]), 0);
+        least = MIN(least, lateness);
+        earliest = MIN(earliest - interval, samples[i].arrival);
+        samples[i].arrival = MAX(earliest, samples[i].arrival - (lateness - least));
+    }
+}
+
+static bool is_regular(const struct capture_clock *self, const struct capture_sample *samples, int i)
+{
+    const double step = (double)(samples[i].pts - (i > 0 ? samples[i - 1].pts : self->latest.pts)) * self->rate;
+    return samples[i].reorders || (step > 0 && step < (double)(2 * self->interval + CAPTURE_JITTER));
+}
+
+/* Returns 0 unless a frame is back on the line. */
+static int release_burst(const struct capture_clock *self, struct capture_sample *samples, int count)
+{
+    int64_t peak = lag_of(self, samples, 0), lateness = capture_clock__lateness(self, samples), regained = 0;
+    int64_t worst = peak;
+    for (int last = 1; last < count; last++) {
+        const int64_t lag = lag_of(self, samples, last), before = lateness;
+        peak = MAX(peak, lag);
+        worst = MAX(worst, MAX(lag, before));
+        lateness = capture_clock__lateness(self, &samples[last]);
+        /* A camera that could not send for a while drops frames, so its timestamps can end the burst with a jump. */
+        regained = MAX(regained + (is_regular(self, samples, last) ? before - lateness : 0), 0);
+        if (lateness > CAPTURE_JITTER)
+            continue;
+        const bool bursts =
+            MIN(peak - lag, regained) > MIN(worst / 2, 2 * CAPTURE_JITTER) && lateness > -CAPTURE_JITTER;
+        for (int i = 0; i < last && bursts; i++)
+            if (samples[i].pts > self->latest.pts)
+                samples[i].arrival -= MAX(capture_clock__lateness(self, &samples[i]), 0);
+        if (bursts || peak < 2 * CAPTURE_JITTER)
+            return last;
+    }
+    return 0;
+}
+
+/* Whether a frame is late by its timestamp and by the rhythm. If only by the former, the timestamps are wrong. */
+static bool may_be_delayed(struct capture_clock *self, const struct capture_sample *sample)
+{
+    const int64_t lateness = capture_clock__lateness(self, sample), lag = lag_of(self, sample, 0);
+    if (sample->pts <= self->latest.pts ? sample->reorders : lateness <= capture_clock__tolerance(self, sample))
+        return false;
+    if (sample->pts <= self->latest.pts || lag <= lateness / 4) {
+        if (lateness > 2 * CAPTURE_JITTER || sample->pts <= self->latest.pts)
+            self->distrusted_until = sample->arrival + WAIT;
+        return false;
+    }
+    return sample->arrival > self->distrusted_until || sample->arrival < self->distrusted_until - DISTRUST - WAIT_MAX;
+}
+
+int capture_clock_release(struct capture_clock *self, struct capture_sample *samples, int count, bool force)
+{
+    if (count == 0 || samples[0].pts == CAPTURE_UNKNOWN || samples[count - 1].pts == CAPTURE_UNKNOWN)
+        return count;
+    if (!self->started)
+        return release_first(self, samples, count, force);
+    if (!may_be_delayed(self, samples))
+        return 1;
+    const int delayed = release_burst(self, samples, count);
+    if (delayed > 0)
+        return delayed;
+    const int64_t waited = llabs(samples[count - 1].arrival - samples[0].arrival);
+    const struct tail tail = measure_tail(samples, count);
+    const bool congested = tail.saturated || tail.interval < self->interval * 3 / 4 || count < WAIT_FRAMES ||
+                           tail.longest_pause > MAX(STALL, 4 * waited / count);
+    if (!force && waited < (congested ? WAIT_MAX : WAIT))
+        return 0;
+    subtract_delay(self, samples, count, waited < PREVIEW ? self->interval : MIN(self->interval, tail.interval));
+    self->distrusted_until = samples[count - 1].arrival + DISTRUST;
+    return count;
+}

@@ -1,0 +1,136 @@
+#include "video/rtsp/auth.h"
+
+#include <openssl/evp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "cli/common/cli.h"
+
+#define HASH_TEXT_BYTES (2 * EVP_MAX_MD_SIZE + 1)
+
+/* Reads NAME=VALUE or NAME="VALUE". `out` is empty if the challenge lacks it. */
+static bool field(const char *challenge, const char *name, char out[RTSP_VALUE_BYTES])
+{
+    for (const char *at = challenge; *at != '\0'; at += strspn(at, ", \"")) {
+        const size_t length = strcspn(at, "=, ");
+        const bool matches = length == strlen(name) && strncasecmp(at, name, length) == 0;
+        at += length;
+        if (*at != '=')
+            continue;
+        const bool quoted = *++at == '"';
+        char *end = out;
+        for (at += quoted; *at != '\0' && strchr(quoted ? "\"" : ", ", *at) == NULL; at++) {
+            at += quoted && *at == '\\' && at[1] != '\0';
+            *end++ = *at;
+        }
+        *end = '\0';
+        if (matches)
+            return true;
+    }
+    *out = '\0';
+    return false;
+}
+
+/* NULL unless it is a digest challenge with a supported algorithm. */
+static const EVP_MD *algorithm_of(const char *challenge)
+{
+    char name[RTSP_VALUE_BYTES];
+    if (strncasecmp(challenge, "Digest ", 7) != 0)
+        return NULL;
+    if (!field(challenge, "algorithm", name) || strncasecmp(name, "MD5", 3) == 0)
+        return EVP_md5();
+    if (strncasecmp(name, "SHA-256", 7) == 0)
+        return EVP_sha256();
+    return strncasecmp(name, "SHA-512-256", 11) == 0 ? EVP_sha512_256() : NULL;
+}
+
+bool rtsp_auth_choose(struct rtsp_auth *self, struct slice head)
+{
+    /* A server lists its digests in its order of preference. Basic reveals the password, so it is the last resort. */
+    *self->challenge = '\0';
+    self->uses = 0;
+    char offer[RTSP_VALUE_BYTES];
+    while (algorithm_of(self->challenge) == NULL && rtsp_next_value(&head, "WWW-Authenticate:", offer))
+        if (algorithm_of(offer) != NULL || strncasecmp(offer, "Basic", 5) == 0)
+            memcpy(self->challenge, offer, strlen(offer) + 1);
+    return *self->challenge != '\0';
+}
+
+/* Hashes the parts, joined by colons. `out` may be one of them. */
+#define HASH(algorithm, out, ...) hash(algorithm, (const char *const[]){__VA_ARGS__, NULL}, out)
+
+static void hash(const EVP_MD *algorithm, const char *const *parts, char out[HASH_TEXT_BYTES])
+{
+    struct bytes text = {0};
+    for (size_t i = 0; parts[i] != NULL; i++)
+        cli_must_status(bytes_printf(&text, "%s%s", i > 0 ? ":" : "", parts[i]));
+    uint8_t digest[EVP_MAX_MD_SIZE];
+    unsigned size = 0;
+    *out = '\0';
+    if (EVP_Digest(text.data, text.size, digest, &size, algorithm, NULL) == 1)
+        for (size_t i = 0; i < size; i++)
+            (void)snprintf(out + 2 * i, 3, "%02x", digest[i]);
+    bytes_free(&text);
+}
+
+static void append_quoted(struct bytes *out, const char *prefix, const char *value)
+{
+    cli_must_status(bytes_printf(out, "%s=\"", prefix));
+    for (; *value != '\0'; value++)
+        cli_must_status(bytes_printf(out, "%s%c", strchr("\"\\", *value) != NULL ? "\\" : "",
+                                     strchr("\r\n", *value) != NULL ? ' ' : *value));
+    cli_must_status(bytes_printf(out, "\""));
+}
+
+static void append_digest(struct rtsp_auth *self, const char *method, const char *url, struct bytes *out)
+{
+    const EVP_MD *algorithm = algorithm_of(self->challenge);
+    char realm[RTSP_VALUE_BYTES], nonce[RTSP_VALUE_BYTES], name[RTSP_VALUE_BYTES], value[RTSP_VALUE_BYTES];
+    char secret[HASH_TEXT_BYTES], response[HASH_TEXT_BYTES], count[9], client_nonce[17];
+    unsigned long long random = 0;
+    const ssize_t drawn = getrandom(&random, sizeof(random), 0);
+    ASSERT(drawn == sizeof(random));
+    (void)snprintf(client_nonce, sizeof(client_nonce), "%016llx", random);
+    (void)snprintf(count, sizeof(count), "%08x", ++self->uses);
+    (void)field(self->challenge, "realm", realm);
+    (void)field(self->challenge, "nonce", nonce);
+    const bool counts = field(self->challenge, "qop", value) && *value != '\0';
+    HASH(algorithm, secret, self->user, realm, self->password);
+    if (field(self->challenge, "algorithm", name) && strcasestr(name, "-sess") != NULL)
+        HASH(algorithm, secret, secret, nonce, client_nonce);
+    HASH(algorithm, response, method, url);
+    if (counts)
+        HASH(algorithm, response, secret, nonce, count, client_nonce, "auth", response);
+    else
+        HASH(algorithm, response, secret, nonce, response);
+    append_quoted(out, "Digest username", self->user);
+    append_quoted(out, ", realm", realm);
+    append_quoted(out, ", nonce", nonce);
+    append_quoted(out, ", uri", url);
+    append_quoted(out, ", response", response);
+    /* RFC 7616 has the algorithm and qop without quotes, but cameras are tested against FFmpeg, which quotes them. */
+    if (*name != '\0')
+        append_quoted(out, ", algorithm", name);
+    if (field(self->challenge, "opaque", value))
+        append_quoted(out, ", opaque", value);
+    if (counts)
+        cli_must_status(bytes_printf(out, ", qop=\"auth\", cnonce=\"%s\", nc=%s", client_nonce, count));
+}
+
+void rtsp_auth_append(struct rtsp_auth *self, const char *method, const char *url, struct bytes *out)
+{
+    if (*self->challenge == '\0' || self->user == NULL)
+        return;
+    cli_must_status(bytes_printf(out, "Authorization: "));
+    if (algorithm_of(self->challenge) != NULL) {
+        append_digest(self, method, url, out);
+    } else {
+        struct bytes pair = {0};
+        cli_must_status(bytes_printf(&pair, "%s:%s", self->user, self->password));
+        cli_must_status(bytes_printf(out, "Basic "));
+        cli_base64_encode(pair.data, pair.size, out);
+        bytes_free(&pair);
+    }
+    cli_must_status(bytes_printf(out, "\r\n"));
+}
