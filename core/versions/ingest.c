@@ -249,11 +249,12 @@ void versions_ingest_retain(struct versions *self, struct versions_retention ret
 {
     enum sluice_status status = SLUICE_OK;
     bool more = false;
+    const struct scope_rules rules = {.retention = &retention};
     retention.purged_time = 0;
     if (self->stored != NULL && self->applied == 0)
-        status = store__sweep(self->stored, &retention, self->position, true, &more);
+        status = store__sweep(self->stored, &rules, self->position, true, &more);
     else if (self->next != NULL && !self->copying)
-        status = hot_sweep(self->next, &retention, self->position, &more);
+        status = hot_sweep(self->next, &rules, self->position, &more);
     if (status != SLUICE_OK)
         LOG_DEBUG("versions", "group=%u dropping a snapshot's history waits: %s", self->group,
                   sluice_status_text(status));

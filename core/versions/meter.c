@@ -20,6 +20,7 @@
 struct tally {
     struct meter_usage usage;
     uint64_t steps;        /* that a count takes */
+    uint64_t scopes;       /* of its keys */
     uint64_t due[CUTOFFS]; /* the time for each of meter.keeps, and last for purged_time */
 };
 
@@ -41,7 +42,7 @@ struct meter {
     uint64_t retained;                  /* versions_retained when the latest scan began */
     uint64_t purged;                    /* the revision of the newest purge then */
     uint64_t keeps[VERSIONS_RULES_MAX]; /* of the rules for which the segments know their cutoffs */
-    uint32_t keep_count;
+    uint32_t keep_count, scope_count;
     uint32_t owed;                /* steps that writes have added to the scan */
     struct versions_fetch *fetch; /* what the scan waits for */
     struct segment **segments;
@@ -77,6 +78,7 @@ static void absorb(struct segment *self, struct segment *earlier)
     self->tally.usage.bytes += earlier->tally.usage.bytes;
     self->tally.usage.objects += earlier->tally.usage.objects;
     self->tally.steps += earlier->tally.steps;
+    self->tally.scopes |= earlier->tally.scopes;
     for (size_t i = 0; i < CUTOFFS; i++)
         self->tally.due[i] = MIN(self->tally.due[i], earlier->tally.due[i]);
     self->stale = self->stale || earlier->stale;
@@ -211,6 +213,7 @@ static void note(struct meter *self, const struct version *made, bool was_live)
     usage.objects -= was_live && usage.objects > 0;
     set_usage(self, segment, usage);
     segment->tally.steps++;
+    segment->tally.scopes |= scope_bit(versions_scope_of(self->versions, key));
     if (!is_live(made))
         due_by(&segment->tally, TOMBSTONES, made->time);
     for (size_t i = 0; i < self->keep_count && self->keeps[i] < made->version; i++)
@@ -288,6 +291,7 @@ static bool count(struct piece *self, const struct version *version)
     if (self->ended || self->status != SLUICE_OK)
         return false;
     self->tally.steps++;
+    self->tally.scopes |= scope_bit(versions_scope_of(self->meter->versions, key));
     self->tally.usage.bytes += bytes_of(&stored);
     if (!is_live(version))
         due_by(&self->tally, TOMBSTONES, version->time);
@@ -405,35 +409,67 @@ static enum sluice_status keep_piece(struct meter *self, const struct piece *pie
     return SLUICE_OK;
 }
 
-/* False: a rule is new, so the segments do not know when it concerns them. */
-static bool mark_due(struct meter *self, const struct versions_retention *retention)
+/* The lowest numbers of versions that the rules of these scopes keep, rising. Returns their count. */
+static uint32_t list_keeps(const struct meter *self, uint64_t scopes, uint64_t out[VERSIONS_RULES_MAX])
 {
+    uint32_t count = 0;
+    for (uint64_t last = 0; count < VERSIONS_RULES_MAX; count++) {
+        uint64_t next = UINT64_MAX;
+        for (uint64_t rest = scopes; rest != 0; rest &= rest - 1) {
+            const struct versions_retention *retention = versions_scope_rules(self->versions, scope_first(rest));
+            for (uint32_t i = 0; i < retention->rule_count; i++)
+                if (retention->rules[i].keep > last)
+                    next = MIN(next, retention->rules[i].keep);
+        }
+        if (next == UINT64_MAX)
+            break;
+        last = out[count] = next;
+    }
+    return count;
+}
+
+/* False: a rule is new, so the segments do not know when it concerns them. */
+static bool knows_rules(const struct meter *self, uint64_t scopes)
+{
+    uint64_t keeps[VERSIONS_RULES_MAX];
+    const uint32_t count = list_keeps(self, scopes, keeps);
+    uint32_t known = 0;
+    for (size_t i = 0; i < self->keep_count && known < count; i++)
+        known += keeps[known] == self->keeps[i];
+    return known == count && self->scope_count == versions_scope_count(self->versions);
+}
+
+/* A rule that did not fit in meter.keeps counts as one that keeps fewer versions, and so is due too early at worst. */
+static void mark_due(struct meter *self, uint32_t scope)
+{
+    const struct versions_retention *retention = versions_scope_rules(self->versions, scope);
     uint64_t reached[CUTOFFS] = {[TOMBSTONES] = retention->purged_time};
-    size_t known = 0;
-    for (size_t i = 0; i < self->keep_count && known < retention->rule_count; i++)
-        if (retention->rules[known].keep == self->keeps[i])
-            reached[i] = retention->rules[known++].time;
+    for (size_t rule = 0, i = 0; rule < retention->rule_count; rule++) {
+        while (i + 1 < self->keep_count && self->keeps[i + 1] <= retention->rules[rule].keep)
+            i++;
+        reached[i] = retention->rules[rule].time;
+    }
     for (size_t at = 0; at < self->count; at++)
-        for (size_t i = 0; i < CUTOFFS; i++)
+        for (size_t i = 0; (self->segments[at]->tally.scopes & scope_bit(scope)) != 0 && i < CUTOFFS; i++)
             if (self->segments[at]->tally.due[i] <= reached[i])
                 self->segments[at]->stale = true;
-    return known == retention->rule_count;
 }
 
 static void begin_scan(struct meter *self)
 {
-    const struct versions_retention *retention = &self->versions->retention;
+    const uint64_t scopes = versions_scopes_under(self->versions, (struct slice){self->prefix, self->prefix_size});
     const struct floor *floor = floors_newest(self->versions);
     const uint64_t purged = floor == NULL ? 0 : floor->mark.revision;
-    if (self->doubted || purged != self->purged || !mark_due(self, retention)) {
+    if (self->doubted || purged != self->purged || !knows_rules(self, scopes)) {
         while (self->count > 1)
             join_pairs(self);
         self->segments[0]->stale = true;
         self->segment_steps = SEGMENT_STEPS_MIN;
-        self->keep_count = retention->rule_count;
-        for (size_t i = 0; i < self->keep_count; i++)
-            self->keeps[i] = retention->rules[i].keep;
+        self->keep_count = list_keeps(self, scopes, self->keeps);
+        self->scope_count = versions_scope_count(self->versions);
     }
+    for (uint64_t rest = scopes; rest != 0; rest &= rest - 1)
+        mark_due(self, scope_first(rest));
     self->doubted = false;
     self->purged = purged;
     self->retained = versions_retained(self->versions);

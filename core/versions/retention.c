@@ -5,22 +5,11 @@
 
 #include <string.h>
 
-#include "core/base/panic.h"
 #include "core/versions/versions__.h"
 
 void versions_retain(struct versions *self, const struct versions_retention *retention)
 {
-    ASSERT(retention->rule_count <= VERSIONS_RULES_MAX && retention->hold_count <= VERSIONS_HOLDS_MAX);
-    self->whole_from = 1;
-    /* Where the log can't be read there, whoever wants to resume from before must begin anew. */
-    if (retention->rule_count > 0 &&
-        versions_revision_after(self, retention__time(retention), &self->whole_from) != SLUICE_OK)
-        self->whole_from = self->applied + 1;
-    self->retention = *retention;
-    self->retained++;
-    self->view.aside = retention->rule_count > 0 || self->floors.newest != NULL;
-    self->sweep_wanted = true;
-    self->hot.jumps = self->hot.jumps || retention->purged_time > 0;
+    versions_scope_retain(self, 0, retention);
 }
 
 void versions_set_ahead(struct versions *self, const struct versions_ahead *ahead)
@@ -64,12 +53,14 @@ uint64_t versions_whole_from(const struct versions *self)
 
 uint64_t versions_whole_after(const struct versions *self)
 {
-    return self->whole_from <= 1 ? 0 : retention__time(&self->retention);
+    return versions_cutoffs(self, UINT64_MAX).whole_after;
 }
 
 bool versions__purged(const struct versions *self, const struct version *version)
 {
-    return (version->flags & VERSION_TOMBSTONE) && retention__purges(&self->retention, version->time, version->flags);
+    return (version->flags & VERSION_TOMBSTONE) &&
+           retention__purges(versions__rules(self, (struct slice){version->key, version->key_size}), version->time,
+                             version->flags);
 }
 
 enum sluice_status versions_latest(struct versions *self, struct slice key, bool with_value, struct version *out)
@@ -105,7 +96,7 @@ enum sluice_status retention__first_kept(const struct versions_retention *self, 
 
 static bool drops_nothing(const struct versions *self)
 {
-    return self->retention.rule_count == 0 && self->floors.newest == NULL;
+    return self->scopes.cutoff == 0 && self->floors.newest == NULL;
 }
 
 struct object {
@@ -131,7 +122,7 @@ static enum sluice_status first_kept(struct versions *self, struct slice key, ui
 {
     struct object object = {self, key};
     const struct floor *floor = floors_find(self, key);
-    enum sluice_status status = retention__first_kept(&self->retention, newest_at, &object, first);
+    enum sluice_status status = retention__first_kept(versions__rules(self, key), newest_at, &object, first);
     if (floor != NULL && floor->mark.number > *first)
         *first = floor->mark.number;
     return status;
@@ -142,9 +133,14 @@ static uint64_t later(uint64_t time, uint64_t span)
     return time > UINT64_MAX - span ? UINT64_MAX : time + span;
 }
 
+static uint64_t purged_until(const struct versions_retention *retention)
+{
+    return retention->purged_time == 0 ? 0 : later(retention->purged_time, retention->ahead);
+}
+
 uint64_t versions__purged_until(const struct versions *self)
 {
-    return self->retention.purged_time == 0 ? 0 : later(self->retention.purged_time, self->retention.ahead);
+    return purged_until(&self->retention);
 }
 
 /* Where a tombstone went, numbers go on from a higher one: the first that is there from `*first` on. */
@@ -226,7 +222,7 @@ static enum sluice_status check_kept(struct versions *self, struct slice key, co
 {
     uint64_t first;
     *kept = true;
-    if (version->time > retention__time(&self->retention))
+    if (version->time > retention__time(versions__rules(self, key)))
         return SLUICE_OK;
     enum sluice_status status = first_kept(self, key, &first);
     if (status == SLUICE_OK && version->version < first)
@@ -238,7 +234,7 @@ static enum sluice_status check_kept(struct versions *self, struct slice key, co
  * it only seemed kept, because a sweep has just deleted it together with the tombstone that says otherwise. */
 static enum sluice_status give_kept(struct versions *self, struct slice key, bool with_value, struct version *version)
 {
-    if (!with_value && (self->stored == NULL || version->time > self->retention.purged_time))
+    if (!with_value && (self->stored == NULL || version->time > versions__rules(self, key)->purged_time))
         return SLUICE_OK;
     uint64_t number = version->version;
     version_release(version);
@@ -252,7 +248,7 @@ static enum sluice_status missing_number(struct versions *self, struct slice key
     struct version latest;
     enum sluice_status status = versions_latest(self, key, false, &latest);
     if (status == SLUICE_NOT_FOUND)
-        return number > 0 && number <= self->retention.purged_version ? SLUICE_GONE : SLUICE_NOT_FOUND;
+        return number > 0 && number <= versions__rules(self, key)->purged_version ? SLUICE_GONE : SLUICE_NOT_FOUND;
     if (status != SLUICE_OK)
         return status;
     status = number > 0 && number <= latest.version ? SLUICE_GONE : SLUICE_NOT_FOUND;
@@ -277,7 +273,7 @@ static enum sluice_status give_held(struct versions *self, struct slice key, enu
 enum sluice_status versions_by_version(struct versions *self, struct slice key, uint64_t version, bool with_value,
                                        struct version *out)
 {
-    bool kept = false, rules = self->retention.rule_count > 0;
+    bool kept = false, rules = versions__rules(self, key)->rule_count > 0;
     const struct floor *floor = floors_find(self, key);
     if (floor != NULL && version > 0 && version < floor->mark.number) {
         if (floor->mark.spares_held == 0)
@@ -302,6 +298,11 @@ enum sluice_status versions_by_version(struct versions *self, struct slice key, 
     return status != SLUICE_OK ? status : missing_number(self, key, version);
 }
 
+static bool is_old(const struct versions *self, struct slice key, uint64_t time)
+{
+    return versions__old(self, time) && time < retention__time(versions__rules(self, key));
+}
+
 static bool is_hold(const struct versions_retention *retention, uint64_t time)
 {
     return retention__holds_between(retention, time, time + 1);
@@ -312,11 +313,11 @@ static enum sluice_status missing_time(struct versions *self, struct slice key, 
 {
     struct version version;
     uint64_t first;
-    if (!versions__old(self, time) || is_hold(&self->retention, time))
+    if (!is_old(self, key, time) || is_hold(&self->retention, time))
         return SLUICE_NOT_FOUND;
     enum sluice_status status = versions_latest(self, key, false, &version);
     if (status == SLUICE_NOT_FOUND)
-        return time < self->retention.purged_time ? SLUICE_GONE : SLUICE_NOT_FOUND;
+        return time < versions__rules(self, key)->purged_time ? SLUICE_GONE : SLUICE_NOT_FOUND;
     if (status != SLUICE_OK)
         return status;
     version_release(&version);
@@ -344,7 +345,7 @@ enum sluice_status versions_by_time(struct versions *self, struct slice key, uin
         return give_held(self, key, versions__by_time(self, key, time, false, out), with_value, out);
     if (floor != NULL)
         return versions__below_floor(self, floor, time);
-    if (!versions__old(self, time)) {
+    if (!is_old(self, key, time)) {
         /* What was the newest at a time after all rules' is kept, unless it was a tombstone. */
         enum sluice_status status = versions__by_time(self, key, time, with_value, out);
         if (status != SLUICE_OK || !versions__purged(self, out))
@@ -368,16 +369,29 @@ enum sluice_status versions_by_time(struct versions *self, struct slice key, uin
 
 /* An object that has gone altogether is not met by a list: so the list must know that there may have been some. Where a
  * rule keeps one version, hardly anything of before it is whole. */
-enum sluice_status versions__list_check(const struct versions *self, const struct versions_range *range)
+static bool list_is_gone(const struct versions_retention *retention, const struct versions_range *range, bool nested)
 {
-    const struct versions_retention *retention = &self->retention;
     uint64_t at = range->at;
     if (range->by_object_time)
-        return at < versions__purged_until(self) || range->known < retention->purged_time ? SLUICE_GONE : SLUICE_OK;
-    if (!versions__old(self, at) || is_hold(retention, at))
-        return SLUICE_OK;
-    bool gone = at < retention->purged_time || (retention->rules[0].keep == 1 && at < retention->rules[0].time);
-    return gone ? SLUICE_GONE : SLUICE_OK;
+        return at < purged_until(retention) || range->known < retention->purged_time;
+    if (at >= retention__time(retention) || is_hold(retention, at))
+        return false;
+    return at < retention->purged_time || (!nested && retention->rules[0].keep == 1 && at < retention->rules[0].time);
+}
+
+/* A nested scope may be a small part of the list, so its keys decide one by one as long as none has vanished. */
+enum sluice_status versions__list_check(const struct versions *self, const struct versions_range *range)
+{
+    for (uint64_t rest = versions_scopes_under(self, range->prefix); rest != 0; rest &= rest - 1) {
+        const struct slice folder = versions_scope_folder(self, scope_first(rest));
+        const bool nested = folder.size > range->prefix.size;
+        const size_t common = range->after.size < folder.size ? range->after.size : folder.size;
+        if (nested && common > 0 && memcmp(range->after.data, folder.data, common) > 0)
+            continue;
+        if (list_is_gone(versions_scope_rules(self, scope_first(rest)), range, nested))
+            return SLUICE_GONE;
+    }
+    return SLUICE_OK;
 }
 
 /* GONE: the span names a number or a time to begin at, and something from there on may be missing: what was there then
@@ -394,7 +408,7 @@ static enum sluice_status begins_kept(struct versions *self, struct slice key, c
         return SLUICE_GONE;
     if (from > 1 && from <= latest)
         status = versions__by_version(self, key, from, false, &version);
-    else if (span->time_from > 0 && versions__old(self, span->time_from))
+    else if (span->time_from > 0 && is_old(self, key, span->time_from))
         status = versions__by_time(self, key, span->time_from, false, &version);
     else
         return SLUICE_OK;
@@ -413,7 +427,7 @@ enum sluice_status versions_history(struct versions *self, struct slice key, con
     struct versions_span span = *asked;
     struct version version;
     uint64_t first = 1;
-    if (self->retention.rule_count == 0 && floors_find(self, key) == NULL)
+    if (versions__rules(self, key)->rule_count == 0 && floors_find(self, key) == NULL)
         return versions__history(self, key, &span, visit, arg);
     enum sluice_status status = versions_latest(self, key, false, &version);
     if (status != SLUICE_OK)
@@ -469,6 +483,23 @@ enum sluice_status versions_count(struct versions *self, struct slice prefix, ui
     return status;
 }
 
+/* The scopes that have rules get a pass each, one after another. False: no pass is due. */
+static bool choose_scope(struct versions *self)
+{
+    struct versions__scopes *scopes = &self->scopes;
+    if (scopes->unswept == 0 && self->sweep_wanted && scopes->cutoff != 0) {
+        self->sweep_wanted = false;
+        for (uint32_t scope = 0; scope <= scopes->count; scope++)
+            if (versions_scope_rules(self, scope)->rule_count > 0)
+                scopes->unswept |= scope_bit(scope);
+    }
+    if (scopes->unswept == 0)
+        return false;
+    scopes->swept = scope_first(scopes->unswept);
+    scopes->unswept &= scopes->unswept - 1;
+    return true;
+}
+
 enum sluice_status versions_sweep(struct versions *self, bool *more)
 {
     uint64_t upto = versions_gaps(self);
@@ -483,20 +514,19 @@ enum sluice_status versions_sweep(struct versions *self, bool *more)
     enum sluice_status status = floors__sweep(self, more);
     if (status != SLUICE_OK)
         return status;
-    if (!self->sweeping) {
-        if (!self->sweep_wanted || (self->retention.rule_count == 0 && self->whole_from <= 1))
-            return SLUICE_OK;
-        self->sweep_wanted = false;
-    }
-    struct versions_retention retention = self->retention;
+    if (!self->sweeping && !choose_scope(self))
+        return SLUICE_OK;
+    const struct versions__scopes *scopes = &self->scopes;
+    struct versions_retention retention = *versions_scope_rules(self, scopes->swept);
+    const struct scope_rules rules = {&retention, {scopes->folders.data, scopes->folders.size}, scopes->swept};
     if (self->keeps_tombstones)
         retention.purged_time = 0;
-    status = self->stored != NULL ? store__sweep(self->stored, &retention, upto, !self->sweeping, &self->sweeping)
-                                  : hot_sweep(&self->hot, &retention, upto, &self->sweeping);
+    status = self->stored != NULL ? store__sweep(self->stored, &rules, upto, !self->sweeping, &self->sweeping)
+                                  : hot_sweep(&self->hot, &rules, upto, &self->sweeping);
     if (self->stored == NULL && status == SLUICE_OK)
         status = hot_settle(&self->hot, upto, HOT_SWEEP_VERSIONS);
     if (status != SLUICE_OK || (self->stored == NULL && self->hot.first <= upto))
         self->sweep_wanted = true;
-    *more = *more || self->sweeping || self->sweep_wanted;
+    *more = *more || self->sweeping || self->sweep_wanted || scopes->unswept != 0;
     return status;
 }

@@ -32,6 +32,13 @@ struct schedule_bucket {
     } * slots;
 };
 
+struct schedule_scopes {
+    struct schedule *of[SCOPES_MAX]; /* from scope 1 on; NULL: it has had no pass */
+    uint32_t selected;
+    size_t size;
+    char folders[];
+};
+
 struct schedule_due schedule_due_at(enum schedule_cutoff cutoff, uint64_t value)
 {
     struct schedule_due due;
@@ -218,7 +225,7 @@ static void update(struct schedule *self, struct slice key, const struct schedul
         drop(self, bucket, at);
 }
 
-bool schedule_release(struct schedule *self, int64_t *steps)
+static bool release_table(struct schedule *self, int64_t *steps)
 {
     while (self->bucket_count > 0) {
         if (*steps <= 0)
@@ -230,6 +237,20 @@ bool schedule_release(struct schedule *self, int64_t *steps)
         free(bucket->slots);
     }
     free(self->buckets);
+    return true;
+}
+
+bool schedule_release(struct schedule *self, int64_t *steps)
+{
+    for (uint32_t scope = 1; self->scopes != NULL && scope < SCOPES_MAX; scope++) {
+        if (self->scopes->of[scope] != NULL && !release_table(self->scopes->of[scope], steps))
+            return false;
+        free(self->scopes->of[scope]);
+        self->scopes->of[scope] = NULL;
+    }
+    if (!release_table(self, steps))
+        return false;
+    free(self->scopes);
     *self = (struct schedule){0};
     return true;
 }
@@ -240,11 +261,88 @@ void schedule_deinit(struct schedule *self)
     (void)schedule_release(self, &steps);
 }
 
+/* ---- Scopes ---- */
+
+static uint32_t scope_of(const struct schedule *self, struct slice key)
+{
+    return self->scopes == NULL ? 0 : scopes_find((struct slice){self->scopes->folders, self->scopes->size}, key);
+}
+
+static bool has_folders(const struct schedule *self, struct slice folders)
+{
+    if (self->scopes == NULL)
+        return folders.size == 0;
+    return self->scopes->size == folders.size && memcmp(self->scopes->folders, folders.data, folders.size) == 0;
+}
+
+/* A new scope takes keys from another, so all schedules start again. None ever has a key of another scope. */
+struct schedule *schedule_select(struct schedule *self, const struct scope_rules *rules, size_t *scanned)
+{
+    if (!has_folders(self, rules->folders)) {
+        schedule_deinit(self);
+        *scanned = 0;
+    }
+    if (rules->folders.size == 0)
+        return self;
+    if (self->scopes == NULL) {
+        self->scopes = calloc(1, sizeof(*self->scopes) + rules->folders.size);
+        if (self->scopes == NULL)
+            return NULL;
+        self->scopes->size = rules->folders.size;
+        memcpy(self->scopes->folders, rules->folders.data, rules->folders.size);
+    }
+    if (self->scopes->selected != rules->scope)
+        *scanned = 0;
+    self->scopes->selected = rules->scope;
+    if (rules->scope == 0)
+        return self;
+    struct schedule **own = &self->scopes->of[rules->scope];
+    if (*own == NULL && (*own = malloc(sizeof(**own))) != NULL)
+        **own = (struct schedule){.scopes = self->scopes, .scope = rules->scope};
+    return *own;
+}
+
+bool schedule_knows(const struct schedule *self, const struct scope_rules *rules)
+{
+    if (!has_folders(self, rules->folders))
+        return false;
+    const struct schedule *own = self->scopes == NULL || rules->scope == 0 ? self : self->scopes->of[rules->scope];
+    return own != NULL && memcmp(&own->retention, rules->retention, sizeof(own->retention)) == 0;
+}
+
+uint64_t schedule_bytes(const struct schedule *self)
+{
+    uint64_t bytes = self->bytes;
+    for (uint32_t scope = 1; self->scopes != NULL && scope < SCOPES_MAX; scope++)
+        bytes += self->scopes->of[scope] == NULL ? 0 : self->scopes->of[scope]->bytes;
+    return bytes;
+}
+
+struct slice schedule_folder(const struct schedule *self)
+{
+    const char *folder = self->scopes == NULL || self->scope == 0 ? "" : self->scopes->folders;
+    for (uint32_t scope = 1; scope < self->scope; scope++)
+        folder += strlen(folder) + 1;
+    return (struct slice){folder, strlen(folder)};
+}
+
+enum schedule_place schedule_place(const struct schedule *self, struct slice key)
+{
+    if (scope_of(self, key) == self->scope)
+        return SCHEDULE_INSIDE;
+    const struct slice folder = schedule_folder(self);
+    return key.size >= folder.size && memcmp(key.data, folder.data, folder.size) == 0 ? SCHEDULE_NESTED
+                                                                                      : SCHEDULE_OUTSIDE;
+}
+
 /* ---- When a key is due ---- */
 
 bool schedule_note(struct schedule *self, struct slice key, uint64_t number, uint64_t time, uint32_t flags)
 {
-    if (!self->active)
+    const uint32_t scope = scope_of(self, key);
+    if (scope != 0)
+        self = self->scopes->of[scope];
+    if (self == NULL || !self->active)
         return true;
     struct schedule_due due = never();
     if (self->age.keep != 0 && (number > 1 || (flags & VERSION_TOMBSTONE) != 0))

@@ -9,7 +9,7 @@
 #ifndef VERSIONS_SCHEDULE_H
 #define VERSIONS_SCHEDULE_H
 
-#include "core/versions/versions.h"
+#include "core/versions/scopes.h"
 
 #define SCHEDULE_BYTES_MIN (64U << 10)
 
@@ -40,11 +40,28 @@ struct schedule {
     bool active, running;
     bool scanning;   /* this pass visits all keys */
     uint64_t visits; /* of keys, in all passes */
+    /* Each scope has a schedule, and that of scope 0 owns the others. */
+    struct schedule_scopes *scopes; /* NULL: there is only scope 0 */
+    uint32_t scope;
 };
 
 /* Frees about `*steps` keys. True: all are freed, and the schedule is as new. */
 bool schedule_release(struct schedule *self, int64_t *steps);
 void schedule_deinit(struct schedule *self);
+
+/* The schedule on which to take a step with these rules. `self` is that of scope 0, as in schedule_note and
+ * schedule_release. Sets `*scanned` to 0 if the last step was another schedule's. NULL: no memory. */
+struct schedule *schedule_select(struct schedule *self, const struct scope_rules *rules, size_t *scanned);
+/* Did the last step of that scope have the same rules? */
+bool schedule_knows(const struct schedule *self, const struct scope_rules *rules);
+/* The memory of all scopes' schedules. */
+uint64_t schedule_bytes(const struct schedule *self);
+
+/* Where a key is in relation to the schedule's scope. A scan skips the keys of other scopes. */
+enum schedule_place { SCHEDULE_INSIDE, SCHEDULE_NESTED, SCHEDULE_OUTSIDE };
+enum schedule_place schedule_place(const struct schedule *self, struct slice key);
+/* Where a scan begins. */
+struct slice schedule_folder(const struct schedule *self);
 
 /* Call it for every version that sweeps can see from now on. True: the key's later versions need no call until it has
  * been visited. */

@@ -30,7 +30,7 @@ void survivors_keep_tombstones(struct versions *self, bool keep)
 
 bool survivors_needed(const struct versions *self)
 {
-    return self->retention.purged_time != 0;
+    return versions_cutoffs(self, UINT64_MAX).purged_time != 0;
 }
 
 struct listing {
@@ -38,13 +38,43 @@ struct listing {
     uint64_t cutoff;
     uint32_t left;
     struct survivors_key *last;
+    struct survivors_key end; /* of the page, at the latest; empty: none */
     struct bytes keys;
     enum sluice_status status;
 };
 
+/* A page has one cutoff, so it ends where another scope begins. A scope's keys lie between its folder and that folder
+ * with the byte 0xff, neither of which is a key. Returns the scope of the keys that follow `after`. */
+static uint32_t bound_page(const struct versions *self, struct slice after, struct survivors_key *end)
+{
+    uint32_t found = 0;
+    for (uint32_t scope = 1; scope < versions_scope_count(self); scope++) {
+        const struct slice folder = versions_scope_folder(self, scope);
+        struct survivors_key bound;
+        set_key(&bound, folder);
+        if (compare(after, folder) >= 0) {
+            bound.data[bound.size++] = '\xff';
+            if (compare(after, slice_of(&bound)) >= 0)
+                continue;
+            if (folder.size > versions_scope_folder(self, found).size)
+                found = scope;
+        }
+        if (end->size == 0 || compare(slice_of(&bound), slice_of(end)) < 0)
+            set_key(end, slice_of(&bound));
+    }
+    return found;
+}
+
+static bool is_beyond(const struct listing *self, struct slice key)
+{
+    return self->end.size > 0 && compare(key, slice_of(&self->end)) > 0;
+}
+
 static bool pass(void *arg, struct slice key)
 {
     struct listing *self = arg;
+    if (is_beyond(self, key))
+        return false;
     set_key(self->last, key);
     return self->status == SLUICE_OK && --self->left > 0;
 }
@@ -69,6 +99,8 @@ static bool visit(void *arg, const struct version *latest)
 {
     struct listing *self = arg;
     const uint16_t size = (uint16_t)latest->key_size;
+    if (is_beyond(self, (struct slice){latest->key, size}))
+        return false;
     if (survives(self, latest) && (self->status = bytes_append(&self->keys, &size, sizeof(size))) == SLUICE_OK)
         self->status = bytes_append(&self->keys, latest->key, size);
     return pass(self, (struct slice){latest->key, size});
@@ -77,19 +109,21 @@ static bool visit(void *arg, const struct version *latest)
 enum sluice_status survivors_list(struct versions *self, const struct survivors_key *after, uint64_t restored,
                                   uint32_t keys_max, struct bytes *page, struct survivors_key *last)
 {
+    struct listing listing = {.versions = self, .left = keys_max, .last = last};
+    const struct versions_retention *retention =
+        versions_scope_rules(self, bound_page(self, slice_of(after), &listing.end));
     /* Tombstones go only under a rule that keeps one version, and that is the first rule. */
-    struct listing listing = {
-        .versions = self, .cutoff = self->retention.rules[0].time, .left = keys_max, .last = last};
+    listing.cutoff = retention->purged_time == 0 ? 0 : retention->rules[0].time;
     const struct versions_range range = {
         .after = slice_of(after), .at = UINT64_MAX, .tombstones = true, .skipped = pass};
-    enum sluice_status status = versions_list(self, &range, visit, &listing);
+    enum sluice_status status = listing.cutoff == 0 ? SLUICE_OK : versions_list(self, &range, visit, &listing);
     if (status == SLUICE_OK)
         status = listing.status;
     if (listing.left > 0)
-        last->size = 0;
+        set_key(last, slice_of(&listing.end));
     const struct survivors_head head = {.cutoff = listing.cutoff,
                                         .applied = self->applied,
-                                        .safe_time = self->retention.purged_time,
+                                        .safe_time = versions_cutoffs(self, UINT64_MAX).purged_time,
                                         .safe_revision = restored,
                                         .after_size = after->size,
                                         .last_size = last->size};
@@ -241,8 +275,10 @@ enum sluice_status survivors_take(struct versions *self, uint64_t token, struct 
     if (state->token != token || compare(page.after, slice_of(&state->place)) > 0 ||
         (self->stored == NULL && (self->next == NULL || self->copying)))
         return SLUICE_CONFLICT;
-    enum sluice_status status =
-        self->stored == NULL ? compare_in_memory(self, &page, keys_max) : compare_in_store(self, &page, keys_max);
+    enum sluice_status status = SLUICE_OK;
+    if (page.head.cutoff != 0)
+        status =
+            self->stored == NULL ? compare_in_memory(self, &page, keys_max) : compare_in_store(self, &page, keys_max);
     if (status == SLUICE_OK && compare(page.last, slice_of(&state->place)) > 0)
         set_key(&state->place, page.last);
     state->complete = status == SLUICE_OK && page.last.size == 0;

@@ -79,6 +79,7 @@ void versions_destroy(struct versions *self)
     floors_clear(self);
     facts_discard_all(&self->facts, self->trash);
     hot_discard(&self->hot, self->trash);
+    versions_scopes_clear(self);
     free(self->ties);
     free(self);
 }

@@ -8,6 +8,7 @@
 #include "core/versions/facts.h"
 #include "core/versions/floors.h"
 #include "core/versions/hot/hot.h"
+#include "core/versions/scopes.h"
 #include "core/versions/survivors.h"
 #include "core/versions/versions.h"
 
@@ -46,6 +47,16 @@ struct versions__survivors {
     struct bytes stale;         /* with a store: see store__stale_add */
 };
 
+struct versions__scopes {
+    struct versions__scope *items; /* from scope 1 on */
+    uint32_t count;
+    struct bytes folders; /* see scopes_find */
+    uint64_t whole_from;  /* of scope 0 */
+    uint64_t cutoff;      /* the latest of all rules; 0: there is none */
+    uint32_t swept;       /* the scope of the latest pass */
+    uint64_t unswept;     /* the scopes whose passes follow it */
+};
+
 struct versions {
     struct versions__survivors survivors;
     bool keeps_tombstones; /* see survivors_keep_tombstones */
@@ -77,8 +88,9 @@ struct versions {
     uint64_t compacted; /* so far by this process */
     struct versions__built built[VERSIONS_BUILT_SLOTS];
     uint64_t built_bytes;
-    uint64_t damaged; /* see versions_damaged */
-    struct versions_retention retention;
+    uint64_t damaged;                    /* see versions_damaged */
+    struct versions_retention retention; /* of scope 0; a key has versions__rules */
+    struct versions__scopes scopes;
     struct versions_ahead ahead;
     uint64_t retained;   /* how often it was said */
     uint64_t whole_from; /* from this revision on nothing has gone */
@@ -130,10 +142,14 @@ enum sluice_status versions__kept_from(struct versions *self, struct slice key, 
                                        uint64_t *gone_until) SLUICE_MUST_CHECK;
 /* An object time up to which objects may have been there of which nothing is left. */
 uint64_t versions__purged_until(const struct versions *self);
-/* May what was there at this time have gone? */
+static inline const struct versions_retention *versions__rules(const struct versions *self, struct slice key)
+{
+    return self->scopes.count == 0 ? &self->retention : versions_scope_rules(self, versions_scope_of(self, key));
+}
+/* May what was there at this time have gone, in any scope? */
 static inline bool versions__old(const struct versions *self, uint64_t time)
 {
-    return self->retention.rule_count > 0 && time < self->retention.rules[self->retention.rule_count - 1].time;
+    return time < self->scopes.cutoff;
 }
 /* The key's floor, if it was purged after this time; else NULL. */
 static inline const struct floor *versions__floor_after(const struct versions *self, struct slice key, uint64_t time)

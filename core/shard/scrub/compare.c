@@ -107,7 +107,7 @@ static void diverges(struct scrub *self, struct slice key, const struct verify_r
 {
     struct scrub__visit *visit = &self->visit;
     const bool renumbered = peers_without(self, row, VERIFY_DETAIL_BITS) == 0;
-    const bool maybe_deleted = verify_may_be_deleted(visit->replica->versions, row);
+    const bool maybe_deleted = verify_may_be_deleted(visit->replica->versions, key, row);
     const bool in_majority =
         paxos_mask_count(visit->peers & ~lacking) + 1 >= quorum_size(paxos_mask_count(visit->voters));
     /* Even a majority can have missed a delete, and must not overrule the replica that has applied it. */

@@ -4,6 +4,7 @@
 
 #include "core/versions/cold/cold.h"
 #include "core/versions/dedup.h"
+#include "core/versions/scopes.h"
 #include "core/versions/versions.h"
 
 /* How far the index thread may be behind before versions_apply waits. */
@@ -50,8 +51,8 @@ enum sluice_status store__stale_add(struct bytes *stale, struct slice key, uint6
 enum sluice_status store__compact(struct store_group *group, uint64_t upto, uint64_t gaps) SLUICE_MUST_CHECK;
 /* Has the index thread drop a piece of what retention does not keep, of revisions up to `upto`; `restart`: from the
  * first object on. `*more`: that is under way, or there is more. */
-enum sluice_status store__sweep(struct store_group *group, const struct versions_retention *retention, uint64_t upto,
-                                bool restart, bool *more) SLUICE_MUST_CHECK;
+enum sluice_status store__sweep(struct store_group *group, const struct scope_rules *rules, uint64_t upto, bool restart,
+                                bool *more) SLUICE_MUST_CHECK;
 /* Has the index thread drop a piece of the key's versions below `floor`. `*begun` is false at the first call for a
  * floor, and true until all have gone. */
 enum sluice_status store__sweep_floor(struct store_group *group, struct slice key, uint64_t floor, uint64_t upto,

@@ -82,7 +82,13 @@ struct item_sweep {
     struct versions_retention retention;
     uint64_t floor; /* not 0: the versions of `key` below this number go, and nothing else */
     struct hot_place key;
+    uint32_t scope, folders_size; /* the folders follow */
 };
+
+static inline struct scope_rules store__sweep_rules(const struct item_sweep *sweep)
+{
+    return (struct scope_rules){&sweep->retention, {sweep + 1, sweep->folders_size}, sweep->scope};
+}
 
 /* One version of an item's entry: its record is complete but for the checksum. */
 struct item_made {

@@ -192,8 +192,8 @@ static void close_group(struct store *self, struct store_group *group)
 static void sweep(struct store *self, const struct store_item *item)
 {
     const struct item_sweep *asked = (const struct item_sweep *)(const void *)item->made;
-    if (asked->floor != 0 ||
-        memcmp(&asked->retention, &item->group->schedule.retention, sizeof(asked->retention)) != 0 ||
+    const struct scope_rules rules = store__sweep_rules(asked);
+    if (asked->floor != 0 || !schedule_knows(&item->group->schedule, &rules) ||
         item->group->oldest_time <= MAX(retention__time(&asked->retention), asked->retention.purged_time))
         store__window_write(self, item->group);
     if (!store__failed(self))

@@ -28,16 +28,18 @@
 #define PAUSE_NS_MAX      (3 * NS_PER_S) /* less than blocks wait for their rewrite */
 #define RECLAIM_BYTES_MIN (64u << 20)    /* dropped: then the space is asked back */
 
-static enum sluice_status queue_sweep(struct store_group *group, const struct item_sweep *sweep, uint64_t upto,
-                                      atomic_int *state)
+static enum sluice_status queue_sweep(struct store_group *group, const struct item_sweep *sweep, const void *folders,
+                                      uint64_t upto, atomic_int *state)
 {
-    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(*sweep));
+    struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(*sweep) + sweep->folders_size);
     if (item == NULL)
         return SLUICE_MEMORY;
     item->type = ITEM_SWEEP;
     item->group = group;
     item->upto = upto;
     memcpy(item->made, sweep, sizeof(*sweep));
+    if (folders != NULL)
+        memcpy((uint8_t *)item->made + sizeof(*sweep), folders, sweep->folders_size);
     int before = atomic_exchange(state, SWEEP_RUNS);
     if (store__queue_now(group->store, item))
         return SLUICE_OK;
@@ -46,8 +48,8 @@ static enum sluice_status queue_sweep(struct store_group *group, const struct it
     return SLUICE_BUSY;
 }
 
-enum sluice_status store__sweep(struct store_group *group, const struct versions_retention *retention, uint64_t upto,
-                                bool restart, bool *more)
+enum sluice_status store__sweep(struct store_group *group, const struct scope_rules *rules, uint64_t upto, bool restart,
+                                bool *more)
 {
     int state = atomic_load(&group->sweep);
     *more = state == SWEEP_RUNS;
@@ -58,8 +60,9 @@ enum sluice_status store__sweep(struct store_group *group, const struct versions
         *more = true;
         return SLUICE_OK;
     }
-    const struct item_sweep sweep = {.retention = *retention};
-    enum sluice_status status = queue_sweep(group, &sweep, upto, &group->sweep);
+    const struct item_sweep sweep = {
+        .retention = *rules->retention, .scope = rules->scope, .folders_size = (uint32_t)rules->folders.size};
+    enum sluice_status status = queue_sweep(group, &sweep, rules->folders.data, upto, &group->sweep);
     *more = status != SLUICE_MEMORY;
     return status;
 }
@@ -76,7 +79,7 @@ enum sluice_status store__sweep_floor(struct store_group *group, struct slice ke
     }
     struct item_sweep sweep = {.floor = floor, .key.size = key.size};
     memcpy(sweep.key.key, key.data, key.size);
-    enum sluice_status status = queue_sweep(group, &sweep, upto, &group->floor_sweep);
+    enum sluice_status status = queue_sweep(group, &sweep, NULL, upto, &group->floor_sweep);
     *begun = *begun || status == SLUICE_OK;
     return status;
 }
@@ -412,15 +415,18 @@ static bool sweep_due(struct sweep *self, struct schedule *schedule)
 static bool sweep_all(struct sweep *self, struct schedule *schedule, struct hot_place *place)
 {
     struct slice key = {place->key, place->size}; /* empty: before all */
-    cursor_seek(&self->cursor, key, UINT64_MAX);
+    cursor_seek(&self->cursor, key.size == 0 ? schedule_folder(schedule) : key, UINT64_MAX);
     for (uint32_t steps = 0; self->cursor.valid; steps++) {
         memcpy(place->key, self->cursor.key.data, self->cursor.key.size);
         key.size = place->size = self->cursor.key.size;
         if (steps >= SWEEP_OBJECTS * VISIT_STEPS || has_failed(self))
             return false;
-        if (pass_by(self, schedule, key))
+        const enum schedule_place where = schedule_place(schedule, key);
+        if (where == SCHEDULE_OUTSIDE)
+            break;
+        if (where == SCHEDULE_INSIDE && pass_by(self, schedule, key))
             continue;
-        if (!visit_key(self, schedule, key))
+        if (where == SCHEDULE_INSIDE && !visit_key(self, schedule, key))
             return false;
         steps += VISIT_STEPS;
         cursor_seek_past(&self->cursor, key);
@@ -433,12 +439,13 @@ static bool sweep_all(struct sweep *self, struct schedule *schedule, struct hot_
     return true;
 }
 
-/* Returns the size of the other groups' schedules. */
+/* Returns the size of all schedules. */
 static uint64_t account_schedule(struct store_group *group)
 {
     const uint64_t before = group->schedule_bytes;
-    group->schedule_bytes = group->schedule.bytes;
-    return atomic_fetch_add(&group->store->schedule_bytes, group->schedule_bytes - before) - before;
+    group->schedule_bytes = schedule_bytes(&group->schedule);
+    return atomic_fetch_add(&group->store->schedule_bytes, group->schedule_bytes - before) - before +
+           group->schedule_bytes;
 }
 
 void store__forget_schedule(struct store_group *group)
@@ -464,10 +471,9 @@ static void end_pass(struct store_group *group)
 }
 
 /* True: there is more. A schedule may take half of the memory that the others leave. */
-static bool sweep_piece(struct sweep *self, struct store_group *group)
+static bool sweep_piece(struct sweep *self, struct store_group *group, struct schedule *schedule)
 {
-    struct schedule *schedule = &group->schedule;
-    const uint64_t total = self->cold.cache_bytes / SCHEDULE_SHARE, others = account_schedule(group);
+    const uint64_t total = self->cold.cache_bytes / SCHEDULE_SHARE, others = account_schedule(group) - schedule->bytes;
     const uint64_t began_ns = thread_cpu_ns();
     schedule_step(schedule, self->retention, self->upto, total > others ? (total - others) / 2 : 0);
     if (schedule->scanning ? sweep_all(self, schedule, &group->swept) : sweep_due(self, schedule))
@@ -502,11 +508,14 @@ void store__run_sweep(struct store *self, const struct store_item *item)
     sweep.upto = item->upto;
     sweep.retention = &asked.retention;
     const struct slice key = {asked.key.key, asked.key.size};
+    const struct scope_rules rules = store__sweep_rules((const struct item_sweep *)(const void *)item->made);
+    struct schedule *schedule =
+        asked.floor != 0 ? &group->schedule : schedule_select(&group->schedule, &rules, &group->swept.size);
     bool more = asked.floor != 0 ? !sweep_floor(&sweep, key, asked.floor, SWEEP_VERSIONS) && !has_failed(&sweep)
-                                 : sweep_piece(&sweep, group);
+                                 : schedule == NULL || sweep_piece(&sweep, group, schedule);
     sweep_end(&sweep, asked.floor != 0);
-    if (has_failed(&sweep))
-        schedule_rescan(&group->schedule);
+    if (schedule != NULL && has_failed(&sweep))
+        schedule_rescan(schedule);
     if (sweep.drop.count > 0) /* the same batch says that something may be missing */
         store__progress_encode(self, group, 'R', MIN(item->upto, store__indexed(group)));
     if (store__write_upkeep(self, "dropping history"))

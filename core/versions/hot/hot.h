@@ -200,7 +200,7 @@ const struct hot_aside *hot_aside_at(const struct hot_object *object, uint64_t t
  * `*more`: the keys are not through yet. */
 #define HOT_SWEEP_OBJECTS  512u
 #define HOT_SWEEP_VERSIONS 2048u
-enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto,
+enum sluice_status hot_sweep(struct hot *self, const struct scope_rules *rules, uint64_t upto,
                              bool *more) SLUICE_MUST_CHECK;
 
 /* Drops a bounded number of the key's versions below `floor`. True: there are more. */

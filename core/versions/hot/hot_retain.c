@@ -231,7 +231,8 @@ static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out
     return true;
 }
 
-static struct schedule_due next_due(const struct hot *self, struct hot_object *object, uint64_t first, uint64_t upto)
+static struct schedule_due next_due(const struct schedule *schedule, struct hot_object *object, uint64_t first,
+                                    uint64_t upto)
 {
     struct schedule_visit visit = {.first = first};
     const uint64_t oldest = hot_at(object, object->first)->revision;
@@ -242,13 +243,14 @@ static struct schedule_due next_due(const struct hot *self, struct hot_object *o
         if (!visit.held)
             visit.blocked = object->aside[i].version.revision;
     }
-    return schedule_due(&self->schedule, &visit, oldest_from, object);
+    return schedule_due(schedule, &visit, oldest_from, object);
 }
 
 /* AGAIN: the piece is full, and the next one visits this key again. `object` is NULL if a purge has removed it. */
 static enum sluice_status visit_key(struct hot *self, struct slice key, struct hot_object *object,
-                                    const struct versions_retention *retention, uint64_t upto, uint32_t *dropped)
+                                    struct schedule *schedule, uint64_t upto, uint32_t *dropped)
 {
+    const struct versions_retention *retention = &schedule->retention;
     struct schedule_due due = schedule_due_at(SCHEDULE_REVISION, UINT64_MAX);
     if (object != NULL) {
         const uint64_t objects = self->objects, first = first_by_rules(object, retention);
@@ -257,50 +259,59 @@ static enum sluice_status visit_key(struct hot *self, struct slice key, struct h
         if (status != SLUICE_OK || *dropped >= HOT_SWEEP_VERSIONS)
             return status != SLUICE_OK ? status : SLUICE_AGAIN;
         if (self->objects == objects)
-            due = next_due(self, object, first, upto);
+            due = next_due(schedule, object, first, upto);
     }
-    schedule_set(&self->schedule, key, &due);
+    schedule_set(schedule, key, &due);
     return SLUICE_OK;
 }
 
-static enum sluice_status sweep_due(struct hot *self, const struct versions_retention *retention, uint64_t upto)
+static enum sluice_status sweep_due(struct hot *self, struct schedule *schedule, uint64_t upto)
 {
     uint32_t dropped = 0;
     struct slice key;
     enum sluice_status status = SLUICE_OK;
-    for (uint32_t i = 0; status == SLUICE_OK && schedule_next(&self->schedule, &key); i++)
-        status = i == HOT_SWEEP_OBJECTS ? SLUICE_AGAIN
-                                        : visit_key(self, key, hot_find(self, key), retention, upto, &dropped);
+    for (uint32_t i = 0; status == SLUICE_OK && schedule_next(schedule, &key); i++)
+        status =
+            i == HOT_SWEEP_OBJECTS ? SLUICE_AGAIN : visit_key(self, key, hot_find(self, key), schedule, upto, &dropped);
     return status;
 }
 
-static enum sluice_status sweep_all(struct hot *self, const struct versions_retention *retention, uint64_t upto)
+static enum sluice_status sweep_all(struct hot *self, struct schedule *schedule, uint64_t upto)
 {
     uint32_t dropped = 0;
     struct hot_place *place = &self->swept;
-    struct hot_object *object = hot_seek(self, (struct slice){place->key, place->size}, false);
+    struct hot_object *object =
+        hot_seek(self, place->size == 0 ? schedule_folder(schedule) : (struct slice){place->key, place->size}, false);
     enum sluice_status status = SLUICE_OK;
     for (uint32_t i = 0; status == SLUICE_OK && object != NULL; i++) {
         struct hot_object *next = hot_next(object);
         memcpy(place->key, hot_key(object), object->key_size);
         place->size = object->key_size;
         const struct slice key = {place->key, place->size};
-        status = i == HOT_SWEEP_OBJECTS ? SLUICE_AGAIN : visit_key(self, key, object, retention, upto, &dropped);
+        const enum schedule_place where = schedule_place(schedule, key);
+        if (where == SCHEDULE_OUTSIDE)
+            break;
+        if (i == HOT_SWEEP_OBJECTS)
+            return SLUICE_AGAIN;
+        if (where == SCHEDULE_INSIDE)
+            status = visit_key(self, key, object, schedule, upto, &dropped);
         object = next;
     }
     return status;
 }
 
-enum sluice_status hot_sweep(struct hot *self, const struct versions_retention *retention, uint64_t upto, bool *more)
+enum sluice_status hot_sweep(struct hot *self, const struct scope_rules *rules, uint64_t upto, bool *more)
 {
-    schedule_step(&self->schedule, retention, upto, self->bytes / SCHEDULE_SHARE);
-    enum sluice_status status =
-        self->schedule.scanning ? sweep_all(self, retention, upto) : sweep_due(self, retention, upto);
+    struct schedule *schedule = schedule_select(&self->schedule, rules, &self->swept.size);
+    if (schedule == NULL)
+        return SLUICE_MEMORY;
+    schedule_step(schedule, rules->retention, upto, self->bytes / SCHEDULE_SHARE);
+    enum sluice_status status = schedule->scanning ? sweep_all(self, schedule, upto) : sweep_due(self, schedule, upto);
     if (status == SLUICE_OK) {
         self->swept.size = 0;
-        schedule_finish(&self->schedule);
+        schedule_finish(schedule);
     }
-    *more = self->schedule.running;
+    *more = schedule->running;
     return status == SLUICE_AGAIN ? SLUICE_OK : status;
 }
 

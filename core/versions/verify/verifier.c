@@ -219,7 +219,7 @@ uint64_t verify_reach(const struct versions *versions)
     return versions->stored == NULL ? versions->applied : MAX(versions->indexed, store__indexed(versions->stored));
 }
 
-bool verify_may_be_deleted(const struct versions *versions, const struct verify_row *row)
+bool verify_may_be_deleted(const struct versions *versions, struct slice key, const struct verify_row *row)
 {
-    return row->time <= versions->retention.purged_time;
+    return row->time <= versions__rules(versions, key)->purged_time;
 }

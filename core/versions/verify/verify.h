@@ -80,6 +80,6 @@ uint64_t verifier_take_bytes(struct verifier *self);
 /* Jobs see the shard's revisions up to this one. */
 uint64_t verify_reach(const struct versions *versions);
 /* Can retention have dropped a tombstone that followed this version? */
-bool verify_may_be_deleted(const struct versions *versions, const struct verify_row *row);
+bool verify_may_be_deleted(const struct versions *versions, struct slice key, const struct verify_row *row);
 
 #endif
