@@ -33,7 +33,7 @@ def tree(tmp_path):
     """A repository whose first commit is the baseline and has two faulty files."""
     for folder in ("scripts", "tests"):
         (tmp_path / folder).mkdir()
-    for name in ("scripts/lint", "scripts/files", ".clang-tidy", "ruff.toml"):
+    for name in ("scripts/lint", "scripts/files", ".clang-tidy", "ruff.toml", "biome.jsonc"):
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "old.h").write_text(BAD_HEADER)
     (tmp_path / "old").write_text(BAD_SCRIPT)
@@ -100,6 +100,28 @@ def test_a_fault_among_clean_files_fails_only_its_own_file(tree):
     (tree / "scripts/b.c").write_text("#include <stdlib.h>\nvoid drop(void *old) { free(old); free(old); }\n")
     status, output = lint(tree)
     assert status == 1 and output.endswith("FAIL  clang-tidy scripts/b.c\n2 passed, 1 failed, 0 skipped\n")
+
+
+def test_faults_in_javascript_are_found(tree):
+    (tree / "scripts/good.js").write_text("export const title = document.title;\n")
+    assert lint(tree) == (0, "1 passed, 0 failed, 0 skipped\n")
+    faults = {"parse": "export const a = (;", "noUndeclaredVariables": "export const a = b;",
+              "noUnresolvedImports": "import { name } from './good.js';\nexport const a = name;"}
+    for rule, text in faults.items():
+        (tree / f"scripts/{rule}.js").write_text(text)
+    status, output = lint(tree)
+    assert status == 1 and all(re.search(rf"{rule}\.js:\S+ \S*{rule}", output) for rule in faults), output
+
+
+def test_wrong_calls_in_the_examples_are_found(tree):
+    files = {"python/sluice/__init__.py": "def put(key: str) -> None: ...\n", "examples/kit/tools.py": "def draw(key: str) -> None: ...\n",
+             "examples/farm/demo.py": "import sluice\nfrom kit import tools\nsluice.put(1)\ntools.draw(1)\n",
+             "examples/farm/count/main.py": "import sluice\nsluice.put(1)\n"}
+    for name, text in files.items():
+        (tree / name).parent.mkdir(parents=True, exist_ok=True)
+        (tree / name).write_text(text)
+    output = lint(tree, "examples/farm/demo.py", "examples/farm/count/main.py")[1]
+    assert re.findall(r"(\w+\.py:\d).*arg-type", output) == ["demo.py:3", "demo.py:4", "main.py:2"]
 
 
 def test_without_history_the_check_is_a_skip(tree):

@@ -3,6 +3,7 @@ import { element, h } from '../base/dom.js';
 import { count, percent, plural, sentence, size, visible } from '../base/format.js';
 import { indent } from '../base/json.js';
 import { note } from '../base/parts.js';
+// biome-ignore lint/correctness/noUnresolvedImports: embed.mk provides lib/.
 import { diffArrays } from '../lib/diff.js';
 import { TEXT_BYTES_MAX } from './values.js';
 

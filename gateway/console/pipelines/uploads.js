@@ -5,6 +5,7 @@ import { h } from '../base/dom.js';
 import { percent } from '../base/format.js';
 import { fileText, indent, members, objectText, requireObject } from '../base/json.js';
 import { route } from '../base/route.js';
+// biome-ignore lint/correctness/noUnresolvedImports: embed.mk provides lib/.
 import lambdaOptions from '../lib/lambda-options.js';
 
 // The members of a lambda's status that are manifest fields. An upload without one of them resets it.
