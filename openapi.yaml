@@ -1222,7 +1222,7 @@ paths:
       parameters:
         - {name: force, in: query, schema: {type: boolean, default: false}}
       responses:
-        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedPrefix"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1294,7 +1294,7 @@ paths:
       operationId: deleteQuota
       summary: Removes a quota. Needs the admin role for a prefix above it.
       responses:
-        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedPrefix"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1516,7 +1516,7 @@ paths:
       operationId: deleteHold
       summary: Removes a hold. Retention then deletes the versions that only this hold kept.
       responses:
-        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedName"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1616,7 +1616,7 @@ paths:
       parameters:
         - {name: force, in: query, description: "Also remove the graph stages that use it. Their other stages keep running, and those graphs are `missing` until they are applied again.", schema: {type: boolean, default: false}}
       responses:
-        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedName"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1715,7 +1715,7 @@ paths:
       operationId: deleteLambdaKey
       summary: Removes a signing key. Returns 409 if a lambda is signed with it, unless it is the last key.
       responses:
-        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedName"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1734,7 +1734,7 @@ paths:
       summary: >-
         Enables a lambda. One that was uploaded only for graphs needs a configuration instead, which also starts it.
       responses:
-        "200": {description: The lambda's new state., content: {application/json: {schema: {type: object}}}}
+        "200": {description: The lambda's new state., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaEnabled"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1753,7 +1753,7 @@ paths:
       operationId: rollbackLambda
       summary: Restores the previous file and configuration as a new version. A second rollback undoes the first.
       responses:
-        "200": {description: The new version., content: {application/json: {schema: {type: object}}}}
+        "200": {description: The new version., content: {application/json: {schema: {$ref: "#/components/schemas/Lambda"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1881,7 +1881,7 @@ paths:
       operationId: disableLambda
       summary: Disables a lambda. It keeps its cursor.
       responses:
-        "200": {description: The lambda's new state., content: {application/json: {schema: {type: object}}}}
+        "200": {description: The lambda's new state., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaEnabled"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1974,7 +1974,7 @@ paths:
       operationId: deleteGraph
       summary: Removes a graph and its stages. The uploaded lambdas remain.
       responses:
-        "200": {description: Removed., content: {application/json: {schema: {type: object}}}}
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedName"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -2149,6 +2149,30 @@ paths:
                         last_seen_ms: {description: "Only if the node did not respond: the time since its last message to this gateway.", type: integer}
                         version: {description: The node's release. Older releases do not report it., type: string}
                         commit: {description: "The commit that the node was built from, or `unknown`. Reported from 0.6.0 on.", type: string}
+                        incarnation: {description: A decimal number that rises with each start of the node., type: string}
+                        uptime_ms: {type: integer}
+                        peers:
+                          description: Its links to the other nodes.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              node: {$ref: "#/components/schemas/NodeId"}
+                              connected: {type: boolean}
+                              protocol: {description: The version of the peer protocol that the two nodes use., type: integer}
+                        figures: {description: "Some of the node's metrics by name, such as `writes`, `reads` and `volatile_bytes`.", type: object, additionalProperties: {type: integer}}
+                        log:
+                          description: Writes to the write-ahead log since the node started.
+                          type: object
+                          properties:
+                            bytes_written: {description: With headers and padding., type: string}
+                            bytes_payload: {type: string}
+                            batches: {type: integer}
+                            records: {type: integer}
+                        devices:
+                          description: The memory for lambdas' resources on each device. The first is `cpu`.
+                          type: array
+                          items: {type: object, properties: {name: {type: string}, budget_bytes: {type: integer}, used_bytes: {type: integer}}}
                         membership: {enum: [joining, up, draining, gone]}
                         absence: {description: "`dead`: absent for so long that its replicas move away. `returned`: back, and waiting for its share of them.", enum: [dead, returned]}
                         low_space: {description: Present if new replicas avoid the node., type: boolean}
@@ -2188,6 +2212,8 @@ paths:
                           properties:
                             state: {description: "`full`: the node refuses writes until it has free space. `damaged`: it has corrupt data, redirects the affected reads, and rebuilds once all other nodes are healthy.", enum: [ok, full, damaged]}
                             room_bytes: {description: What the node can store until it refuses writes., type: string}
+                            free_bytes: {description: Free space of the data directory's file system., type: string}
+                            total_bytes: {description: The size of that file system., type: string}
                             min_free_bytes: {description: "The free disk space below which the node refuses writes, from its `--free-percent`.", type: string}
                             whole: {description: "The node is healthy: its replicas hold all the data that they should.", type: boolean}
                   shards: {type: array, items: {$ref: "#/components/schemas/ShardState"}}
@@ -2700,7 +2726,7 @@ components:
             to_ns: {type: string, pattern: "^[0-9]+$"}
             pools: {description: As in a gap., type: array, items: {type: string}}
         error: {description: Why it is failing; only in the cluster that runs it., type: string}
-        options: {description: "The options of its definition, without `token` and `ca`.", type: object}
+        options: {description: "The options of its definition, without `token` and `ca`.", type: object, additionalProperties: true}
     NodeId: {description: A node ID., type: integer, minimum: 1, maximum: 63}
     Activity:
       description: Background work that is pending. An idle activity or a current mirror has none.
@@ -2827,6 +2853,8 @@ components:
         code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, quota_exceeded, rate_limited, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
         detail: {description: The error message., type: string}
         version: {description: The version that caused the error., type: integer}
+        keys: {description: "For a batch that spans shards: each key's shard.", type: array, items: {type: object, properties: {key: {type: string}, shard: {type: integer}}}}
+        affinity: {description: "For such a batch: a pool's `affinity` that would keep its keys in one shard.", type: string}
     Labels:
       description: >-
         User metadata of a version; left out if it has none. Names and values have at most 1,024 bytes in all, counting
@@ -3063,6 +3091,7 @@ components:
       required: [prefix, kind]
       properties:
         prefix: {description: Empty for the root pool., type: string}
+        state: {enum: [live, creating, deleting]}
         misplaced_replicas: {description: "Only with a selector: replicas on nodes that do not match it, because too few do.", type: integer}
         missing_replicas: {description: "Only with a selector: replicas that the pool lacks after a forced removal or recovery.", type: integer}
     Selector:
@@ -3166,7 +3195,7 @@ components:
               name: {type: string, pattern: "^[A-Za-z0-9_-]{1,23}$"}
               prefix: {description: The key prefix. The lambda must not watch keys outside it., type: string}
               lambda: {description: "An uploaded lambda, which can run at several vertices. Omit it for a vertex that only receives writes.", type: string}
-              config: {description: The configuration passed to the lambda., type: object}
+              config: {description: The configuration passed to the lambda., type: object, additionalProperties: true}
               order: {description: See Manifest., type: string}
               from: {description: "See Manifest. The backfill starts when the value changes, not each time the graph is applied.", type: [string, integer]}
               pins: {$ref: "#/components/schemas/Pins"}
@@ -3211,6 +3240,8 @@ components:
               failures: {type: integer}
               parked: {type: integer}
               effects: {type: integer}
+              refused: {type: integer}
+              skipped: {type: integer}
               queued: {type: integer}
               run_ns: {description: Total duration of successful runs., type: integer}
               lag_ns: {description: Age of the oldest unfinished event; 0 if there is none., type: integer}
@@ -3275,6 +3306,7 @@ components:
       properties:
         name: {type: string}
         version: {description: The current version., type: integer}
+        sha256: {description: Of the current version's file., type: string}
         canary: {description: "The canary, or null if there is none.", type: [object, "null"], required: [version, share], properties: {version: {type: integer}, share: {$ref: "#/components/schemas/Share"}}}
     Trial:
       description: Statistics of one version, counted since the nodes loaded the canary.
@@ -3292,8 +3324,72 @@ components:
         run_ns_max: {type: integer}
         last_error: {description: "The error of the last failed run, or why the version cannot be loaded.", type: string}
         share: {$ref: "#/components/schemas/Share"}
-    Lambda:
+    RemovedName:
+      type: object
+      properties:
+        name: {type: string}
+        deleted: {type: boolean}
+    RemovedPrefix:
+      type: object
+      properties:
+        prefix: {type: string}
+        deleted: {type: boolean}
+    LambdaEnabled:
+      type: object
+      properties:
+        name: {type: string}
+        version: {type: integer}
+        sha256: {type: string}
+        enabled: {type: boolean}
+    LambdaVersion:
+      description: What an upload defines.
       allOf: [{$ref: "#/components/schemas/LambdaOptions"}]
+      type: object
+      properties:
+        sha256: {type: string}
+        signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
+        isolation: {description: See Manifest., enum: [inprocess, process]}
+        permissions: {description: Absent if the lambda is unrestricted., $ref: "#/components/schemas/Permissions"}
+        size: {description: The size of its file in bytes., type: integer}
+        config: {description: The configuration passed to the lambda., additionalProperties: true}
+        watches:
+          description: The keys that it subscribes to.
+          type: array
+          items:
+            type: object
+            properties:
+              kind: {description: "1: a key. 2: a prefix. 3: a glob. 4: a regular expression.", type: integer}
+              pattern: {type: string}
+    LambdaCounters:
+      description: The statistics of one node since it started, or their sums over the nodes.
+      type: object
+      properties:
+        events: {description: Events received., type: integer}
+        queued: {description: Events that wait for a run or are in one., type: integer}
+        lag_ns: {description: Age of the oldest unfinished event; 0 if there is none., type: integer}
+        runs: {type: integer}
+        run_ns: {description: Total duration of successful runs., type: integer}
+        overdue: {description: Runs that are past their deadline and have not returned., type: integer}
+        failures: {description: Failed runs., type: integer}
+        effects: {description: Puts and deletes that were applied., type: integer}
+        refused: {description: Puts and deletes that their target refused., type: integer}
+        counters: {description: The lambda's own counters by name., type: object, additionalProperties: {type: integer}}
+        crashes: {description: Sandboxed processes that died while handling an event., type: integer}
+        parked: {description: "Events in its dead-letter queue. At most 1,000 are counted per lambda, and 10,000 in total.", type: integer}
+        stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
+        conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
+        denied: {description: Calls that the lambda's permissions did not allow., type: integer}
+        stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
+        skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
+        superseded: {description: "Events that the order `latest` skipped.", type: integer}
+        throttled: {description: Events that were delayed because a long chain of lambda runs had caused them., type: integer}
+        resource_hits: {description: Resources (such as models) that a run found in the cache., type: integer}
+        resource_loads: {description: Resources that were loaded., type: integer}
+        resource_load_ns: {description: Time spent reading and loading resources., type: integer}
+        resource_evictions: {description: Resources that were evicted from the cache., type: integer}
+        resource_bytes: {description: "Memory of the cached resources, on all devices.", type: integer}
+    Lambda:
+      allOf: [{$ref: "#/components/schemas/LambdaVersion"}, {$ref: "#/components/schemas/LambdaCounters"}]
       type: object
       required: [name, version, state]
       properties:
@@ -3301,25 +3397,27 @@ components:
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
-        sha256: {type: string}
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}
-        canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}]}
+        enabled: {type: boolean}
+        error: {description: Why it is not active., type: [string, "null"]}
+        cursors:
+          description: Its progress in each shard that it watches.
+          type: array
+          items:
+            type: object
+            properties:
+              shard: {type: integer}
+              epoch: {type: integer}
+              revision: {description: "The stored cursor, from which a new leader continues.", type: integer}
+              handled: {description: All events up to this revision are finished., type: integer}
+              queued: {type: integer}
+              oldest_ns: {description: "The commit timestamp of the oldest unfinished event, or 0 while the node still reads it. Absent if there is none.", type: string}
+              skipped_from: {description: The first revision that retention removed before the lambda reached it., type: integer}
+              skipped_to: {description: The last such revision., type: integer}
+              backfill: {description: This shard's part of the lambda's `backfill`., type: object, properties: {done: {type: integer}, total: {type: integer}, gap: {type: string}}}
+        canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}, {$ref: "#/components/schemas/LambdaVersion"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         warning: {description: "Only if a node's kernel cannot provide the whole sandbox, or in the response to an upload that takes the lambda out of its sandbox.", type: string}
-        signed_by: {description: The key that signed its file; absent if the cluster has no keys., type: string}
-        stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
-        conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
-        permissions: {description: Absent if the lambda is unrestricted., $ref: "#/components/schemas/Permissions"}
-        denied: {description: Calls that the lambda's permissions did not allow., type: integer}
-        stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
-        resource_hits: {description: Resources (such as models) that a run found in the cache., type: integer}
-        resource_loads: {description: Resources that were loaded., type: integer}
-        resource_load_ns: {description: Time spent reading and loading resources., type: integer}
-        resource_evictions: {description: Resources that were evicted from the cache., type: integer}
-        resource_bytes: {description: "Memory of the cached resources, on all devices.", type: integer}
-        skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
-        superseded: {description: "Events that the order `latest` skipped.", type: integer}
-        throttled: {description: Events that were delayed because a long chain of lambda runs had caused them., type: integer}
         backfill:
           description: "Only if the lambda was uploaded with `from`."
           type: object
@@ -3338,6 +3436,7 @@ components:
           description: The lambda's state on each node.
           type: array
           items:
+            allOf: [{$ref: "#/components/schemas/LambdaCounters"}]
             type: object
             required: [node, state, runs]
             properties:
@@ -3345,11 +3444,9 @@ components:
               state: {type: string, enum: [active, loading, failed, waiting, disabled, behind]}
               selected: {description: "False if this node does not load the lambda. It may still lead shards, and pass their events to other nodes.", type: boolean}
               error: {description: Why it is not active on this node., type: [string, "null"]}
-              runs: {description: "Runs on this node since it started, including runs for other leaders. The lambda's other counters are also given per node.", type: integer}
-        isolation: {description: See Manifest., enum: [inprocess, process]}
+              runs: {description: "Runs on this node since it started, including runs for other leaders.", type: integer}
         timers: {description: "Its timers, periods, windows and fan-in, with durations in nanoseconds.", type: array, items: {type: string}, examples: [["timer silent", "every 5000000000"]]}
         deltas: {description: Its functions as a delta codec; absent if it is not one., enum: [apply, "apply, diff"]}
-        parked: {description: "Events in its dead-letter queue. At most 1,000 are counted per lambda, and 10,000 in total.", type: integer}
         parked_more: {description: "Present if counting stopped at a limit, so that more events may be parked than `parked` says.", const: true}
         parked_events:
           description: >-
@@ -3371,6 +3468,5 @@ components:
               at: {description: When it was parked or its replay was requested., type: string, format: date-time}
               at_ns: {$ref: "#/components/schemas/Nanoseconds"}
               replaying: {description: A replay is pending., type: boolean}
-        crashes: {description: Sandboxed processes that died while handling an event., type: integer}
         crashed: {description: "How the lambda or its canary crashed a node, after which it was disabled or dropped. Cleared when it is enabled again.", type: string}
         last_error: {description: "The last error: why the lambda is not active, or why a run failed.", type: [string, "null"]}

@@ -1,6 +1,6 @@
 """Drives every operation and response of openapi.yaml against a running gateway with libcurl.
 
-Fails where an operation or response of the document was not seen, where the gateway answers something that the document does not have, and where a body does not fit its schema."""
+Fails where an operation or response of the document was not seen, where the gateway answers something that the document does not have, and where a body does not fit its schema or has an undeclared field."""
 
 import base64
 import concurrent.futures
@@ -20,6 +20,7 @@ import jsonschema
 import pycurl
 import yaml
 
+from declared_fields import undeclared
 from harness import BUILD, ROOT, Cluster, Empty, Http, Process, free_ports
 from lambda_upload import lambda_form
 from waiting import wait_for
@@ -67,6 +68,8 @@ def check(operation, status, headers, body, what):
             jsonschema.validate(json.loads(body), {**schema, "components": DOCUMENT["components"]})
         except jsonschema.ValidationError as error:
             problems.append(f"{what}: the body does not fit its schema: {error.message[:200]} at {list(error.absolute_path)}")
+        for field in sorted(set(undeclared(json.loads(body), [schema], DOCUMENT))):
+            problems.append(f"{what}: openapi.yaml does not declare {field} in the {status} of {operation['operationId']}")
 
 
 def call(port, method, path, expected, body=None, headers=(), form=None, seconds=10, stream=False):
@@ -767,6 +770,7 @@ def recovery():
         cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the nodes do not agree on a level")
         cluster.nodes[2].kill()
         cluster.wait_for(lambda: not cluster.status()["nodes"][0]["peers"][0]["connected"], 20, "node 2 is not missed")
+        call(cluster.http_port, "GET", "/v1/cluster", 200)
         call(cluster.http_port, "POST", "/v1/cluster/recover", 200, b'{"keep":[1],"generation":0}', JSON)
 
 
@@ -790,6 +794,12 @@ def missing():
                     problems.append(f"{method.upper()} {template}: the documented {status} was not seen")
                 elif str(status) not in provoked:
                     problems.append(f"{PROVOKED_IN.name} does not provoke {status}")
+
+
+def test_undeclared_fields_are_found_at_any_depth():
+    status = {"name": "a", "batch": 1, "config": {"any": {"thing": 1}}, "counters": {"cows": 1}, "new": 1, "nodes": [{"events": 1, "newer": 1}]}
+    assert list(undeclared(status, [{"$ref": "#/components/schemas/Lambda"}], DOCUMENT)) == [".new", ".nodes[].newer"]
+    assert list(undeclared({"deleted": True}, [{"type": "object"}], DOCUMENT)) == [".deleted"]
 
 
 def test_the_gateway_gives_every_documented_response_and_no_other():
