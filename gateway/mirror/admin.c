@@ -5,7 +5,8 @@
 #include "gateway/mirror/remote__.h"
 #include "gateway/mirror/sender__.h"
 
-#define UNDO_NS (3 * NS_PER_S)
+#define UNDO_NS  (3 * NS_PER_S)
+#define CLOSE_NS (15 * NS_PER_S) /* closing an end takes several commits */
 
 /* The same for each attempt, so that a retry finds what an interrupted one has left in the other cluster. */
 static json_t *foreign_name(const struct map *map, const char *name)
@@ -299,7 +300,7 @@ static bool remove_ends(struct local_store *store, const struct map_mirror *end,
         store->deadline_ns = clock_monotonic_ns() + UNDO_NS;
     if (json_object_get(end->document, "remote") != NULL && !release_remote(store, end) && !force)
         return local__fail(store, store->status, "%.300s; --force removes only this cluster's end", store->why);
-    store->deadline_ns += UNDO_NS;
+    store->deadline_ns += CLOSE_NS;
     return ends__close(store, end);
 }
 

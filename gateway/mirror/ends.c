@@ -174,6 +174,7 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
     struct page page = {0};
     struct settings settings;
     struct emit records = {0};
+    const uint64_t began_ns = clock_monotonic_ns();
     json_auto_t *request = parse_request(store, task);
     const json_t *state = json_object_get(request, "state");
     if (request == NULL || (state != NULL && !source__acknowledge(store, end, state)))
@@ -186,6 +187,7 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
     bool good =
         settings__read(store, options != NULL ? options : json_object_get(end->document, "options"), &settings) &&
         source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
+    page.read_ms = (clock_monotonic_ns() - began_ns) / NS_PER_MS;
     if (good)
         page_write(&page, &task->output);
     emit_free(&records);
@@ -197,7 +199,10 @@ static bool serve_page(struct local_store *store, struct mirror_task *task, cons
 {
     if (!end->target)
         return serve_source(store, task, end);
+    const uint64_t began_ns = clock_monotonic_ns();
     json_t *state = target__store(store, end, task->body);
+    if (state != NULL) /* lets the sender tell a slow disk from a slow link */
+        (void)member_set_number(state, "store_ms", (clock_monotonic_ns() - began_ns) / NS_PER_MS);
     return state != NULL && respond(task, state);
 }
 

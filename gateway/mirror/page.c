@@ -74,6 +74,7 @@ bool page_peek(struct slice bytes, struct page *out)
         return false;
     out->large_size = member_number(head, "large_size");
     out->large_offset = member_number(head, "large_offset");
+    out->read_ms = member_number(head, "read_ms");
     out->more = member_flag(head, "more");
     out->records = (struct slice){text + frame.head_size, left - frame.head_size};
     return json_is_object(head) && position_read(json_object_get(head, "from"), &out->from) &&
@@ -111,6 +112,8 @@ void page_write(const struct page *self, struct emit *out)
                                   position_json(&self->to), "gap", (json_int_t)self->gap, "large_size",
                                   (json_int_t)self->large_size, "large_offset", (json_int_t)self->large_offset, "more",
                                   self->more, "pools", self->pools[0] != '\0' ? self->pools : NULL);
+    if (self->read_ms != 0)
+        out->failed |= !member_set_number(head, "read_ms", self->read_ms);
     if (self->lost_time != 0) /* a target of level 4 knows only "gap" */
         out->failed |=
             json_object_update_new(head, json_pack("{s:s, s:I, s:I, s:I, s:I}", "lost", self->lost, "lost_time",

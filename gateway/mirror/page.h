@@ -50,7 +50,8 @@ struct page {
     uint64_t lost_time, lost_pool_size; /* its time, and how much of the key is its pool's prefix */
     uint64_t large_size; /* not 0: the only record has the chunk at `large_offset` of a value of this size */
     uint64_t large_offset;
-    bool more; /* the source has more at once */
+    uint64_t read_ms; /* how long the source of a pull took to make the page; 0: unknown */
+    bool more;        /* the source has more at once */
     struct slice records;
 };
 /* Reads all but the records from the first bytes of a page, without checking its CRC. False: too few, or malformed. */

@@ -15,6 +15,8 @@
 #define QUICK_MIN_NS   NS_PER_S
 #define QUICK_MAX_NS   (5 * NS_PER_S)
 #define SLOW_FACTOR    3u
+#define SLOW_STORE_NS  (250 * NS_PER_MS)
+#define STORE_NS_MAX   (STEP_TIMEOUT_S * NS_PER_S / 3 * 2)
 #define ACKNOWLEDGE_NS (500 * NS_PER_MS)
 #define TICK_MS        100u
 #define RETRY_MIN_NS   (200 * NS_PER_MS)
@@ -29,6 +31,7 @@ struct transfer {
     bool more, done;
     CURLcode result;
     uint64_t started_ns;
+    uint64_t stores_ns; /* the pump's, at the start */
 };
 
 struct pump {
@@ -50,6 +53,7 @@ struct pump {
     bool unacknowledged;     /* the source has not seen `state` */
     struct sluice_watch *watch;
     uint64_t started_ns, allowed_ns, acknowledged_ns, retry_ns;
+    uint64_t stores_ns;     /* the sum of the long waits for either cluster's store */
     uint64_t round_trip_ns; /* the shortest TCP handshake of this session */
 };
 
@@ -108,6 +112,21 @@ static bool follow(struct pump *self, json_t *taken, const struct position *expe
     return true;
 }
 
+/* A smaller page would wait as long for a slow disk, so this time does not count against the link. */
+static void note_store_wait(struct pump *self, uint64_t took_ns)
+{
+    if (took_ns >= SLOW_STORE_NS)
+        self->stores_ns += took_ns;
+}
+
+static bool acknowledge(struct pump *self)
+{
+    const uint64_t began_ns = clock_monotonic_ns();
+    const bool good = source__acknowledge(self->store, self->end, self->state);
+    note_store_wait(self, clock_monotonic_ns() - began_ns);
+    return good;
+}
+
 static bool acknowledgement_due(struct pump *self)
 {
     uint64_t now = clock_monotonic_ns();
@@ -122,6 +141,7 @@ static bool acknowledgement_due(struct pump *self)
 
 static void note_page(struct pump *self, struct transfer *transfer, const struct page *page, uint64_t size)
 {
+    note_store_wait(self, page->read_ms * NS_PER_MS);
     transfer->known = true;
     transfer->to = self->sent = self->scanned = page->to;
     transfer->more = self->more = page->more;
@@ -148,6 +168,7 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
     bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
     good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
+    note_store_wait(self, clock_monotonic_ns() - transfer->started_ns);
     if (good && due) {
         page_write(&page, &transfer->exchange.request);
         transfer->exchange.held = self->count > 0;
@@ -174,7 +195,7 @@ static bool start_page(struct pump *self)
 {
     struct transfer *transfer = transfer_at(self, self->count);
     struct exchange *exchange = &transfer->exchange;
-    *transfer = (struct transfer){.started_ns = clock_monotonic_ns()};
+    *transfer = (struct transfer){.started_ns = clock_monotonic_ns(), .stores_ns = self->stores_ns};
     self->changed = false;
     if (self->end->target)
         prepare_pull(self, transfer);
@@ -215,14 +236,15 @@ static void note_round_trip(struct pump *self, CURL *curl)
 }
 
 /* Pages grow while they are quick. Larger ones would leave the link idle for longer whenever the first page's
- * connection gets less than its share. */
-static void adapt_budget(struct pump *self, const struct transfer *transfer)
+ * connection gets less than its share. The target took `store_ns`, and must store a page within a step's timeout. */
+static void adapt_budget(struct pump *self, const struct transfer *transfer, uint64_t store_ns)
 {
     uint64_t took = clock_monotonic_ns() - transfer->started_ns;
+    took -= MIN(took, self->stores_ns - transfer->stores_ns);
     size_t size = transfer->exchange.request.out.size + transfer->exchange.response.out.size;
     uint64_t quick = MAX(QUICK_TRIPS * self->round_trip_ns, QUICK_MIN_NS);
-    size_t growth = MIN(1 + quick / (took + 1), GROWTH_MAX);
-    if (took > SLOW_FACTOR * quick)
+    size_t growth = MIN(1 + quick / (took + 1), MIN(STORE_NS_MAX / (store_ns + 1), GROWTH_MAX));
+    if (took > SLOW_FACTOR * quick || store_ns > STORE_NS_MAX)
         self->budget = MAX(MIN(self->budget, size / 2), BUDGET_MIN);
     else if (took < quick && transfer->more)
         self->budget = MIN(MAX(self->budget, size * growth), PAGE_BYTES_MAX);
@@ -252,12 +274,16 @@ static bool finish_page(struct pump *self)
         return self->store->status == SLUICE_TOO_LARGE && shrink_pages(self, transfer);
     if (!transfer->known)
         return remote__refuse_foreign(self->store, 200);
+    const uint64_t began_ns = clock_monotonic_ns();
     json_t *state = self->end->target ? target__store(self->store, self->end, response_of(transfer))
                                       : remote__json(self->store, &transfer->exchange);
     /* A source that had something is asked again at once. */
     self->changed |= member_number(state, "versions") != member_number(self->state, "versions");
     note_round_trip(self, transfer->exchange.curl);
-    adapt_budget(self, transfer);
+    const uint64_t store_ns =
+        self->end->target ? clock_monotonic_ns() - began_ns : member_number(state, "store_ms") * NS_PER_MS;
+    note_store_wait(self, store_ns);
+    adapt_budget(self, transfer, store_ns);
     drop_first(self);
     if (!follow(self, state, &transfer->to))
         return false;
@@ -356,7 +382,7 @@ static bool turn(struct pump *self)
     if (self->count > 0)
         perform(self);
     if (!self->end->target && acknowledgement_due(self))
-        return source__acknowledge(self->store, self->end, self->state);
+        return acknowledge(self);
     if (page_wanted(self) && clock_monotonic_ns() >= self->allowed_ns)
         return start_page(self);
     /* After the window is refilled, because storing a page blocks, and the link needs work for that time. */
