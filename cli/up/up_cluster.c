@@ -17,9 +17,9 @@
 #include "core/base/log/log.h"
 
 #define READY_POLL_NS  (100 * NS_PER_MS)
-#define READY_WAIT_NS  (60 * NS_PER_S)
+#define READY_WAIT_NS  (300 * NS_PER_S) /* a start takes dozens of syncs */
 #define TAIL_POLL_NS   (250 * NS_PER_MS)
-#define STOP_WAIT_NS   (10 * NS_PER_S) /* beyond the drain timeout */
+#define STOP_WAIT_NS   (30 * NS_PER_S) /* beyond the drain timeout */
 #define LOG_BYTES_MAX  (16 << 20)      /* a longer log is put aside at the next start */
 #define LAST_WORDS     2000
 #define EXIT_NOT_FOUND 127 /* the program could not be executed */
@@ -414,7 +414,7 @@ static void serve(struct cluster *self)
         } else if (!self->greeted && !self->stopping && up_ready(self->up)) {
             greet(self);
         } else if (!self->greeted && !self->stopping && now - started > READY_WAIT_NS) {
-            cli_complain(&self->up->common, "the cluster is not ready after 60 seconds; the logs are in %s",
+            cli_complain(&self->up->common, "the cluster is not ready after 5 minutes; the logs are in %s",
                          self->up->data);
             self->stopping = true;
             self->code = CLI_ERROR;

@@ -18,7 +18,7 @@
 #include "core/base/options/reload.h"
 
 #define READY_POLL_MS  50
-#define READY_WAIT_MAX (30 * NS_PER_S)
+#define READY_WAIT_MAX (300 * NS_PER_S) /* a start takes dozens of syncs */
 #define AGAIN_S        5
 #define FULL_BYTES     (UINT64_C(128) << 20) /* with less free space, a node that is not ready may be waiting for more */
 
@@ -87,7 +87,7 @@ static int serve(const struct up *self, const struct node *node)
         } else if (disk_is_full(self)) {
             started = clock_monotonic_ns();
         } else if (clock_monotonic_ns() - started > READY_WAIT_MAX) {
-            cli_complain(&self->common, "the node is not ready after 30 seconds; see its log above");
+            cli_complain(&self->common, "the node is not ready after 5 minutes; see its log above");
             code = CLI_ERROR;
             break;
         }
