@@ -18,8 +18,11 @@ void *task__create(struct sluice_client *client, size_t size, const struct sluic
 struct sluice_call task__call(const struct task *self)
 {
     const uint64_t now = clock_monotonic_ns(), left = self->deadline_ns > now ? self->deadline_ns - now : 0;
-    return (struct sluice_call){
-        .timeout_ms = (uint32_t)(left / NS_PER_MS) + 1, .after_ns = self->call.after_ns, .admin = true};
+    /* Without a timeout of the caller's, each step has the default: on slow disks, each takes seconds. */
+    const bool each = self->call.timeout_ms == 0 && self->client->timeout_ms == CLIENT_TIMEOUT_MS_DEFAULT;
+    return (struct sluice_call){.timeout_ms = each ? CLIENT_TIMEOUT_MS_DEFAULT : (uint32_t)(left / NS_PER_MS) + 1,
+                                .after_ns = self->call.after_ns,
+                                .admin = true};
 }
 
 void task__renew(struct task *self)

@@ -56,7 +56,8 @@ struct cli_common {
     const char *command; /* "sluice put", for messages */
     char url[512];       /* without a slash at its end */
     bool json;
-    uint32_t timeout_ms; /* before cli_parse: this command's default, or 0 */
+    bool timeout_implied; /* neither the user nor the command has chosen it */
+    uint32_t timeout_ms;  /* before cli_parse: this command's default, or 0 */
     /* If set, it gets the messages of cli_complain instead of standard error. */
     void (*divert)(const char *message);
 };

@@ -82,6 +82,7 @@ static void set_timeout(const struct argp_state *state, struct cli_common *commo
         argp_error(state, "--timeout: expected seconds from 0.001 to %u, such as 5, 2s or 500ms; got: %s",
                    TIMEOUT_MS_MAX / 1000, text);
     common->timeout_ms = (uint32_t)(ns / NS_PER_MS);
+    common->timeout_implied = false;
 }
 
 /* argp gives a child parser no input unless each command's parser passes it on. */
@@ -125,7 +126,8 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
 {
     struct cli_common *common = being_parsed = input;
     common->command = argv[0];
-    if (common->timeout_ms == 0)
+    common->timeout_implied = common->timeout_ms == 0;
+    if (common->timeout_implied)
         common->timeout_ms = DEFAULT_TIMEOUT_MS;
     argp_err_exit_status = CLI_USAGE;
     error_t failed = argp_parse(argp, argc, argv, 0, NULL, input);

@@ -503,14 +503,24 @@ static long loading_s(const struct http_request *request)
     return changes && loads && request->silence_s == 0 ? 2 * (LAMBDA_TIME_MS_MAX / 1000) : 0;
 }
 
+/* Such a request may need several commits, and the gateway's default timeout allows for that on slow disks. */
+static bool leaves_timeout_to_gateway(const struct cli_common *common, const struct http_request *request)
+{
+    const bool reads = strcmp(request->method, "GET") == 0 || strcmp(request->method, "HEAD") == 0;
+    const bool plain = strncmp(request->path, "/v1/objects/", 12) == 0 && strcmp(request->method, "PATCH") != 0 &&
+                       request->uploaded == 0 && !request->copies;
+    return common->timeout_implied && !reads && !plain;
+}
+
 /* Sends until there is an answer that stands, or the time has passed. */
 static CURLcode send_until(const struct cli_common *common, struct http_request *request, struct http_answer *answer)
 {
     uint64_t deadline = clock_monotonic_ns() + common->timeout_ms * NS_PER_MS, pause = PAUSE_MS_FIRST;
     long silence_s = request->silence_s != 0 ? request->silence_s : (long)(common->timeout_ms / 1000) + SILENCE_SECONDS;
-    silence_s += buffered_upload_s(request) + loading_s(request);
+    const bool untimed = leaves_timeout_to_gateway(common, request);
+    silence_s += buffered_upload_s(request) + loading_s(request) + (untimed ? SILENCE_SECONDS : 0);
     for (uint64_t left_ms = common->timeout_ms;;) {
-        CURLcode code = perform(common, request, left_ms, silence_s, answer);
+        CURLcode code = perform(common, request, untimed ? 0 : left_ms, silence_s, answer);
         const char *asked = http_header(answer, "Retry-After");
         uint64_t wait = asked != NULL && atoi(asked) > 0 ? (uint64_t)atoi(asked) * 1000 : pause;
         uint64_t now = clock_monotonic_ns();

@@ -8,7 +8,8 @@
 #include "gateway/service/admin/quotas.h"
 #include "gateway/service/auth/grants.h"
 
-#define LOAD_TIMEOUT_MS 60000u
+#define LOAD_TIMEOUT_MS         60000u
+#define MANY_COMMITS_TIMEOUT_MS 30000u
 
 bool service_refuse(struct service_call *self, enum sluice_status status, const char *format, ...)
 {
@@ -139,6 +140,8 @@ void service_run(struct service_call *self, sluice_done done, void *arg)
     self->arg = arg;
     if (self->operation->loads_code && self->store.timeout_ms == 0)
         self->store.timeout_ms = LOAD_TIMEOUT_MS;
+    if (self->operation->many_commits && self->store.timeout_ms == 0)
+        self->store.timeout_ms = MANY_COMMITS_TIMEOUT_MS;
     struct sluice_client *client = self->service->client; /* the handler may end the call */
     if (service_check(self) && grants_enter(self)) {
         self->operation->run(self);

@@ -70,6 +70,7 @@ struct operation {
     void (*run)(struct service_call *call);
     bool creates;         /* REST responds with 201 */
     bool loads_code;      /* it validates lambdas, which takes seconds, so its default timeout is longer */
+    bool many_commits;    /* it waits for one after another, so its default timeout allows for slow disks */
     bool audited;         /* the audit log records it although it does not need the role admin */
     bool ignores_members; /* unknown members of the JSON body are no error */
 };
