@@ -22,7 +22,6 @@
 #define FILTER_PART        8u          /* of its size, beside it */
 #define WRITE_BUFFER_BYTES (64u << 20) /* the index thread flushes long before */
 #define BLOB_BYTES_MIN     (COLD_TABLE_BYTES_MAX + 1u)
-#define INFO_LOG_BYTES     (1u << 20)
 #define INFO_LOG_FILES     2u
 #define SORTED_RUNS        6   /* more of them cost reads, fewer cost writes */
 #define MERGE_PERCENT      100 /* a run joins a merge while it is at most so much larger than the newer ones together */
@@ -56,7 +55,8 @@ enum sluice_status cold__error(const struct cold *self, const char *what, char *
     bool table = strstr(error, ".sst") != NULL && self->damaged != NULL, said = false;
     if (cold__is_corruption(error))
         status = SLUICE_CORRUPT;
-    else if (strstr(error, "No space left") != NULL || strncmp(error, "IO error: No space", 18) == 0)
+    else if (strstr(error, "No space left") != NULL || strstr(error, "Disk quota exceeded") != NULL ||
+             strncmp(error, "IO error: No space", 18) == 0)
         status = SLUICE_STORAGE_FULL;
     if (status == SLUICE_CORRUPT && table) {
         corrupt_reads++;
@@ -126,7 +126,6 @@ static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_by
     rocksdb_options_set_max_background_jobs(options, 3);
     /* Each flush leaves a blob file, and to open one costs two more reads of the disk. */
     rocksdb_options_set_max_open_files(options, (int)files_for_store());
-    rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES);
     rocksdb_options_set_info_log_level(options, 2); /* warnings */
     rocksdb_options_set_stats_dump_period_sec(options, 0);
@@ -215,7 +214,8 @@ static bool holds_orphans(DIR *directory)
         const char *ending = strrchr(entry->d_name, '.');
         if (strcmp(entry->d_name, "CURRENT") == 0)
             current = true;
-        if (strncmp(entry->d_name, "MANIFEST-", 9) == 0)
+        /* The first manifest precedes CURRENT, so a full disk can leave it alone. Opening the database replaces it. */
+        if (strncmp(entry->d_name, "MANIFEST-", 9) == 0 && strcmp(entry->d_name, "MANIFEST-000001") != 0)
             tables = true;
         if (ending != NULL &&
             (strcmp(ending, ".sst") == 0 || strcmp(ending, ".blob") == 0 || strcmp(ending, VALUE_FILE_SUFFIX) == 0))

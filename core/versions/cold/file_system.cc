@@ -1,10 +1,14 @@
-// RocksDB's file system, with the reads of nowait.h. Its C interface has no such hook.
+// RocksDB's file system, with the reads of nowait.h and a log that survives a full disk. Its C interface has no such
+// hooks.
 #include <fcntl.h>
 #include <rocksdb/file_system.h>
 #include <rocksdb/utilities/object_registry.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstring>
+#include <ctime>
+#include <mutex>
 #include <stdexcept>
 
 #include "core/versions/cold/nowait.h"
@@ -50,12 +54,67 @@ class File final : public rocksdb::FSRandomAccessFile
     int fd_;
 };
 
+// The file LOG. A line that cannot be written is dropped. RocksDB's own loggers fail an assertion after a failed write
+// or rotation, and Debian's build has assertions.
+class InfoLog final : public rocksdb::Logger
+{
+  public:
+    explicit InfoLog(std::string path) : path_(std::move(path)) {}
+
+    // The headers repeat the file OPTIONS.
+    void LogHeader(const char * /*format*/, va_list /*arguments*/) override {}
+
+    using Logger::Logv;
+    void Logv(const char *format, va_list arguments) override
+    {
+        char line[kLineBytes];
+        const time_t now = time(nullptr);
+        tm parts = {};
+        size_t size = strftime(line, sizeof(line), "%FT%TZ ", gmtime_r(&now, &parts));
+        const int length = vsnprintf(line + size, sizeof(line) - size, format, arguments);
+        size = std::min(size + static_cast<size_t>(std::max(length, 0)), sizeof(line) - 1);
+        line[size++] = '\n';
+
+        const std::lock_guard<std::mutex> lock(mutex_);
+        const int fd = open(path_.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+        if (fd < 0)
+            return;
+        if (write(fd, line, size) > 0 && lseek(fd, 0, SEEK_CUR) >= kFileBytes)
+            (void)rename(path_.c_str(), (path_ + ".old").c_str());
+        (void)close(fd);
+    }
+
+  protected:
+    rocksdb::Status CloseImpl() override { return rocksdb::Status::OK(); }
+
+  private:
+    static constexpr size_t kLineBytes = 4096;
+    static constexpr off_t kFileBytes = 1 << 20;
+    std::string path_;
+    std::mutex mutex_;
+};
+
 class FileSystem final : public rocksdb::FileSystemWrapper
 {
   public:
     FileSystem() : FileSystemWrapper(Default()) {}
 
     const char *Name() const override { return "sluice"; }
+
+    IOStatus NewLogger(const std::string &path, const IOOptions & /*options*/, std::shared_ptr<rocksdb::Logger> *result,
+                       IODebugContext * /*debug*/) override
+    {
+        *result = std::make_shared<InfoLog>(path);
+        return IOStatus::OK();
+    }
+
+    // InfoLog rotates itself. RocksDB would leave another old log at each attempt to open a full disk.
+    IOStatus RenameFile(const std::string &from, const std::string &to, const IOOptions &options,
+                        IODebugContext *debug) override
+    {
+        return strcmp(basename(from.c_str()), "LOG") == 0 ? IOStatus::OK()
+                                                          : target()->RenameFile(from, to, options, debug);
+    }
 
     IOStatus NewRandomAccessFile(const std::string &path, const rocksdb::FileOptions &options,
                                  std::unique_ptr<rocksdb::FSRandomAccessFile> *result, IODebugContext *debug) override
