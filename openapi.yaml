@@ -1061,6 +1061,72 @@ paths:
         "504": {$ref: "#/components/responses/Deadline"}
         "507": {$ref: "#/components/responses/StorageFull"}
 
+  /v1/pipeline:
+    post:
+      tags: [objects]
+      operationId: pipeline
+      summary: Applies ordinary puts in few commits, in order for each key.
+      description: >-
+        A put is applied only if the previous put of its key was. An invalid or forbidden put refuses the whole request,
+        with a `detail` that begins with `puts[INDEX]`. Each put counts as a request toward rate quotas. The body has at
+        most 1 MiB. A put waits for the previous one of its key below cluster level 6, or if it has about 256 KiB or more.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/After"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [puts]
+              additionalProperties: false
+              properties:
+                puts:
+                  type: array
+                  minItems: 1
+                  maxItems: 1024
+                  items:
+                    type: object
+                    required: [key, data]
+                    additionalProperties: false
+                    properties:
+                      key: {type: string}
+                      data: {description: The value in base64., type: string, contentEncoding: base64}
+                      content_type: {type: string}
+                      labels: {$ref: "#/components/schemas/Labels"}
+                      object_time: {$ref: "#/components/schemas/TimeText"}
+                      idempotency_key: {description: A retry can be a single put or a part of another pipeline., type: string, maxLength: 255}
+            example: {puts: [{key: farm/gate, data: b3Blbg==}, {key: farm/gate, data: c2h1dA==}]}
+      responses:
+        "200":
+          description: One result for each put. Check all of them.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [results]
+                properties:
+                  results:
+                    type: array
+                    items:
+                      type: object
+                      required: [code]
+                      properties:
+                        code: {description: "`ok`, the error code of a single put, or `skipped`: not applied, because of an earlier error or the timeout.", type: string}
+                        detail: {type: string}
+                        version: {description: "Absent in a trigger pool, and if retention removed it before a retry.", type: integer}
+                        late: {const: true}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
   /v1/watch:
     get:
       tags: [watches]
@@ -2211,6 +2277,8 @@ paths:
                           type: object
                           properties:
                             state: {description: "`full`: the node refuses writes until it has free space. `damaged`: it has corrupt data, redirects the affected reads, and rebuilds once all other nodes are healthy.", enum: [ok, full, damaged]}
+                            speed: {description: "`slow`: recent syncs typically take 100 ms or more, or one has run for 2 s. `hung`: one has run for 5 s, and the node is not ready.", enum: [ok, slow, hung]}
+                            sync_ms: {description: "The time of a typical recent sync, or of the running one if that decides `speed`.", type: integer}
                             room_bytes: {description: What the node can store until it refuses writes., type: string}
                             free_bytes: {description: Free space of the data directory's file system., type: string}
                             total_bytes: {description: The size of that file system., type: string}

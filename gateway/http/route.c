@@ -9,6 +9,17 @@
 
 const char *const route__methods[METHOD_OTHER] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
 
+static bool check_pipeline(struct request *request)
+{
+    const struct headers *headers = &request->headers;
+    if (headers->idempotency_key == NULL && headers->object_time == NULL && headers->if_match == NULL &&
+        headers->if_none_match == NULL)
+        return true;
+    reply__problem(request, SLUICE_INVALID,
+                   "a pipeline takes no conditions, and each put has its own idempotency_key and object_time");
+    return false;
+}
+
 /* The operations whose requests or responses are more than JSON. control__run serves all others. */
 static const struct endpoint special[] = {
     {.name = "getObject", .check = object__check_get, .run = object__get},
@@ -22,6 +33,7 @@ static const struct endpoint special[] = {
     {.name = "aggregateKey", .run = series__aggregate},
     {.name = "aggregatePrefix", .run = series__aggregate},
     {.name = "getColumns", .run = series__columns},
+    {.name = "pipeline", .check = check_pipeline, .run = control__run},
     {.name = "snapshot", .body = BODY_JSON, .run = snapshot__run},
     {.name = "batch", .body = BODY_BATCH, .run = batch__run},
     {.name = "putMany", .body = BODY_LINES, .check = lines__check, .run = lines__run},

@@ -10,6 +10,7 @@
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/admin/quotas.h"
 #include "gateway/service/admin/scrub.h"
+#include "gateway/service/pipeline.h"
 
 #define NODE_MAX 63u
 
@@ -105,6 +106,9 @@ const struct operation operation_table[] = {
      .role = AUTH_WRITE, .scope = SCOPE_EACH,
      .parameters = TAKES({QUERY("backfill", FLAG)}, {QUERY("evict", FLAG)},
                          {BODY("records", DOCUMENT), .field = "records"})},
+    {"pipeline", "POST", "/v1/pipeline", "/sluice.v1.Store/Pipeline",
+     .role = AUTH_WRITE, .scope = SCOPE_EACH, .run = pipeline__run,
+     .parameters = TAKES({BODY("pipeline", DOCUMENT), .required = true})},
     {"watch", "GET", "/v1/watch", "/sluice.v1.Store/Watch",
      .role = AUTH_READ, .scope = SCOPE_EACH,
      .parameters = TAKES({QUERY("key", TEXT)}, {QUERY("prefix", TEXT)}, {QUERY("glob", TEXT)},

@@ -9,6 +9,7 @@
 #include "tests/sim/frames.h"
 #include "tests/sim/lambdas.h"
 #include "tests/sim/mirror.h"
+#include "tests/sim/pipeline.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 
@@ -339,6 +340,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim_mirror_start();
     sim_frames_start();
     sim_bulk_start();
+    sim_pipeline_start();
     while (sim.events_run < steps && sim_run_one())
         if ((sim.events_run & 63) == 0)
             sim_check_leases();

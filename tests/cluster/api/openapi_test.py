@@ -288,6 +288,11 @@ def many(port):
     call(port, "POST", "/v1/batch", 404, b'{"operations":[{"op":"delete","key":"b/none"}]}', JSON)
     call(port, "POST", "/v1/batch", 412, b'{"operations":[{"op":"put","key":"b/1","data":"YQ==","if_match":9}]}', JSON)
     call(port, "POST", "/v1/batch", 409, json.dumps({"operations": [{"op": "put", "key": f"s/{n}", "data": "YQ=="} for n in range(20)]}).encode(), JSON)
+    puts = b'{"puts":[{"key":"b/piped","data":"","idempotency_key":"a"},{"key":"b/piped","data":"eA==","idempotency_key":"a"}]}'
+    call(port, "POST", "/v1/pipeline", 200, puts, JSON)
+    call(port, "POST", "/v1/pipeline", 400, puts, (*JSON, "Idempotency-Key: a"))
+    call(port, "POST", "/v1/pipeline", 413, headers=(*JSON, f"Content-Length: {2**21}"), seconds=3)
+    call(port, "POST", "/v1/pipeline", 415, b"a,b", ("Content-Type: text/csv",))
     call(port, "POST", "/v1/bulk", 200, b'{"key":"b/many","value":1}', ("Content-Type: application/x-ndjson",))
     call(port, "POST", "/v1/bulk", 400, b'{"key":"b/many"}', ("Content-Type: application/x-ndjson",))
     call(port, "POST", "/v1/bulk", 413, headers=(*JSON, f"Content-Length: {2**63}"), seconds=3)

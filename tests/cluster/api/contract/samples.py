@@ -9,6 +9,7 @@ BY_OPERATION = {
     "snapshot": {"keys": [KEY]},
     "batch": {"operations": [(KEY, b"x")]},
     "putMany": {"records": [(KEY, b"x")]},
+    "pipeline": {"pipeline": {"puts": [{"key": KEY, "data": ""}]}},
     "watch": {"prefix": f"{KEY}/"},
     "putPool": {"policy": {"kind": "volatile", "shards": 1}},
     "uploadLambda": {"name": "sample", "file": b"\x00"},
