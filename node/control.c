@@ -201,6 +201,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
 {
     struct wal_figures log;
     json_t *groups = json_array();
+    atomic_store(&self->metrics.probe.asked, true);
     wal_figures(self->wal, &log);
     host_each_group(self->host, add_group, groups);
     if (header->body_size == strlen(STATUS_WITH_SIZES) && memcmp(body, STATUS_WITH_SIZES, header->body_size) == 0)
@@ -219,6 +220,9 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(json_object_get(document, "storage"), "min_free_bytes",
                         number_text(self->total_bytes / 100 * self->options.free_percent_min));
     json_object_set_new(json_object_get(document, "storage"), "room_bytes", number_text(self->room_bytes));
+    json_object_update_new(json_object_get(document, "storage"),
+                           json_pack("{s:s, s:I}", "speed", disk_speed_name(self->metrics.disk.state), "sync_ms",
+                                     (json_int_t)(self->metrics.disk.sync_ns / NS_PER_MS)));
     const uint64_t after_ns = monitor_replace_after_ns(self->participant);
     json_object_set_new(document, "replace_after_ms",
                         after_ns == REPLACE_NEVER ? json_null() : json_integer((json_int_t)(after_ns / NS_PER_MS)));

@@ -42,6 +42,7 @@ static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, cons
     (void)upload;
     (void)upload_size;
     (void)context;
+    atomic_store(&self->metrics.probe.asked, true);
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         text = "only GET and HEAD are offered here\n";
         status = MHD_HTTP_METHOD_NOT_ALLOWED;
@@ -51,7 +52,7 @@ static enum MHD_Result answer(void *arg, struct MHD_Connection *connection, cons
         text = "ok\n";
         status = MHD_HTTP_OK;
     } else if (strcmp(url, "/readyz") == 0) {
-        const char *why = atomic_load(&self->unready);
+        const char *why = node_metrics_unready(self);
         if (why != NULL)
             snprintf(unready, sizeof(unready), "not ready: %s\n", why);
         text = why == NULL ? "ready\n" : unready;

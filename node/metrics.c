@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -13,7 +14,9 @@
 #include "node/node__.h"
 #include "protocol/release.h"
 
-#define PUBLISH_EVERY_NS (250 * NS_PER_MS) /* at most; a node that is not ready calls far more often */
+#define PUBLISH_EVERY_NS    (250 * NS_PER_MS) /* at most; a node that is not ready calls far more often */
+#define PROBE_AFTER_NS      (5 * NS_PER_S)    /* without a sync */
+#define PROBE_SLOW_AFTER_NS NS_PER_S
 
 /* The nodes that should be running, as a mask. */
 static uint64_t expected_nodes(const struct node *node)
@@ -27,6 +30,40 @@ static uint64_t expected_nodes(const struct node *node)
             map->nodes[i].absence == MAP_NODE_DEAD)
             mask |= paxos_mask(map->nodes[i].id);
     return mask;
+}
+
+static uint64_t running_ns(uint64_t began_ns, uint64_t now_ns)
+{
+    return began_ns != 0 && began_ns < now_ns ? now_ns - began_ns : 0;
+}
+
+static enum disk_speed_state judge_disk(struct node *node, const struct wal_figures *log, uint64_t now_ns)
+{
+    struct disk_speed *disk = &node->metrics.disk;
+    struct disk_probe *probe = &node->metrics.probe;
+    const bool was_hung = disk->state == DISK_SPEED_HUNG;
+    const uint64_t quiet_ns = disk->state == DISK_SPEED_OK ? PROBE_AFTER_NS : PROBE_SLOW_AFTER_NS;
+    disk_probe_tick(probe, node->options.data_path, log->sync_began_ns == 0 && now_ns >= disk->sampled_ns + quiet_ns);
+    struct latency syncs = latency_copy(&probe->times);
+    for (size_t i = 0; i <= LATENCY_BOUNDS; i++)
+        syncs.buckets[i] += log->syncs.buckets[i];
+    syncs.sum_ns += log->syncs.sum_ns;
+    disk_speed_update(disk, &syncs, MAX(running_ns(log->sync_began_ns, now_ns), running_ns(probe->began_ns, now_ns)),
+                      now_ns);
+    if (was_hung != (disk->state == DISK_SPEED_HUNG))
+        LOG_WARN("node", "%s",
+                 was_hung ? "the disk responds again"
+                          : "the disk hangs: this node is not ready until a write to it ends");
+    return disk->state;
+}
+
+/* A reactor that itself waits for the disk cannot report it. */
+const char *node_metrics_unready(const struct node *node)
+{
+    const uint64_t published_ns = atomic_load(&node->metrics.published_ns);
+    return published_ns != 0 && clock_monotonic_ns() > published_ns + DISK_HUNG_NS
+               ? "the event loop is blocked; the disk may hang"
+               : atomic_load(&node->unready);
 }
 
 void node_metrics_publish(struct node *node, uint64_t now_ns)
@@ -59,6 +96,8 @@ void node_metrics_publish(struct node *node, uint64_t now_ns)
         next.refills[peer] = host_refill(node->host, peer);
     host_figures(node->host, &next.host);
     wal_figures(node->wal, &next.log);
+    next.disk_speed = judge_disk(node, &next.log, now_ns);
+    atomic_store(&self->published_ns, now_ns);
     next.peers = expected_nodes(node) & ~paxos_mask(node->options.id);
     if (pthread_mutex_trylock(&self->mutex) != 0)
         return; /* a scrape is copying the last one */
@@ -180,6 +219,10 @@ static void write_disk(struct prometheus *page, const struct node_metrics_snapsh
                       "Free space below which the node refuses writes.");
     prometheus_single(page, "sluiced_disk_full", snapshot->disk_full,
                       "1 while the node refuses writes for lack of disk space.");
+    prometheus_single(page, "sluiced_disk_slow", snapshot->disk_speed != DISK_SPEED_OK,
+                      "1 while recent syncs typically take 100 ms or more, or one has run for 2 s.");
+    prometheus_single(page, "sluiced_disk_hung", snapshot->disk_speed == DISK_SPEED_HUNG,
+                      "1 while a sync has run for 5 s or more.");
     prometheus_single(page, "sluiced_disk_damaged", snapshot->damaged,
                       "1 while the storage engine has unreadable data.");
     prometheus_single(page, "sluiced_repairs_total", snapshot->host.repairs, "Corrupt entries that were repaired.");

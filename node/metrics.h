@@ -10,6 +10,8 @@
 #include "core/shard/refill/refill.h"
 #include "core/shard/scrub/scrub.h"
 #include "core/shard/survey.h"
+#include "node/disk_probe.h"
+#include "node/disk_speed.h"
 
 struct node;
 
@@ -27,19 +29,25 @@ struct node_metrics_snapshot {
     int64_t clock_offset_ns;
     uint32_t level;
     uint32_t stalled[ACTIVITY_KINDS];
+    enum disk_speed_state disk_speed;
     bool disk_full, damaged, clock_skewed;
 };
 
 struct node_metrics {
-    uint64_t created_ns;          /* monotonic; constant */
-    uint64_t due_ns;              /* the reactor's */
-    struct activities activities; /* the reactor's */
+    uint64_t created_ns;           /* monotonic; constant */
+    uint64_t due_ns;               /* the reactor's */
+    struct activities activities;  /* the reactor's */
+    struct disk_speed disk;        /* the reactor's */
+    _Atomic uint64_t published_ns; /* monotonic; 0: the reactor has not run yet */
+    struct disk_probe probe;
     pthread_mutex_t mutex;
     struct node_metrics_snapshot snapshot;
 };
 
 /* The reactor calls this at least twice a second. It also logs changes of leaders and quorums. */
 void node_metrics_publish(struct node *node, uint64_t now_ns);
+/* Any thread. Why the node is not ready, or NULL. */
+const char *node_metrics_unready(const struct node *node);
 /* Any thread. Appends the text format; fails only for want of memory. */
 enum sluice_status node_metrics_write(struct node *node, struct bytes *out) SLUICE_MUST_CHECK;
 

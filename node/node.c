@@ -781,6 +781,7 @@ void node_destroy(struct node *self)
         node_stop(self);
     mend__end(self);
     health__stop(self);
+    disk_probe_deinit(&self->metrics.probe);
     lambdas__destroy(self);
     if (self->fabric != NULL)
         fabric_destroy(self->fabric);

@@ -1,7 +1,7 @@
-/* Readiness. A node is ready when its replicas have caught up, and, once after its start, when everybody who reaches
- * its peers has reached it too. A rolling restart then cannot stop the next node while gateways still resolve the old
- * address of this one. Nor do its peers hand it leadership before that. For both, nodes tell each other whom they are
- * connected to. */
+/* Readiness. A node is ready when its disk responds and its replicas have caught up, and, once after its start, when
+ * everybody who reaches its peers has reached it too. A rolling restart then cannot stop the next node while gateways
+ * still resolve the old address of this one. Nor do its peers hand it leadership before that. For both, nodes tell each
+ * other whom they are connected to. */
 #include <string.h>
 
 #include "core/shard/replication/peer.h"
@@ -102,11 +102,13 @@ void ready__look(struct node *self)
         self->reached = why == NULL;
     }
     node_metrics_publish(self, now);
+    if (self->metrics.disk.state == DISK_SPEED_HUNG)
+        why = "the disk hangs";
     atomic_store(&self->unready, why);
     self->ready_at_ns = now + (why == NULL ? READY_EVERY_NS : READY_SOON_NS);
 }
 
 bool node_ready(const struct node *self)
 {
-    return atomic_load(&self->unready) == NULL;
+    return node_metrics_unready(self) == NULL;
 }

@@ -36,8 +36,8 @@ static void report_absence(struct findings *out, const json_t *node, long long i
                  silent ? "is connected but does not respond" : "is unreachable", *error != '\0' && !silent ? ": " : "",
                  silent ? "" : error);
     if (silent)
-        findings_advise(out,
-                        "It is frozen, overloaded or cut off. Run `sluice doctor --only host` there, and restart it.");
+        findings_advise(out, "It is frozen, overloaded or cut off, or its disk hangs. Run `sluice doctor --only host` "
+                             "there, and restart it.");
     else
         findings_advise(out,
                         "Start it; `journalctl -u sluiced` there shows why it stopped. If its machine is gone for "
@@ -120,6 +120,21 @@ static void check_disk(struct findings *out, const json_t *node, long long id)
                      "node %lld has had %lld failed flush or compaction run%s since it started", id, errors,
                      plural(errors));
         findings_advise(out, "Check its disk, and store/LOG in its data directory.");
+    }
+}
+
+static void check_disk_speed(struct findings *out, const json_t *node, long long id)
+{
+    const json_t *storage = json_object_get(node, "storage");
+    const long long sync_ms = member_number(storage, "sync_ms");
+    if (member_is(storage, "speed", "hung")) {
+        findings_add(out, FINDING_FAILURE, "disks", "the disk of node %lld hangs: a sync has been running for %lld s",
+                     id, sync_ms / 1000);
+        findings_advise(out, "Check the disk with `dmesg` there. The node continues by itself once the disk responds.");
+    } else if (member_is(storage, "speed", "slow")) {
+        findings_add(out, FINDING_WARNING, "disks", "the disk of node %lld is slow: a sync takes %lld ms", id, sync_ms);
+        findings_advise(out,
+                        "Writes and elections wait for syncs. Check what else uses the disk, or use a faster one.");
     }
 }
 
@@ -220,6 +235,7 @@ void doctor_check_nodes(struct findings *out, const json_t *status)
     findings_pass(out, "nodes", "%lld of %lld are running and ready", count, count);
     if (each_node(out, status, false, check_disk) == 0)
         return;
+    (void)each_node(out, status, false, check_disk_speed);
     findings_pass(out, "disks", "the running nodes have free space");
     (void)each_node(out, status, false, check_volatile);
     findings_pass(out, "volatile", "volatile pools use less than %d%% of their memory", VOLATILE_PERCENT_MAX);

@@ -91,16 +91,56 @@ static long long stable_before(const json_t *earlier, size_t index, const json_t
     return same ? member_number(before, "stable") : 0;
 }
 
+/* Sets of nodes. */
+struct suspects {
+    uint64_t absent, silent; /* they do not respond; of those, the ones that are connected */
+    uint64_t slow;           /* their disks are slow or hang */
+};
+
+static struct suspects suspects_of(const json_t *status)
+{
+    struct suspects found = {0};
+    size_t i;
+    const json_t *node;
+    json_array_foreach(json_object_get(status, "nodes"), i, node)
+    {
+        const json_t *storage = json_object_get(node, "storage");
+        const uint64_t bit = node_bit(member_number(node, "id"));
+        found.absent |= member_is(node, "state", "up") ? 0 : bit;
+        found.silent |= member_is(node, "state", "silent") ? bit : 0;
+        found.slow |= member_is(storage, "speed", "slow") || member_is(storage, "speed", "hung") ? bit : 0;
+    }
+    return found;
+}
+
+/* The nodes whose disks explain a missing leader: a majority responds, and an election needs its syncs. */
+static uint64_t awaited_disks(const struct suspects *suspects, uint64_t wanted)
+{
+    return 2 * __builtin_popcountll(wanted & suspects->absent) < __builtin_popcountll(wanted) ? wanted & suspects->slow
+                                                                                              : 0;
+}
+
+static void advise_on_disks(struct findings *out, uint64_t nodes)
+{
+    findings_advise(out,
+                    "The disk is slow or hangs on %s. Keep the nodes running: they continue as their syncs finish.",
+                    nodes_text(nodes).text);
+}
+
 struct problems {
     long long shards;
-    struct affected no_quorum, no_leader, reduced, learning, misplaced, behind;
+    struct suspects suspects;
+    struct affected syncing, no_quorum, no_leader, reduced, learning, misplaced, behind;
 };
 
 static void classify(struct problems *self, const json_t *shard, long long stable_earlier)
 {
     const struct replicas replicas = replicas_of(shard);
     const uint64_t behind = nodes_behind(shard, stable_earlier) & ~replicas.learning;
-    if (lacks_quorum(shard, &replicas))
+    const uint64_t disks = awaited_disks(&self->suspects, replicas.wanted);
+    if (member_number(shard, "leader") == 0 && disks != 0)
+        affect(&self->syncing, shard, disks);
+    else if (lacks_quorum(shard, &replicas))
         affect(&self->no_quorum, shard, replicas.down);
     else if (member_number(shard, "leader") == 0)
         affect(&self->no_leader, shard, replicas.wanted & ~replicas.down);
@@ -114,9 +154,14 @@ static void classify(struct problems *self, const json_t *shard, long long stabl
         affect(&self->behind, shard, behind);
 }
 
-static void advise_on_quorum(struct findings *out, uint64_t down)
+static void advise_on_quorum(struct findings *out, const struct suspects *suspects, uint64_t down)
 {
-    if (down != 0)
+    if (down != 0 && (down & ~suspects->silent) == 0)
+        findings_advise(out,
+                        "Bring %s back. A node that is connected but silent can have a hung disk: run `sluice doctor "
+                        "--only host` there.",
+                        nodes_text(down).text);
+    else if (down != 0)
         findings_advise(out,
                         "Bring %s back. Only if the data there is lost for good, see what a recovery would cost with "
                         "`sluice cluster recover --dry-run`.",
@@ -127,7 +172,7 @@ static void advise_on_quorum(struct findings *out, uint64_t down)
                         "what a recovery would cost with `sluice cluster recover --dry-run`.");
 }
 
-static void check_map(struct findings *out, const json_t *status)
+static void check_map(struct findings *out, const json_t *status, const struct suspects *suspects)
 {
     const json_t *group = json_object_get(status, "map_group");
     const struct replicas replicas = replicas_of(group);
@@ -136,11 +181,15 @@ static void check_map(struct findings *out, const json_t *status)
         return;
     }
     out->unavailable = true;
-    if (lacks_quorum(group, &replicas)) {
+    const uint64_t disks = awaited_disks(suspects, replicas.wanted);
+    if (disks != 0) {
+        findings_add(out, FINDING_FAILURE, "quorum", "the cluster map has no leader; its election waits for a disk");
+        advise_on_disks(out, disks);
+    } else if (lacks_quorum(group, &replicas)) {
         findings_add(out, FINDING_FAILURE, "quorum",
                      "the cluster has no quorum: %d of the %d nodes that store its map respond",
                      __builtin_popcountll(replicas.wanted & ~replicas.down), __builtin_popcountll(replicas.wanted));
-        advise_on_quorum(out, replicas.down);
+        advise_on_quorum(out, suspects, replicas.down);
     } else {
         findings_add(out, FINDING_FAILURE, "quorum",
                      "the cluster map has no leader, although most of its nodes respond");
@@ -163,9 +212,11 @@ static void report_shards(struct findings *out, struct problems *found)
 {
     const long long all = found->shards;
     const bool down = found->reduced.nodes != 0;
+    if (report(out, FINDING_FAILURE, "shards", &found->syncing, all, "no leader; the election waits for a disk", false))
+        advise_on_disks(out, found->syncing.nodes);
     if (report(out, FINDING_FAILURE, "shards", &found->no_quorum, all,
                "no quorum, so writes and linearizable reads fail", false))
-        advise_on_quorum(out, found->no_quorum.nodes);
+        advise_on_quorum(out, &found->suspects, found->no_quorum.nodes);
     if (report(out, FINDING_FAILURE, "shards", &found->no_leader, all, "no leader among ", true))
         findings_advise(out, "Check that these nodes reach each other: see LINKS in `sluice cluster`, and their logs.");
     if (report(out, FINDING_WARNING, "shards", &found->reduced, all,
@@ -177,24 +228,27 @@ static void report_shards(struct findings *out, struct problems *found)
     if (report(out, FINDING_WARNING, "shards", &found->misplaced, all, "the pool's selector does not match ", true))
         findings_advise(out, "Add a node with the labels that `sluice pool ls` shows, or change the selector.");
     findings_pass(out, "shards", "all %lld have a leader and all of their replicas", all);
-    if (report(out, FINDING_WARNING, "lag", &found->behind, all, "more than a second behind on ", true))
+    const bool lags = report(out, FINDING_WARNING, "lag", &found->behind, all, "more than a second behind on ", true);
+    if (lags && (found->behind.nodes & ~found->suspects.slow) == 0)
+        advise_on_disks(out, found->behind.nodes);
+    else if (lags)
         findings_advise(out, "If the lag in `sluice cluster` does not fall, run `sluice doctor --only host` there, and "
                              "check its network and --catch-up-rate.");
-    if (found->no_quorum.count + found->no_leader.count < all)
+    if (found->syncing.count + found->no_quorum.count + found->no_leader.count < all)
         findings_pass(out, "lag", "no running replica is more than a second behind its leader");
 }
 
 void doctor_check_shards(struct findings *out, const json_t *status, const json_t *earlier)
 {
     const json_t *shards = json_object_get(status, "shards"), *shard;
-    struct problems found = {.shards = (long long)json_array_size(shards)};
+    struct problems found = {.shards = (long long)json_array_size(shards), .suspects = suspects_of(status)};
     size_t i;
     json_array_foreach(shards, i, shard)
     {
         classify(&found, shard, stable_before(earlier, i, shard));
     }
-    check_map(out, status);
+    check_map(out, status, &found.suspects);
     report_shards(out, &found);
-    if (found.no_quorum.count + found.no_leader.count > 0)
+    if (found.syncing.count + found.no_quorum.count + found.no_leader.count > 0)
         out->unavailable = true;
 }

@@ -59,7 +59,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} has been stuck for {{ $value | humanizeDuration }}.
-          description: Its event loop or a write to its disk hangs. Check the disk, then restart the node.
+          description: Its event loop or a write to its disk hangs. Check the disk. Restart the node only if the disk responds.
 
       - alert: SluiceFrequentElections
         expr: increase(sluiced_leader_changes_total[15m]) / (sluiced_replicas > 0) > 5
@@ -117,12 +117,20 @@ groups:
           description: Add disk space or nodes, or shorten retention.
 
       - alert: SluiceDiskSlow
-        expr: histogram_quantile(0.99, rate(sluiced_fsync_seconds_bucket[5m])) > 0.5
+        expr: histogram_quantile(0.99, rate(sluiced_fsync_seconds_bucket[5m])) > 0.5 or sluiced_disk_slow == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: One in a hundred writes to the disk of node {{ $labels.node }} takes {{ $value | humanizeDuration }}.
+          summary: The disk of node {{ $labels.node }} is slow.
           description: Check the disk, and what else uses it.
+
+      - alert: SluiceDiskHung
+        expr: max_over_time(sluiced_disk_hung[5m]) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A write to the disk of node {{ $labels.node }} has hung for over 5 seconds.
+          description: Check the disk with dmesg. The node becomes ready again once the disk responds.
 
       - alert: SluiceScrubFailed
         expr: sluiced_scrub_corrupt_versions + sluiced_scrub_divergent_versions > 0

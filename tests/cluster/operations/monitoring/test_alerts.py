@@ -51,6 +51,8 @@ SYNTHETIC = [
     ({"sluiced_scrub_corrupt_versions": "0x40", "sluiced_scrub_divergent_versions": "2x40"}, ["SluiceScrubFailed"]),
     ({"sluiced_scrub_age_seconds": "9000x40", "sluiced_scrub_interval_seconds": "60x40"}, ["SluiceScrubOverdue"]),
     ({"sluiced_scrub_age_seconds": "9000x40", "sluiced_scrub_interval_seconds": "0x40"}, []),
+    ({"sluiced_disk_slow": "1x40"}, ["SluiceDiskSlow"]),
+    ({"sluiced_disk_hung": "0x30 1 0 0 1 0 0 1 0 0 0"}, ["SluiceDiskHung"]),
     ({"sluiced_disk_damaged": "1x40"}, ["SluiceDiskDamaged"]),
     ({'sluice_node_background_errors_total{node="1"}': "0x30 1x10"}, ["SluiceCompactionFailing"]),
     ({'sluiced_memory_used_bytes{budget="volatile"}': "95x40", 'sluiced_memory_limit_bytes{budget="volatile"}': "100x40"}, ["SluiceVolatileMemoryLow"]),
