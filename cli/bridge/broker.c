@@ -1,6 +1,9 @@
 #include "cli/bridge/broker.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -14,7 +17,6 @@
 #define POLL_MS            100
 #define LINGER_NS          NS_PER_S
 #define STABLE_NS          (5 * NS_PER_S) /* a connection that lasted this long resets the backoff */
-#define RECEIVE_MAXIMUM    20
 #define SESSION_FOREVER    UINT32_MAX
 #define POLLS_AFTER_HANGUP 16 /* enough to read the broker's last packets */
 
@@ -121,7 +123,7 @@ static int create_client(struct broker *self)
     (void)mosquitto_threaded_set(client, true);
     (void)mosquitto_int_option(client, MOSQ_OPT_PROTOCOL_VERSION,
                                options->mqtt5 ? MQTT_PROTOCOL_V5 : MQTT_PROTOCOL_V311);
-    (void)mosquitto_int_option(client, MOSQ_OPT_RECEIVE_MAXIMUM, RECEIVE_MAXIMUM);
+    (void)mosquitto_int_option(client, MOSQ_OPT_RECEIVE_MAXIMUM, options->in_flight);
     (void)mosquitto_int_option(client, MOSQ_OPT_TCP_NODELAY, 1);
     mosquitto_log_callback_set(client, on_log);
     mosquitto_connect_with_flags_callback_set(client, on_connect);
@@ -149,7 +151,13 @@ static int await_connack(struct broker *self)
         hangups += poll(&peer, 1, 0) > 0;
         if (hangups > POLLS_AFTER_HANGUP || self->bridge->stopping)
             return MOSQ_ERR_CONN_LOST;
-        code = mosquitto_loop(self->client, POLL_MS, 1);
+        /* It writes first: with TLS, one read can bring the CONNACK and messages, which are not committed yet. */
+        code = mosquitto_loop_write(self->client, 1);
+        peer.events = POLLIN;
+        if (code == MOSQ_ERR_SUCCESS && poll(&peer, 1, POLL_MS) > 0)
+            code = mosquitto_loop_read(self->client, 1);
+        if (code == MOSQ_ERR_SUCCESS && self->connack < 0)
+            code = mosquitto_loop_misc(self->client);
     }
     return code;
 }
@@ -213,11 +221,9 @@ bool broker_connect(struct broker *self)
     return !bridge->stopping;
 }
 
-bool broker_poll(struct broker *self, bool wait)
+/* Drops the connection after an error. */
+static bool survives(struct broker *self, int code)
 {
-    if (self->client == NULL)
-        return false;
-    const int code = mosquitto_loop(self->client, wait ? POLL_MS : 0, 1);
     if (code == MOSQ_ERR_SUCCESS)
         return true;
     note_code(self, code);
@@ -233,9 +239,33 @@ bool broker_poll(struct broker *self, bool wait)
     return false;
 }
 
+bool broker_poll(struct broker *self, bool wait)
+{
+    return self->client != NULL && survives(self, mosquitto_loop(self->client, wait ? POLL_MS : 0, 1));
+}
+
+bool broker_receive(struct broker *self, int wait_ms)
+{
+    if (self->client == NULL)
+        return false;
+    const SSL *tls = mosquitto_ssl_get(self->client);
+    struct pollfd peer = {.fd = mosquitto_socket(self->client), .events = POLLIN};
+    /* A broker with Nagle's algorithm, which is Mosquitto's default, holds messages back until TCP acknowledges. */
+    (void)setsockopt(peer.fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
+    return ((tls != NULL && SSL_pending(tls) > 0) || poll(&peer, 1, wait_ms) > 0) &&
+           survives(self, mosquitto_loop_read(self->client, 1));
+}
+
+bool broker_send(struct broker *self)
+{
+    return self->client != NULL && survives(self, mosquitto_loop_write(self->client, 1)) &&
+           survives(self, mosquitto_loop_misc(self->client));
+}
+
 void broker_sever(struct broker *self)
 {
-    (void)shutdown(mosquitto_socket(self->client), SHUT_RDWR);
+    if (self->client != NULL)
+        (void)shutdown(mosquitto_socket(self->client), SHUT_RDWR);
 }
 
 /* Closing a socket with unread messages resets it, and the broker could then miss the last acknowledgements. */

@@ -30,7 +30,11 @@ bool broker_is_overload(int reason);
 bool broker_connect(struct broker *self);
 /* Sends and receives, and waits briefly for traffic if `wait`. False: there is no connection any more. */
 bool broker_poll(struct broker *self, bool wait);
-/* Ensures that nothing more is sent on this connection, including queued acknowledgements. For callbacks. */
+/* The two halves of broker_poll. Only broker_send writes, so acknowledgements stay queued until then. broker_receive
+ * returns false if nothing came within `wait_ms`, or if there is no connection any more. */
+bool broker_receive(struct broker *self, int wait_ms);
+bool broker_send(struct broker *self);
+/* Ensures that nothing more is sent on this connection, including queued acknowledgements. */
 void broker_sever(struct broker *self);
 void broker_disconnect(struct broker *self);
 

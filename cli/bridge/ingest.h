@@ -1,14 +1,28 @@
-/* One message as a version. */
+/* Messages as versions, in groups that are committed together. */
 #ifndef CLI_BRIDGE_INGEST_H
 #define CLI_BRIDGE_INGEST_H
 
 #include <mosquitto.h>
 
-#include "cli/bridge/bridge.h"
+#include "cli/bridge/puts.h"
 
-/* Returns true once the message may be acknowledged: it is committed, is a committed dead letter, or is known
- * already. False: the bridge is stopping. `resumed`: the session had a filter for this topic before this connection. */
-bool ingest_message(struct bridge *bridge, const struct mosquitto_message *message,
-                    const mosquitto_property *properties, bool resumed);
+struct ingest {
+    struct bridge *bridge; /* set by the owner; the rest starts as zero */
+    size_t count, bytes;
+    struct put puts[BRIDGE_IN_FLIGHT_MAX];
+    struct {
+        char *topic;
+        const char *kind; /* of its dead letter, if it becomes one */
+    } sources[BRIDGE_IN_FLIGHT_MAX];
+};
+
+/* These two return false if the bridge is stopping. No message of the group may then be acknowledged. */
+
+/* Adds a message to the group. `resumed`: the session had a filter for this topic before this connection. */
+bool ingest_add(struct ingest *self, const struct mosquitto_message *message, const mosquitto_property *properties,
+                bool resumed);
+/* Empties the group. Each of its messages is then committed, is a committed dead letter, or was known already. */
+bool ingest_commit(struct ingest *self);
+void ingest_discard(struct ingest *self);
 
 #endif

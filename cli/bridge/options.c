@@ -17,6 +17,7 @@
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 #define PORT_PLAIN      1883
 #define PORT_TLS        8883
+#define IN_FLIGHT       20
 #define KEEPALIVE_S     60
 #define KEEPALIVE_S_MIN 5 /* libmosquitto's */
 
@@ -26,6 +27,7 @@ enum {
     OPTION_STATE,
     OPTION_METRICS,
     OPTION_SUBSCRIBE,
+    OPTION_IN_FLIGHT,
     OPTION_TIME_FIELD,
     OPTION_TIME_PROPERTY,
     OPTION_TIME_ZONE,
@@ -48,6 +50,8 @@ static const struct argp_option table[] = {
     {"metrics", OPTION_METRICS, "HOST:PORT", 0, "Serve /metrics for Prometheus at this address", 1},
     {NULL, 0, NULL, 0, "From the broker to the store:", 2},
     {"subscribe", OPTION_SUBSCRIBE, "FILTER", 0, "Store the messages of these topics; can be repeated", 2},
+    {"in-flight", OPTION_IN_FLIGHT, "N", 0,
+     "Commit up to N messages together (default: 20; with MQTT 3.1.1, the broker's limit)", 2},
     {"time-field", OPTION_TIME_FIELD, "PATH", 0,
      "JSON field with the event time, such as rxInfo.0.time; can be repeated", 2},
     {"time-property", OPTION_TIME_PROPERTY, "NAME", 0, "MQTT 5 user property with the event time", 2},
@@ -266,6 +270,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         if (mosquitto_sub_topic_check(arg) != MOSQ_ERR_SUCCESS)
             argp_error(state, "--subscribe '%s': + and # must be whole levels, and # the last one", arg);
         return 0;
+    case OPTION_IN_FLIGHT:
+        self->in_flight = (int)cli_number(state, "--in-flight", arg, 1, BRIDGE_IN_FLIGHT_MAX);
+        return 0;
     case OPTION_TIME_FIELD:
         if (*arg == '.' || starts_with(arg, "$.") || strchr(arg, '[') != NULL)
             argp_error(state, "--time-field takes names and indexes between dots, such as rxInfo.0.time, not \"%s\"",
@@ -314,4 +321,6 @@ void bridge_options_parse(int argc, char **argv, struct bridge_options *out)
             "Environment: SLUICE_MQTT_PASSWORD for the broker; SLUICE_URL, SLUICE_TOKEN and SLUICE_CA for the store."};
     *out = (struct bridge_options){.mqtt5 = true, .keepalive_s = KEEPALIVE_S};
     cli_parse(&argp, argc, argv, out);
+    if (out->in_flight == 0)
+        out->in_flight = out->mqtt5 ? IN_FLIGHT : BRIDGE_IN_FLIGHT_MAX;
 }

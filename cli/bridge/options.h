@@ -3,7 +3,8 @@
 
 #include "cli/common/cli.h"
 
-#define BRIDGE_LIST_MAX 64
+#define BRIDGE_LIST_MAX      64
+#define BRIDGE_IN_FLIGHT_MAX 1000
 
 struct bridge_list {
     const char *items[BRIDGE_LIST_MAX];
@@ -17,6 +18,7 @@ struct bridge_options {
     const char *prefix, *publish, *state; /* each ends with a slash */
     struct bridge_list filters, time_fields;
     const char *time_property;
+    int in_flight;
     bool retain;
     const char *metrics_address;
 

@@ -29,13 +29,13 @@ void store_call_init(struct store_call *self, struct bridge *bridge, const char 
 }
 
 void store_call_init_put(struct store_call *self, struct bridge *bridge, const char *key, struct slice value,
-                         const char *type)
+                         const char *type, const char *idempotency_key)
 {
     store_call_init(self, bridge, "PUT", "/v1/objects/", key);
     self->request.body = value.size > 0 ? value.data : "";
     self->request.body_size = value.size;
     http_add(&bridge->options.common, &self->request, "Content-Type", type);
-    http_add_idempotency(&bridge->options.common, &self->request, NULL);
+    http_add_idempotency(&bridge->options.common, &self->request, idempotency_key);
 }
 
 void store_call_deinit(struct store_call *self)
@@ -146,7 +146,7 @@ static enum save_result save(struct bridge *bridge, const char *name, const json
     (void)snprintf(key, sizeof(key), "%s%s", bridge->options.state, name);
     char *text = cli_must(json_dumps(document, JSON_COMPACT));
     struct store_call call;
-    store_call_init_put(&call, bridge, key, (struct slice){text, strlen(text)}, "application/json");
+    store_call_init_put(&call, bridge, key, (struct slice){text, strlen(text)}, "application/json", NULL);
     const enum store_result sent = store_call_send(&call);
     enum save_result result = sent == STORE_DONE ? SAVED : STOPPING;
     if (sent == STORE_REFUSED && (call.answer.status == 413 || call.answer.status == 507))
@@ -189,11 +189,16 @@ bool store_save_note(struct bridge *bridge, const char *name, json_t *document)
     return result != STOPPING;
 }
 
+void store_name_letter(const char *kind, char out[STORE_LETTER_NAME_BYTES])
+{
+    (void)snprintf(out, STORE_LETTER_NAME_BYTES, "dead-letters/%llu-%s", (unsigned long long)clock_realtime_ns(), kind);
+}
+
 bool store_dead_letter(struct bridge *bridge, const char *kind, const char *error, json_t *document)
 {
     json_auto_t *record = document;
-    char name[64];
-    (void)snprintf(name, sizeof(name), "dead-letters/%llu-%s", (unsigned long long)clock_realtime_ns(), kind);
+    char name[STORE_LETTER_NAME_BYTES];
+    store_name_letter(kind, name);
     if (json_object_update_new(record, json_pack("{s:s, s:s}", "kind", kind, "error", error)) != 0)
         cli_must(NULL);
     enum save_result result = save(bridge, name, record);

@@ -23,9 +23,9 @@ struct store_call {
 /* The path is `route` followed by the key. */
 void store_call_init(struct store_call *self, struct bridge *bridge, const char *method, const char *route,
                      const char *key);
-/* A put that is safe to retry. It borrows the value. */
+/* A put that is safe to retry. It borrows the value. `idempotency_key` NULL: a random one. */
 void store_call_init_put(struct store_call *self, struct bridge *bridge, const char *key, struct slice value,
-                         const char *type);
+                         const char *type, const char *idempotency_key);
 void store_call_deinit(struct store_call *self);
 /* Retries throughout an outage, so STORE_UNAVAILABLE means that the bridge is stopping. */
 enum store_result store_call_send(struct store_call *self);
@@ -46,5 +46,8 @@ bool store_save_state(struct bridge *bridge, const char *name, json_t *document)
 /* These two concern one message, so a refusal because of their size fails nothing. */
 bool store_save_note(struct bridge *bridge, const char *name, json_t *document);
 bool store_dead_letter(struct bridge *bridge, const char *kind, const char *error, json_t *document);
+#define STORE_LETTER_NAME_BYTES 64
+/* The name of a new dead letter. */
+void store_name_letter(const char *kind, char out[STORE_LETTER_NAME_BYTES]);
 
 #endif

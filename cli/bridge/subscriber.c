@@ -1,15 +1,29 @@
-/* From the broker to the store: the persistent session and its filters. */
+/* From the broker to the store: the persistent session, its filters, and groups of messages. */
+#include <stdlib.h>
+#include <sys/param.h>
+
 #include "cli/bridge/broker.h"
 #include "cli/bridge/ingest.h"
 #include "cli/bridge/store.h"
 
-#define STATE_NAME "subscriptions"
+#define STATE_NAME      "subscriptions"
+#define IDLE_MS         100
+#define GATHER_MS_MAX   100
+#define LINGER_PART     8 /* of the last commit's time */
+#define LINGER_MS_MAX   20
+#define COMMIT_NS_MAX   (5 * NS_PER_S)
+#define GROUP_BYTES     (4U << 20)
+#define FIRST_GROUP_MAX 20
 
 struct subscriber {
     struct broker broker;
     json_t *saved_filters;   /* MQTT cannot list those of a session; NULL before the first subscription */
     json_t *resumed_filters; /* those that the session had before this connection */
     unsigned requests_pending;
+    struct ingest *group;
+    unsigned received, unacknowledged; /* messages of the group; those with QoS 1 */
+    unsigned group_max;
+    int linger_ms;
     bool severed, throttled;
 };
 
@@ -27,10 +41,49 @@ static void on_message(struct mosquitto *client, void *arg, const struct mosquit
     struct broker *broker = arg;
     struct subscriber *self = broker->owner;
     (void)client;
-    if (!self->severed && !ingest_message(broker->bridge, message, properties, is_resumed(self, message->topic))) {
-        self->severed = true;
-        broker_sever(broker);
+    self->received++;
+    self->unacknowledged += message->qos > 0;
+    self->severed = self->severed || !ingest_add(self->group, message, properties, is_resumed(self, message->topic));
+}
+
+static bool group_has_room(const struct subscriber *self)
+{
+    const struct bridge *bridge = self->broker.bridge;
+    return !bridge->stopping && self->unacknowledged < (unsigned)bridge->options.in_flight &&
+           self->received < self->group_max && self->group->bytes < GROUP_BYTES;
+}
+
+/* A slow commit is worth a short wait for more messages. But the broker hears nothing during a commit, so the groups
+ * shrink if they take too long, as they can when their messages are stored one at a time. */
+static void adapt(struct subscriber *self, uint64_t commit_ns)
+{
+    const uint64_t keepalive_ns = (uint64_t)self->broker.bridge->options.keepalive_s * NS_PER_S;
+    self->linger_ms = self->received > 1 ? (int)MIN(commit_ns / LINGER_PART / NS_PER_MS, LINGER_MS_MAX) : 0;
+    if (commit_ns > MIN(keepalive_ns / 2, COMMIT_NS_MAX))
+        self->group_max = (self->received + 1) / 2;
+    else if (self->received >= self->group_max)
+        self->group_max = MIN(2 * self->group_max, BRIDGE_IN_FLIGHT_MAX);
+}
+
+/* Receives a group of messages, commits it, and only then lets the library send. False: the connection has ended. */
+static bool exchange(struct subscriber *self)
+{
+    struct broker *broker = &self->broker;
+    bool more = broker_receive(broker, mosquitto_want_write(broker->client) ? 1 : IDLE_MS);
+    const uint64_t first_ns = clock_monotonic_ns();
+    while (more && group_has_room(self)) {
+        const int elapsed_ms = (int)((clock_monotonic_ns() - first_ns) / NS_PER_MS);
+        more = elapsed_ms < GATHER_MS_MAX && broker_receive(broker, MAX(self->linger_ms - elapsed_ms, 0));
     }
+    /* Also without a connection: the broker does not deliver QoS 0 again. */
+    const uint64_t began_ns = clock_monotonic_ns();
+    self->severed = self->severed || !ingest_commit(self->group);
+    if (self->severed)
+        broker_sever(broker);
+    if (self->received > 0)
+        adapt(self, clock_monotonic_ns() - began_ns);
+    self->received = self->unacknowledged = 0;
+    return broker_send(broker);
 }
 
 static void on_acknowledged(struct mosquitto *client, void *arg, int id)
@@ -82,7 +135,7 @@ static bool subscribe(struct subscriber *self)
             self->requests_pending += mosquitto_unsubscribe(broker->client, NULL, filter) == MOSQ_ERR_SUCCESS;
     }
     while (self->requests_pending > 0 && !broker->bridge->stopping)
-        if (!broker_poll(broker, true))
+        if (!exchange(self))
             return false;
     if (self->throttled) {
         LOG_WARN_ONCE(BRIDGE_LOG, "waiting for the broker's rate limit or quota to allow the subscription");
@@ -112,6 +165,9 @@ void *subscriber_run(void *bridge)
     const struct bridge_options *options = &broker->bridge->options;
     if (!store_await_labels(bridge) || !store_load_state(bridge, STATE_NAME, &self.saved_filters))
         return NULL;
+    self.group = cli_must(calloc(1, sizeof(*self.group)));
+    self.group->bridge = bridge;
+    self.group_max = FIRST_GROUP_MAX;
     while (broker_connect(broker)) {
         if (self.saved_filters != NULL && !broker->session_present) {
             broker->bridge->metrics.values[BRIDGE_SESSIONS_LOST]++;
@@ -123,11 +179,15 @@ void *subscriber_run(void *bridge)
             continue;
         broker->bridge->metrics.values[BRIDGE_SUBSCRIBED] = 1;
         LOG_INFO(BRIDGE_LOG, "subscribed broker=%s prefix=%s", options->broker, options->prefix);
-        while (!broker->bridge->stopping && broker_poll(broker, true))
+        while (!broker->bridge->stopping && exchange(&self))
             ;
         broker->bridge->metrics.values[BRIDGE_SUBSCRIBED] = 0;
     }
+    if (self.received > 0) /* they came with the CONNACK */
+        broker_sever(broker);
     broker_disconnect(broker);
+    ingest_discard(self.group);
+    free(self.group);
     json_decref(self.resumed_filters);
     json_decref(self.saved_filters);
     return NULL;

@@ -167,7 +167,8 @@ class Site(contextlib.ExitStack):
         return [json.loads(self.values(key)[0]) for key in self.keys(f"{self.state}/dead-letters/")]
 
     def flush(self, device, topic="in/flush"):
-        """A bridge stores in order, so once this message is stored it has dealt with all earlier ones."""
-        mark = uuid.uuid4().hex.encode()
-        device.send(topic, mark)
-        wait_for(lambda: mark in self.values(topic), what="did not see the last message in the store")
+        """A bridge finishes one group of messages before the next, and the second mark is in a later group than the first."""
+        for _ in range(2):
+            mark = uuid.uuid4().hex.encode()
+            device.send(topic, mark)
+            wait_for(lambda mark=mark: mark in self.values(topic), what="did not see the last message in the store")

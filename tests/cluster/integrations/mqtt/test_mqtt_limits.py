@@ -38,7 +38,7 @@ def test_no_size_of_a_payload_or_topic_stops_the_bridge(tmp_path, limit):
         device, long_topic = site.device(), "long/" + '"' * 60000
         for topic, size in [("photo", 20_000_000), (long_topic, 60000), (long_topic, 1)]:
             device.send(topic, bytes(size))
-        wait_for(lambda: site.keys("long/"))
+        wait_for(lambda: site.keys("long/") and len(site.keys(f"{site.state}/dead-letters/")) >= 2)
         letters = [cluster.http().get(key[1:]).json for key in site.keys(f"{site.state}/dead-letters/")]
         assert [(each.get("topic"), each["size"]) for each in letters] == [("photo", 20_000_000), (None, 60000)]
         assert all("50000" in each["error"] and "data" not in each for each in letters)
