@@ -222,6 +222,9 @@ static int send_body(struct import *self, struct bytes *body)
     self->displaced += count_of(counts, "displaced");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "backfill") != NULL)
         cli_complain(&self->common, "to import history into a pool with a lateness, give --backfill");
+    if (answer.status == 422 && strstr(cli_text(&answer.body), "option evict") != NULL)
+        cli_complain(&self->common,
+                     "sluice pool set raises a limit; --evict stores the rows at the cost of newer ones");
     if (answer.status == 404)
         cli_complain(&self->common, "this gateway has no bulk writes; upgrade it");
     http_answer_free(&answer);

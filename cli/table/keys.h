@@ -1,5 +1,5 @@
 /* What an import knows about each key of its file: the direction of its rows, and which of them the store has had and
- * removed. Storing those again would make old readings the latest versions, and let retention drop the newest. */
+ * removed. Storing those again would repeat their events on each run over a growing file. */
 #ifndef CLI_TABLE_KEYS_H
 #define CLI_TABLE_KEYS_H
 

@@ -1,9 +1,10 @@
 /* Decides whether the order "latest" skips an event, which it does if the shard has a newer event of the same key.
  *
- * 1. Look at the key's latest version. Without a label filter, that decides.
+ * 1. Look at the key's latest version. Without a label filter or an import, that decides.
  * 2. Otherwise search forward from the event for a version that the filter accepts, a few versions in each round.
  *
  * A search ends at the next event, so all searches together visit each version once. */
+#include "core/versions/backdated.h"
 #include "core/versions/step.h"
 #include "node/lambda/lambda_env.h"
 
@@ -16,12 +17,18 @@ struct search {
     bool found;
 };
 
+/* A restatement causes no event. */
+static bool supersedes(const struct node__feed *feed, const struct version *version)
+{
+    return lambda_feed_accepts(feed->sink, version) && !version_is_restated(version);
+}
+
 static bool visit(void *arg, const struct version *version)
 {
     struct search *self = arg;
     if (versions_deferred(self->versions))
         return false;
-    self->found = lambda_feed_accepts(self->feed->sink, version);
+    self->found = supersedes(self->feed, version);
     if (!self->found)
         self->feed->search.next = version->version + 1;
     return !self->found && ++self->visited < VERSIONS_PER_ROUND;
@@ -61,7 +68,7 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
     if (status != SLUICE_OK)
         return !is_temporary(status);
     const bool newer = latest.version > version->version;
-    *out = newer && lambda_feed_accepts(feed->sink, &latest);
+    *out = newer && supersedes(feed, &latest);
     version_release(&latest);
     return *out || !newer || search_forward(feed, versions, version, out);
 }

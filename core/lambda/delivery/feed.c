@@ -12,6 +12,7 @@
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
+#include "core/versions/backdated.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)
 {
@@ -123,6 +124,8 @@ static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
 
 static bool accepts(const struct lambda *lambda, const struct version *version)
 {
+    if (lambda->latest && version_is_backdated(version))
+        return false;
     return lambda_options_accept(&lambda->options, (version->flags & VERSION_TOMBSTONE) != 0, version->content_type,
                                  version->content_type_size);
 }
@@ -137,8 +140,10 @@ static bool subscribes(const struct lambda *lambda, const struct version *versio
 static struct lambda *whose(const struct lambda_feed *feed, const struct version *version, bool replays)
 {
     if (feed->canary == NULL && feed->upcoming == NULL)
-        return feed->serving->options.label[0] == '\0' || replays || accepts(feed->serving, version) ? feed->serving
-                                                                                                     : NULL;
+        return (feed->serving->options.label[0] == '\0' && !feed->serving->latest) || replays ||
+                       accepts(feed->serving, version)
+                   ? feed->serving
+                   : NULL;
     uint32_t place = replays ? lambda__replayed_place(version->value, version->value_size)
                              : map_key_place(version->key, version->key_size);
     struct lambda *lambda = place < feed->share ? feed->canary : feed->serving;

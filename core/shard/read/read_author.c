@@ -1,6 +1,7 @@
 #include "core/shard/read/read_author.h"
 
 #include "core/shard/write/write__.h"
+#include "core/versions/backdated.h"
 #include "protocol/lambda/author.h"
 
 /* An operation of an entry. */
@@ -39,6 +40,8 @@ static enum sluice_status find_by_key(struct replica *self, const struct wire_qu
     enum sluice_status status = (query->flags & WIRE_QUERY_VERSION) != 0
                                     ? versions_by_version(self->versions, key, query->object_version, false, version)
                                     : versions_latest(self->versions, key, false, version);
+    if (status == SLUICE_OK && (query->flags & WIRE_QUERY_VERSION) == 0)
+        status = versions_to_current(self->versions, key, false, version);
     if (status != SLUICE_OK)
         return status;
     status = logged_read(self->versions, version->revision, version->operation, logged, damaged);

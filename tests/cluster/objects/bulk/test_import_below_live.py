@@ -214,6 +214,24 @@ def echo(event, context):
         assert restored.http().get("farm/a").body == b"900"
 
 
+@pytest.mark.deep
+def test_a_lambda_that_skips_to_the_newest_version_gets_the_current_value(cluster, client, tmp_path):
+    (tmp_path / "gauge.py").write_text("""from sluice_lambda import on_prefix
+@on_prefix("gauged/")
+def gauge(event, context):
+    context.put("gauge", bytes(event.value), "application/json")
+""")
+    make_pool(cluster, "gauged", shards=1)
+    first = put_live(client, "gauged/a", [900, 901])[0]
+    client.put_many(past("gauged/a", range(300)))
+    cluster.cli("lambda", "put", tmp_path / "gauge.py", "--order", "latest", "--from", first.time_ns - 1)
+    cluster.wait_for(lambda: cluster.http().get("gauge").status == 200, 90, "the lambda lags")
+    put_live(client, "gauged/a", [902])
+    cluster.wait_for(lambda: cluster.http().get("gauge").body == b"902", 90, "the lambda lags")
+    cluster.cli("lambda", "rm", "gauge")
+    assert exported(cluster, "gauge") == [901, 902]
+
+
 class Model:
     """One key under a count limit. Its rows are versions in commit order; a restatement repeats a value."""
 
