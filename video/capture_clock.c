@@ -48,7 +48,8 @@ int64_t capture_clock__tolerance(const struct capture_clock *self, const struct 
 {
     const int64_t unit = MAX((self->latest.pts - self->previous.pts) / (self->run + 1), 1);
     const int64_t skipped = (sample->pts - self->latest.pts + unit / 2) / unit - 1;
-    return CAPTURE_JITTER + clamp(self->longest_run - skipped, 0, self->longest_run) * self->interval;
+    const int64_t wait = clamp(self->longest_run - skipped, 0, self->longest_run) * self->interval;
+    return MAX(CAPTURE_JITTER, CAPTURE_JITTER / 2 + wait);
 }
 
 static int64_t after_latest(const struct capture_clock *self, int64_t time)
@@ -139,7 +140,7 @@ static void advance(struct capture_clock *self, const struct capture_sample *sam
     move_line(self, sample, tolerance);
     int64_t time = self->latest.time + step;
     time += (int64_t)((double)(target_time(self, sample) - time) * (double)MIN(step, SETTLING) / SETTLING);
-    const int64_t allowed = tolerance + MARGIN + (self->uses_rtcp ? LATENCY_MAX - CAPTURE_JITTER : 0);
+    const int64_t allowed = MAX(tolerance, self->uses_rtcp ? LATENCY_MAX : 0) + MARGIN;
     time = clamp(time, sample->arrival - allowed, sample->arrival - LATENCY_MIN);
     const int64_t least_step = MAX(MIN(step, sample->arrival - self->last_arrival) / 2, INTERVAL_MIN);
     self->previous = self->latest;

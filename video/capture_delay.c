@@ -59,10 +59,12 @@ static int release_first(struct capture_clock *self, struct capture_sample *samp
     if (!force && waited < (fast ? WAIT : PREVIEW))
         return 0;
     const int64_t interval = fast ? measured : stamped;
-    int64_t gain = CAPTURE_JITTER / 2;
+    int64_t gain = CAPTURE_JITTER / 2, ahead = 0;
     int last = 0;
     for (int i = 1; i < count; i++) {
-        const int64_t ahead = i * interval - (samples[i].arrival - samples[0].arrival) * 3 / 2;
+        /* A link is hardly idle during a burst, unlike with a higher frame rate. */
+        const int64_t elapsed = samples[i].arrival - samples[i - 1].arrival;
+        ahead += interval - elapsed * 3 / 2 - 2 * MAX(elapsed - samples[i - 1].transfer, 0);
         last = ahead > gain ? i : last;
         gain = MAX(gain, ahead);
     }

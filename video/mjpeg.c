@@ -45,7 +45,7 @@ static int check_content(struct input *input)
         code = AVERROR_INVALIDDATA;
     for (int i = 0; i < 2 && code >= 0; i++)
         code = next_picture(input, &(struct slice){0});
-    return code;
+    return code < 0 ? AVERROR_INVALIDDATA : 0;
 }
 
 int mjpeg_open(struct input *input, const char *url, AVDictionary **settings)

@@ -92,6 +92,7 @@ static void check_frame(struct rtp_receiver *self, const uint8_t *packet, bool s
         self->has_slice = false;
     }
     self->timestamp = timestamp;
+    self->ticks += (int32_t)step;
     self->marker = (packet[1] & MARKER) != 0;
 }
 

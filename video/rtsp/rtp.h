@@ -27,11 +27,13 @@ struct rtp_receiver {
     uint32_t foreign[RTP_WINDOW]; /* 1 + a sequence number that another payload type has used */
     uint32_t recent[RTP_WINDOW];  /* checksums of packets, to recognize duplicates */
     int64_t now_ns;
+    int64_t ticks;                /* the last packet's timestamp, without wrapping */
     uint16_t expected, delivered; /* sequence numbers: the camera's, and those that rtp_pop assigns */
     uint32_t timestamp, steps[2]; /* of the last frames */
     unsigned marked_frames;       /* in a row */
     unsigned strays;              /* packets in a row whose numbers lie in the past */
-    bool started, flushing, lost;
+    bool flushing;                /* wait for no earlier packet; the caller sets it at the end */
+    bool started, lost;
     bool marker, in_fragment, has_slice; /* as of the last packet */
     bool ends_fragments;
 };

@@ -44,8 +44,12 @@ static int read_packet(void *arg, uint8_t *out, int capacity)
     struct rtp_packet packet;
     while (!rtp_pop(&self->receiver, &packet)) {
         struct slice received;
-        if (rtsp_session_read(&self->session, &received) != INPUT_OK)
-            return AVERROR(EIO);
+        if (rtsp_session_read(&self->session, &received) != INPUT_OK) {
+            if (self->receiver.count == 0)
+                return AVERROR(EIO);
+            self->receiver.flushing = true;
+            continue;
+        }
         if (rtp_is_rtcp(received.data, received.size))
             return copy_packet(received.data, received.size, out, capacity);
         if (!rtp_push(&self->receiver, received.data, received.size, self->session.connection.arrival_ns) &&
@@ -126,6 +130,7 @@ int rtsp_source_read(struct input *input, AVPacket *out)
 {
     const int code = av_read_frame(input->format, out);
     input->rtsp->awaits_output = false;
+    out->pts = input->rtsp->receiver.ticks; /* FFmpeg's own can jump after a timestamp of 0 */
     return code;
 }
 

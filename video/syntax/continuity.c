@@ -121,7 +121,29 @@ static bool pause_hides_loss(struct continuity *self, const struct continuity_fr
     return false;
 }
 
-/* A new group starts only after the last refresh has ended, so that no picture needs more than two groups. */
+/* Returns whether the frame starts a group. It does so only after the last refresh has ended, so that no picture needs
+ * more than two groups. */
+static bool start_refresh(struct continuity *self, const struct summary *summary)
+{
+    if (self->refresh == REFRESH_DUE && !summary->first.is_disposable) {
+        self->refresh = REFRESH_AWAITED;
+        return true;
+    }
+    if (!summary->recovers || (self->refresh == REFRESH_RUNNING && self->refresh_left > 0))
+        return false;
+    /* FFmpeg's H.264 decoder cannot start at a P-frame with the number 0. If every recovery point has it, a group
+     * starts one frame later, and includes the next refresh. */
+    const bool starts = self->refresh != REFRESH_AWAITED, repeats = self->recovered_at_zero;
+    self->recovered_at_zero = !self->is_h265 && summary->first.modulus > 0 && summary->first.number == 0;
+    if (starts && self->recovered_at_zero) {
+        self->refresh = repeats ? REFRESH_DUE : self->refresh;
+        return false;
+    }
+    self->refresh = REFRESH_RUNNING;
+    self->refresh_left = summary->recovery;
+    return starts;
+}
+
 static void follow_refresh(struct continuity *self, const struct continuity_frame *frame, const struct summary *summary,
                            struct continuity_verdict *verdict)
 {
@@ -131,19 +153,16 @@ static void follow_refresh(struct continuity *self, const struct continuity_fram
         self->refresh_left -= (int)step - (step > modulus / 2 ? (int)modulus : 0);
     if (frame->key || verdict->after_loss || verdict->incomplete)
         self->refresh = REFRESH_NONE;
-    if (!frame->key && summary->recovers && (self->refresh != REFRESH_RUNNING || self->refresh_left <= 0)) {
-        verdict->key = true;
-        self->refresh = REFRESH_RUNNING;
-        self->refresh_left = summary->recovery;
-    }
+    if (!frame->key)
+        verdict->key = start_refresh(self, summary);
     if (self->refresh == REFRESH_RUNNING && self->refresh_left <= 0 && !summary->first.is_disposable) {
         self->refresh = REFRESH_ENDING;
         self->recovered_order = frame->order;
     }
     if (self->refresh == REFRESH_ENDING && frame->order > self->recovered_order)
         self->refresh = REFRESH_NONE;
-    verdict->refreshing =
-        self->refresh == REFRESH_RUNNING || (self->refresh == REFRESH_ENDING && frame->order < self->recovered_order);
+    verdict->refreshing = self->refresh == REFRESH_AWAITED || self->refresh == REFRESH_RUNNING ||
+                          (self->refresh == REFRESH_ENDING && frame->order < self->recovered_order);
 }
 
 struct continuity_verdict continuity_next(struct continuity *self, const struct continuity_frame *frame)

@@ -26,9 +26,16 @@ struct continuity {
     bool counts_group, reorders;
 
     unsigned number; /* of the last frame */
-    enum { REFRESH_NONE, REFRESH_RUNNING, REFRESH_ENDING } refresh;
-    int refresh_left;    /* in the frames' numbers */
-    int recovered_order; /* of the first complete picture */
+    enum {
+        REFRESH_NONE,
+        REFRESH_DUE,     /* the next reference frame starts a group */
+        REFRESH_AWAITED, /* the group has started before its recovery point */
+        REFRESH_RUNNING,
+        REFRESH_ENDING, /* only B-frames can still be incomplete */
+    } refresh;
+    bool recovered_at_zero; /* the last recovery point had that number */
+    int refresh_left;       /* in the frames' numbers */
+    int recovered_order;    /* of the first complete picture */
 };
 
 struct continuity_frame {
