@@ -6,6 +6,7 @@
  * without counting bytes. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <jansson.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
@@ -31,6 +32,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct gateway *gateway;
 static pthread_t thread;
+
+static void expect_success(const char *text);
 
 static void *run(void *arg)
 {
@@ -60,6 +63,9 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
         pthread_create(&thread, NULL, run, gateway) != 0)
         PANIC("%s", error);
     atexit(stop);
+    expect_success("POST /v1/bulk\nContent-Type: application/x-ndjson\n\n{\"key\":\"a\",\"value\":1}");
+    expect_success("GET /v1/aggregates/a?step=1h");
+    expect_success("GET /v1/columns/a");
     return 0;
 }
 
@@ -111,6 +117,43 @@ static int connect_to_gateway(void)
     }
 }
 
+/* A back end that always fails would hide the code of its responses from the fuzzer. */
+static void expect_success(const char *text)
+{
+    char status[sizeof("HTTP/1.1 200")] = "";
+    struct bytes request = {0};
+    make_request((const uint8_t *)text, strlen(text), &request);
+    int fd = connect_to_gateway();
+    ASSERT(send(fd, request.data, request.size, MSG_NOSIGNAL) == (ssize_t)request.size);
+    if (recv(fd, status, sizeof(status) - 1, MSG_WAITALL) <= 0 || strcmp(status, "HTTP/1.1 200") != 0)
+        PANIC("expected 200, but got \"%s\" for %s", status, text);
+    close(fd);
+    bytes_free(&request);
+}
+
+/* The gateway writes these documents without a JSON library. One that is cut off is not checked. */
+static void check_json(const char *answer, size_t size)
+{
+    const char *body = memmem(answer, size, "\r\n\r\n{", 5);
+    const char *length = body == NULL ? NULL : memmem(answer, (size_t)(body - answer), "\nContent-Length: ", 17);
+    if (length == NULL || memmem(answer, (size_t)(body - answer), "json\r", 5) == NULL)
+        return;
+    body += 4;
+    const size_t body_size = strtoul(length + 17, NULL, 10);
+    if (body_size > (size_t)(answer + size - body))
+        return;
+    json_error_t error;
+    json_t *document = json_loadb(body, body_size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error);
+    if (document == NULL)
+        PANIC("%s in %.*s", error.text, (int)body_size, body);
+    json_decref(document);
+}
+
+static bool starts_with(const uint8_t *data, size_t size, const char *text)
+{
+    return size >= strlen(text) && memcmp(data, text, strlen(text)) == 0;
+}
+
 /* The first line tells how it went. */
 static void check_answer(const char *answer, size_t size)
 {
@@ -147,6 +190,8 @@ static void exchange(int fd, const uint8_t *data, size_t size)
             break; /* it has no end */
     }
     check_answer(answer, have);
+    if (starts_with(data, size, "POST /v1/bulk") || starts_with(data, size, "GET /v1/aggregates"))
+        check_json(answer, have);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

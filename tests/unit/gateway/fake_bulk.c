@@ -1,12 +1,60 @@
-/* The gateway's unit tests have no shards that could take a bulk write. tests/cluster/objects/bulk has real ones. */
+/* Bulk writes for the gateway's unit tests and fuzzer. Nothing is stored: the first letter of a record's key decides
+ * its outcome, so that a request can cause every response. tests/cluster/objects/bulk has real nodes. */
+#include <stdlib.h>
+
 #include "api/sluice_bulk.h"
+#include "core/base/panic.h"
+#include "tests/unit/gateway/fake_sluice.h"
+
+struct import {
+    struct sluice_put_many request;
+    struct sluice_bulk_losses *losses;
+    sluice_done done;
+    void *arg;
+};
+
+static enum sluice_status take(const struct import *self, const struct sluice_operation *record)
+{
+    ASSERT(record->kind == SLUICE_PUT && record->key_size > 0);
+    switch (record->key[0]) {
+    case 'b':
+        return SLUICE_BUSY;
+    case 'u':
+        return SLUICE_UNPROCESSABLE;
+    case 'l':
+    case 's':
+        self->request.result->skipped++;
+        self->losses->left_out += record->key[0] == 'l';
+        return SLUICE_OK;
+    default:
+        self->request.result->stored++;
+        self->losses->displaced += record->key[0] == 'd';
+        return SLUICE_OK;
+    }
+}
+
+/* The records are read only now, so that a sanitizer notices if the gateway frees them early. */
+static void respond(void *arg, const struct sluice_answer *queued)
+{
+    struct import *self = arg;
+    struct sluice_answer answer = *queued;
+    for (size_t i = 0; answer.status == SLUICE_OK && i < self->request.record_count; i++) {
+        self->request.result->failed = i;
+        answer.status = take(self, &self->request.records[i]);
+    }
+    answer.detail = sluice_status_text(answer.status);
+    self->done(self->arg, &answer);
+    free(self);
+}
 
 void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
                    struct sluice_bulk_losses *losses, sluice_done done, void *arg)
 {
-    (void)client;
+    struct import *self = malloc(sizeof(*self));
+    ASSERT(self != NULL && request->record_count <= SLUICE_BULK_RECORDS_MAX);
     (void)flags;
-    *losses = (struct sluice_bulk_losses){0};
+    *self = (struct import){.request = *request, .losses = losses, .done = done, .arg = arg};
+    *losses = (struct sluice_bulk_losses){.size = losses->size};
     *request->result = (struct sluice_bulk_result){0};
-    done(arg, &(struct sluice_answer){.status = SLUICE_INVALID, .detail = "bulk writes need cluster level 5"});
+    fake_refuse(client, SLUICE_OK, respond, self);
 }
