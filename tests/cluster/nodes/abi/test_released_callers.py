@@ -12,6 +12,7 @@ from harness import ROOT, Cluster
 from mixed import RELEASES
 
 each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 4], indirect=True)
+CALLER = pathlib.Path(__file__).with_name("caller.c")
 READS = ["list", "backup_list", "range", "backup_range", "watch_start", "stream_open"]
 
 
@@ -19,7 +20,7 @@ READS = ["list", "backup_list", "range", "backup_range", "watch_start", "stream_
 def build(library, tmp_path_factory):
     """Builds a program with one release, and returns a function that runs it with today's library."""
     @functools.cache
-    def built(tree, linked, source=pathlib.Path(__file__).with_name("caller.c")):
+    def built(tree, linked, source=CALLER):
         folder = tmp_path_factory.mktemp("caller")
         (folder / "libsluice.so.0").symlink_to(library)
         subprocess.run(["cc", f"-I{tree}", f"-I{tree}/api", source, linked, "-Wl,-z,now", "-o", folder / "caller"], check=True)
