@@ -63,6 +63,7 @@ struct range_job {
     struct read_cut seen; /* until 0: everything */
     struct gaps gaps;
     bool with_gaps, with_lost;
+    bool strict; /* without `with_gaps`, it also fails where a volatile shard has lost its memory */
     bool open, values, skips_purged_later, with_held;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
@@ -197,6 +198,22 @@ static bool ready(const struct range_job *self)
 static void merge(struct range_job *self);
 static void start(struct range_job *self);
 
+/* A node reveals lost memory only as a gap. It refuses the other gaps itself, with their reasons, if not asked for
+ * them. */
+static void refuse_gap(struct run *run, const struct sluice_gap *gap)
+{
+    struct job *job = &run->range->job;
+    if (gap->cause == SLUICE_GAP_MEMORY) {
+        const struct reply lost = {
+            .detail =
+                "a volatile shard has lost its memory since the start of this range; begin later, or ask for gaps"};
+        job__fail(job, SLUICE_EPOCH_LOST, gaps__refusal(&run->ask, &lost, job->detail));
+        return;
+    }
+    run->query->flags &= (uint16_t)~WIRE_QUERY_RETAINED;
+    fetch(run);
+}
+
 static void page_came(struct ask *ask, const struct reply *reply)
 {
     struct run *run = ask->owner;
@@ -223,6 +240,10 @@ static void page_came(struct ask *ask, const struct reply *reply)
     }
     struct sluice_gap gap;
     const bool has_gap = gaps__read(self->job.client, reply, &gap);
+    if (has_gap && !self->with_gaps) {
+        refuse_gap(run, &gap);
+        return;
+    }
     run->more = (reply->flags & WIRE_FLAG_MORE) != 0;
     run->query->from = reply->header->after;
     run->query->operation = 0;
@@ -346,7 +367,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
     run->query->limit = self->limit + 1;
     run->query->object_version = self->with_held ? self->to : 0;
-    if (self->with_gaps)
+    if (self->with_gaps || (self->strict && sluice__retains(self->job.client)))
         run->query->flags |= WIRE_QUERY_RETAINED;
     if (self->with_gaps && restored && self->job.skips_purged)
         include_unordered(self, run->query, shard);
@@ -455,7 +476,11 @@ static void range_begin(struct range_job *self, const struct sluice_range *reque
 
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
-    sluice__range_in(client, request, &(struct read_cut){0}, done, arg);
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->strict = true;
+    range_begin(self, request, &(struct read_cut){0});
 }
 
 void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
