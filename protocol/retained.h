@@ -39,6 +39,13 @@
 /* A flag of WIRE_RETAIN_HOLD: a running restore will bring every object of that time. */
 #define WIRE_HOLD_RESTORED 8U
 
+/* A kind of wire_retain from cluster level 6, without holds. The operation's key is a prefix, which from here on has
+ * rules of its own: those that it had so far, and the command's. */
+#define WIRE_RETAIN_SCOPE 5U
+/* As wire_retain_command, with that key. */
+struct wire_command *wire_retain_command_for(const char *key, size_t key_size, const struct wire_retain *retain,
+                                             const struct wire_retain_rule *rules, const uint64_t *holds);
+
 /* A flag of wire_restored: the version comes in the order of time, and versions up to `cut` may be missing. One that
  * skips numbers of its key must be alone in its command, which is UNPROCESSABLE otherwise. */
 #define WIRE_RESTORED_ORDERED 4U

@@ -9,8 +9,14 @@
 struct wire_command *wire_retain_command(const struct wire_retain *retain, const struct wire_retain_rule *rules,
                                          const uint64_t *holds)
 {
+    return wire_retain_command_for(KEY, sizeof(KEY) - 1, retain, rules, holds);
+}
+
+struct wire_command *wire_retain_command_for(const char *key, size_t key_size, const struct wire_retain *retain,
+                                             const struct wire_retain_rule *rules, const uint64_t *holds)
+{
     size_t rules_size = retain->rule_count * sizeof(*rules), holds_size = retain->hold_count * sizeof(*holds);
-    size_t value_size = sizeof(*retain) + rules_size + holds_size, key_size = sizeof(KEY) - 1;
+    size_t value_size = sizeof(*retain) + rules_size + holds_size;
     size_t size = sizeof(struct wire_command) + wire_operation_bytes(key_size, 0, value_size);
     struct wire_command *command = calloc(1, size);
     if (command == NULL)
@@ -23,7 +29,7 @@ struct wire_command *wire_retain_command(const struct wire_retain *retain, const
                                              .value_size = (uint32_t)value_size,
                                              .size = (uint32_t)wire_operation_bytes(key_size, 0, value_size)};
     memcpy(at, &operation, sizeof(operation));
-    memcpy(at + sizeof(operation), KEY, key_size);
+    memcpy(at + sizeof(operation), key, key_size);
     at += wire_operation_value_offset(key_size, 0);
     memcpy(at, retain, sizeof(*retain));
     if (rules_size > 0)
@@ -42,13 +48,15 @@ enum sluice_status wire_retain_read(const void *data, size_t size, struct wire_r
         return SLUICE_INVALID;
     memcpy(out, data, sizeof(*out));
     *why = "retention is of a version or a kind that is not known here";
-    if (out->version != 1 || out->kind < WIRE_RETAIN_RULES || out->kind > WIRE_RETAIN_UNPIN)
+    if (out->version != 1 || out->kind < WIRE_RETAIN_RULES || out->kind > WIRE_RETAIN_SCOPE)
         return SLUICE_INVALID;
     *why = "a retention command has more than 8 rules or 64 holds, or the wrong size";
     size_t rules_size = out->rule_count * sizeof(*rules), holds_size = out->hold_count * sizeof(*holds);
     if (out->rule_count > WIRE_RETAIN_RULES_MAX || out->hold_count > WIRE_RETAIN_HOLDS_MAX ||
         size != sizeof(*out) + rules_size + holds_size ||
-        (out->kind != WIRE_RETAIN_RULES && (out->hold_count != 1 || out->rule_count != 0)))
+        (out->kind == WIRE_RETAIN_SCOPE
+             ? out->hold_count != 0
+             : out->kind != WIRE_RETAIN_RULES && (out->hold_count != 1 || out->rule_count != 0)))
         return SLUICE_INVALID;
     memcpy(rules, (const uint8_t *)data + sizeof(*out), rules_size);
     memcpy(holds, (const uint8_t *)data + sizeof(*out) + rules_size, holds_size);

@@ -149,6 +149,13 @@ static void show_expiry(const json_t *pool)
     putchar('\n');
 }
 
+static void show_shared(const json_t *pool)
+{
+    const char *prefix = json_string_value(json_object_get(pool, "prefix"));
+    if (prefix != NULL && json_is_true(json_object_get(pool, "shared")))
+        printf("pool %s has its own retention, and shares the shards of the enclosing pool\n", prefix);
+}
+
 static void show_pools(const json_t *pools)
 {
     static const char *const heading[] = {"PREFIX", "KIND", "SHARDS", "REPLICAS", "AFFINITY", "LATENESS", "STATE"};
@@ -163,6 +170,8 @@ static void show_pools(const json_t *pools)
     cli_table_print(&table);
     show_selector(pools);
     json_array_foreach(pools, i, pool) show_selector(pool);
+    show_shared(pools);
+    json_array_foreach(pools, i, pool) show_shared(pool);
     show_expiry(pools);
     json_array_foreach(pools, i, pool) show_expiry(pool);
 }
@@ -423,9 +432,10 @@ static int pool_put(int argc, char **argv)
         .doc =
             "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, lateness and deltas.\v"
             "It resets those that you omit, and says so; `sluice pool set` keeps them.\n"
-            "A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes its replicas. A new "
-            "pool needs a PREFIX that has no "
-            "versions yet. A selector stays until you give another one, which moves the replicas.\n"
+            "A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes its replicas. "
+            "A selector stays until you give another one, which moves the replicas.\n"
+            "A PREFIX that already has versions can get only a retention. It becomes a shared pool, whose keys stay in "
+            "the shards of the enclosing pool.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
             "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
@@ -476,7 +486,7 @@ static int pool_rm(int argc, char **argv)
                                      .parser = parse_rm,
                                      .children = cli_common_child,
                                      .args_doc = "PREFIX",
-                                     .doc = "Removes an empty pool.\v"
+                                     .doc = "Removes an empty pool, or only the limits of a shared pool.\v"
                                             "Examples:\n"
                                             "  sluice pool rm farm/frames\n"
                                             "  sluice pool rm farm/frames --force\n" CLI_EXIT_DOC};

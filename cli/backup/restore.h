@@ -22,6 +22,16 @@ int restore_pools_finish(const struct backup_chain *chain, const json_t *begins,
 /* Follows changes of replica counts, and lists how the store's pools still differ from the backup's. */
 int restore_pools_compare(const struct backup_chain *chain, const json_t *begins, struct restore_site *site);
 
+/* The same steps for shared pools. `here` is the store's pools in the form of a BEGIN document. */
+int restore_shared_create(const struct cli_common *common, const json_t *here, const json_t *begin);
+/* Removes the shared pools of `host`, and returns their documents in `removed`. */
+int restore_shared_clear(const struct cli_common *common, const json_t *here, const char *host, json_t *removed);
+int restore_shared_finish(const struct backup_chain *chain, const json_t *here, const json_t *begins, bool *deferred);
+void restore_shared_compare(const struct backup_chain *chain, const json_t *here, const json_t *begins,
+                            struct restore_site *site);
+/* The backup before the last if the time to restore lies between them; else NULL. */
+const json_t *restore_policies_before(const struct backup_chain *chain, const json_t *begins);
+
 /* Writes the state of the backup's lambdas. With `keeps`, names that the store already has stay as they are; without
  * it, the store's state is replaced. */
 int restore_state(const struct cli_common *common, json_t *state, bool keeps);

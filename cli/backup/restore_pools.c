@@ -93,8 +93,25 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
             code = select_root(chain->common, existing, json_object_get(wanted, "selector"));
         }
     }
+    json_auto_t *created = NULL;
+    if (code == CLI_OK)
+        code = get_pools(chain->common, &created);
+    if (code == CLI_OK)
+        code = restore_shared_create(chain->common, created, begin);
     json_decref(here);
     return code;
+}
+
+/* A shared pool starts with the cutoffs of the enclosing one, so all of them exist before any has a retention. */
+static int create_again(const struct cli_common *common, const json_t *pool, const json_t *shared)
+{
+    const size_t count = json_array_size(shared);
+    int code = count > 0 ? put_pool(common, pool, created_with) : CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < count; i++)
+        code = put_pool(common, json_array_get(shared, i), (const char *const[]){"shared", NULL});
+    for (size_t i = 0; code == CLI_OK && i < count; i++)
+        code = put_pool(common, json_array_get(shared, i), (const char *const[]){"retention", NULL});
+    return code == CLI_OK ? put_pool(common, pool, all_members) : code;
 }
 
 int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force)
@@ -107,10 +124,13 @@ int restore_pools_clear(const struct cli_common *common, const char *prefix, boo
     cli_key_path(&path, "/v1/pools/", prefix);
     cli_query(&path, "force", force ? "true" : NULL);
     struct http_request request = {.method = "DELETE", .path = cli_text(&path), .what = prefix, .repeatable = true};
+    json_auto_t *shared = cli_must(json_array());
+    if (code == CLI_OK && pool != NULL)
+        code = restore_shared_clear(common, here, prefix, shared);
     if (code == CLI_OK && pool != NULL)
         code = http_call(common, &request, &answer);
     if (code == CLI_OK && pool != NULL)
-        code = put_pool(common, pool, all_members);
+        code = create_again(common, pool, shared);
     http_answer_free(&answer);
     bytes_free(&path);
     json_decref(here);
@@ -151,11 +171,16 @@ static bool needs_policy(const json_t *existing, const json_t *wanted, const jso
 }
 
 /* A policy that was set after the time to restore may be the mistake that is being undone. */
-static const json_t *wanted_pool(const struct backup_chain *chain, const json_t *begins, const json_t *pool)
+const json_t *restore_policies_before(const struct backup_chain *chain, const json_t *begins)
 {
     const size_t count = json_array_size(begins);
     const bool inside = chain->at != 0 && chain->at < backup_time(restore_last(begins), "at_ns");
-    const json_t *earlier = inside && count > 1 ? json_array_get(begins, count - 2) : NULL;
+    return inside && count > 1 ? json_array_get(begins, count - 2) : NULL;
+}
+
+static const json_t *wanted_pool(const struct backup_chain *chain, const json_t *begins, const json_t *pool)
+{
+    const json_t *earlier = restore_policies_before(chain, begins);
     const json_t *before = backup_pool(earlier, backup_text(pool, "prefix"));
     return before != NULL && backup_pools_alike(before, pool) ? before : pool;
 }
@@ -171,6 +196,8 @@ int restore_pools_finish(const struct backup_chain *chain, const json_t *begins,
     json_t *here;
     size_t i;
     int code = get_pools(chain->common, &here);
+    if (code == CLI_OK)
+        code = restore_shared_finish(chain, here, begins, deferred);
     json_array_foreach(backup_pools(restore_last(begins)), i, pool)
     {
         const json_t *existing = backup_pool(here, backup_text(pool, "prefix"));
@@ -225,5 +252,6 @@ int restore_pools_compare(const struct backup_chain *chain, const json_t *begins
             restore_site_omit(site, "the %s of the pool %s: this store has its own", cli_text(&names), name_of(pool));
         bytes_free(&names);
     }
+    restore_shared_compare(chain, here, begins, site);
     return code;
 }

@@ -1,6 +1,8 @@
 /* Pools. A new one is first named in the map, where nothing is routed to it yet; then each shard that holds its keys so
  * far is told to take no more of them, and says whether it holds any; then it goes live. A delete goes the other way.
- * Every step can be repeated, so that whoever repeats the call finishes what a dead client began. */
+ * Every step can be repeated, so that whoever repeats the call finishes what a dead client began.
+ *
+ * If the prefix has versions and the policy has a retention, the pool is put again as a shared one. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +16,8 @@
 #include "protocol/close_prefix.h"
 #include "protocol/duration.h"
 #include "protocol/map/pool_patch.h"
+#include "protocol/map/shared_pools.h"
+#include "protocol/retained.h"
 #include "protocol/time_unit.h"
 
 struct pool_job {
@@ -73,31 +77,46 @@ static void add_selector(const struct map *map, const struct map_pool *pool, jso
 /* What is not limited is left out, so that this document can be put again as it is. */
 static json_t *pool_json(const struct map *map, const struct map_pool *pool)
 {
-    json_t *retention = json_object();
-    if (pool->retention_count > 0)
-        json_object_set_new(retention, "count", number_text(pool->retention_count));
-    if (pool->retention_age_ns > 0)
-        json_object_set_new(retention, "age", number_text(pool->retention_age_ns));
-    if (pool->retention_bytes > 0)
-        json_object_set_new(retention, "bytes", number_text(pool->retention_bytes));
-    if (pool->ttl_ns > 0)
-        json_object_set_new(retention, "ttl", number_text(pool->ttl_ns));
-    if (pool->max_bytes > 0)
-        json_object_set_new(retention, "max_bytes", number_text(pool->max_bytes));
-    json_t *document =
-        json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?, s:o, s:o, s:o*}", "prefix", pool->prefix, "kind",
-                  map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",
-                  (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity", pool->affinity,
-                  "retention", retention, "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool));
+    const struct map_limits limits = map_pool_limits(pool);
+    json_t *document = json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?, s:o, s:o, s:o*}", "prefix", pool->prefix, "kind",
+                                 map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",
+                                 (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity",
+                                 pool->affinity, "retention", map_limits_json(&limits), "lateness",
+                                 number_text(pool->lateness_ns), "deltas", map_deltas_json(pool));
     (void)time_unit_write(document, pool->event_time_unit_ns);
     if (pool->selector[0] != '\0')
         add_selector(map, pool, document);
     return document;
 }
 
+static json_t *shared_json(const struct map *map, const struct map_shared_pool *shared)
+{
+    json_auto_t *document = pool_json(map, map_pool_of(map, shared->prefix, strlen(shared->prefix)));
+    json_auto_t *own = json_pack("{s:s, s:o, s:b}", "prefix", shared->prefix, "retention",
+                                 map_limits_json(&shared->limits), SHARED_MEMBER, true);
+    return json_object_update(document, own) == 0 ? json_incref(document) : NULL;
+}
+
+static const struct map_shared_pool *shared_of(const struct pool_job *self)
+{
+    return map_shared_find(self->job.client->map, self->prefix);
+}
+
 static const struct map_pool *pool_of(const struct pool_job *self)
 {
     return map_pool_find(self->job.client->map, self->prefix, strlen(self->prefix));
+}
+
+/* False: there is no such pool. */
+static bool answer_pool(struct pool_job *self)
+{
+    const struct map *map = self->job.client->map;
+    const struct map_pool *pool = pool_of(self);
+    const struct map_shared_pool *shared = shared_of(self);
+    if (pool == NULL && shared == NULL)
+        return false;
+    job__answer_document(&self->job, pool != NULL ? pool_json(map, pool) : shared_json(map, shared));
+    return true;
 }
 
 /* --- Orders to shards --- */
@@ -145,22 +164,20 @@ static void orders_go(struct pool_job *self, void (*ordered)(struct pool_job *se
 static void send_change(struct pool_job *self, const char *name,
                         void (*done)(struct ask *ask, const struct reply *reply))
 {
-    json_t *document = json_pack("{s:s, s:s, s:o*}", "change", name, "prefix", self->prefix, "over_purged",
-                                 self->mode == CLOSE_PREFIX_OVER_PURGED ? json_true() : NULL);
+    json_t *document = json_pack("{s:s, s:s, s:b, s:o*}", "change", name, "prefix", self->prefix, "force", self->force,
+                                 "over_purged", self->mode == CLOSE_PREFIX_OVER_PURGED ? json_true() : NULL);
     if (!change__send(&self->change, &self->job, document, done))
         no_memory(self);
 }
 
 /* --- Put --- */
 
+static void put_go(struct job *job);
+
 static void put_done(struct job *job)
 {
-    struct pool_job *self = (struct pool_job *)job;
-    const struct map_pool *pool = pool_of(self);
-    if (pool == NULL)
+    if (!answer_pool((struct pool_job *)job))
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by another client meanwhile");
-    else
-        job__answer_document(job, pool_json(job->client->map, pool));
 }
 
 static void live(struct ask *ask, const struct reply *reply)
@@ -180,10 +197,24 @@ static void aborted(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
         return;
     }
+    const json_t *shared = json_object_get(self->policy, SHARED_MEMBER);
+    const bool can_share = self->job.client->map->level >= SHARED_POOLS_LEVEL;
+    const bool shares =
+        shared != NULL ? json_is_true(shared) : json_is_object(json_object_get(self->policy, "retention"));
+    if (can_share && shares) {
+        if (json_object_set_new(self->policy, SHARED_MEMBER, json_true()) == 0)
+            put_go(&self->job);
+        else
+            no_memory(self);
+        return;
+    }
+    const char *advice = shares                        ? "finish upgrading the nodes to cluster level 6, or "
+                         : can_share && shared == NULL ? "give the pool a retention to keep them in their shards, or "
+                                                       : "";
     snprintf(detail, sizeof(detail),
-             "the enclosing pool holds %s%llu versions under %s, history included; %schoose another prefix",
+             "the enclosing pool holds %s%llu versions under %s, history included; %s%schoose another prefix",
              self->held >= WIRE_PREFIX_COUNT_MAX ? "at least " : "", (unsigned long long)self->held, self->prefix,
-             self->mode != CLOSE_PREFIX_PLAIN ? "purge those keys (sluice purge), or " : "");
+             advice, self->mode != CLOSE_PREFIX_PLAIN ? "purge those keys (sluice purge), or " : "");
     job__fail(&self->job, SLUICE_CONFLICT, detail);
 }
 
@@ -221,12 +252,33 @@ static void closed(struct pool_job *self)
         orders_go(self, reopened);
 }
 
+static void scoped(struct pool_job *self)
+{
+    put_done(&self->job);
+}
+
+/* The leaders also do this once they have the map. But when the put returns, the host's limits must no longer apply. */
+static void add_scopes(struct pool_job *self, const struct map_pool *host)
+{
+    const struct wire_retain head = {.version = 1, .kind = WIRE_RETAIN_SCOPE};
+    for (size_t i = 0; i < host->shard_count; i++)
+        if (!orders__add(&self->orders, &self->job,
+                         wire_retain_command_for(self->prefix, strlen(self->prefix), &head, NULL, NULL),
+                         host->shards[i], order_done)) {
+            no_memory(self);
+            return;
+        }
+    orders_go(self, scoped);
+}
+
 static void begun_shows(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     const struct map_pool *pool = pool_of(self), *around = enclosing(self);
     set_mode(self, CLOSE_PREFIX_RECOUNT);
-    if (pool == NULL) {
+    if (shared_of(self) != NULL) {
+        add_scopes(self, around);
+    } else if (pool == NULL) {
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by another client meanwhile");
     } else if (pool->state == MAP_POOL_LIVE) {
         job__answer_document(job, pool_json(job->client->map, pool));
@@ -264,8 +316,13 @@ static void put_go(struct job *job)
             job__fail(job, SLUICE_UNPROCESSABLE, "a selector needs cluster level 4; finish upgrading the nodes");
         return;
     }
-    json_t *document =
-        json_pack("{s:s, s:s, s:O}", "change", "pool_begin", "prefix", self->prefix, "policy", self->policy);
+    if (json_object_get(self->policy, SHARED_MEMBER) != NULL && job->client->map->level < SHARED_POOLS_LEVEL) {
+        if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
+            job__fail(job, SLUICE_UNPROCESSABLE, "a shared pool needs cluster level 6; finish upgrading the nodes");
+        return;
+    }
+    json_t *document = json_pack("{s:s, s:b, s:s, s:O}", "change", "pool_begin", SHARED_KNOWN, true, "prefix",
+                                 self->prefix, "policy", self->policy);
     if (!change__send(&self->change, job, document, begun))
         job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
@@ -273,9 +330,9 @@ static void put_go(struct job *job)
 static void send_patch(struct job *job, json_t *health)
 {
     struct pool_job *self = (struct pool_job *)job;
-    json_t *document = json_pack("{s:s, s:s, s:O, s:O*, s:O*}", "change", POOL_PATCH_CHANGE, "prefix", self->prefix,
-                                 "policy", self->policy, "targets", json_object_get(health, "targets"), "shards",
-                                 json_object_get(health, "shards"));
+    json_t *document = json_pack("{s:s, s:b, s:s, s:O, s:O*, s:O*}", "change", POOL_PATCH_CHANGE, SHARED_KNOWN, true,
+                                 "prefix", self->prefix, "policy", self->policy, "targets",
+                                 json_object_get(health, "targets"), "shards", json_object_get(health, "shards"));
     json_decref(health);
     if (!change__send(&self->change, job, document, live))
         job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
@@ -351,6 +408,23 @@ static void deleted(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
 }
 
+static void refuse_host(struct pool_job *self)
+{
+    job__fail(&self->job, SLUICE_CONFLICT, "the pool shares its shards with other pools; remove those first");
+}
+
+/* The map refuses to remove a pool that hosts others, whose keys must then be writable again. */
+static void deleted_if_alone(struct ask *ask, const struct reply *reply)
+{
+    struct pool_job *self = ask->owner;
+    if (reply->status != SLUICE_CONFLICT || pool_of(self) == NULL)
+        deleted(ask, reply);
+    else if (!order(self, WIRE_COMMAND_OPEN_PREFIX, self->prefix, pool_of(self)))
+        no_memory(self);
+    else
+        orders_go(self, refuse_host);
+}
+
 static void refuse_delete(struct pool_job *self)
 {
     char detail[CLIENT_DETAIL_BYTES];
@@ -365,7 +439,7 @@ static void emptied(struct pool_job *self)
 {
     const struct map_pool *pool = pool_of(self);
     if (self->held == 0)
-        send_change(self, "pool_delete", deleted);
+        send_change(self, "pool_delete", deleted_if_alone);
     else if (pool == NULL)
         refuse_delete(self);
     else if (!order(self, WIRE_COMMAND_OPEN_PREFIX, self->prefix, pool))
@@ -374,12 +448,28 @@ static void emptied(struct pool_job *self)
         orders_go(self, refuse_delete);
 }
 
+static void unshared_shows(struct job *job)
+{
+    delete_answer((struct pool_job *)job);
+}
+
+static void unshared(struct ask *ask, const struct reply *reply)
+{
+    struct pool_job *self = ask->owner;
+    if (reply->status == SLUICE_OK || change__was_done(&self->change, reply))
+        job__when_changed(&self->job, unshared_shows);
+    else
+        job__fail_reply(&self->job, reply);
+}
+
 static void delete_go(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     const struct map_pool *pool = pool_of(self);
-    self->change.there = pool != NULL;
-    if (pool == NULL) {
+    self->change.there = pool != NULL || shared_of(self) != NULL;
+    if (shared_of(self) != NULL) {
+        send_change(self, "pool_unshare", unshared);
+    } else if (pool == NULL) {
         self->unknown = true;
         deleted_shows(job);
     } else if (self->force || pool->state != MAP_POOL_LIVE) {
@@ -463,25 +553,31 @@ void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *
     job__later(&self->job, delete_go);
 }
 
+static void insert_sorted(json_t *pools, const char *prefix, json_t *pool)
+{
+    size_t at = json_array_size(pools);
+    while (at > 0 && strcmp(json_string_value(json_object_get(json_array_get(pools, at - 1), "prefix")), prefix) > 0)
+        at--;
+    json_array_insert_new(pools, at, pool);
+}
+
 static void get_go(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     const struct map *map = job->client->map;
     if (self->prefix != NULL) {
-        const struct map_pool *pool = pool_of(self);
-        if (pool == NULL && change__renew(&self->change, job, get_go))
-            return;
-        if (pool == NULL)
+        if (!answer_pool(self) && !change__renew(&self->change, job, get_go))
             job__fail(job, SLUICE_NOT_FOUND, "there is no such pool");
-        else
-            job__answer_document(job, pool_json(job->client->map, pool));
         return;
     }
     json_t *pools = json_array();
-    for (size_t i = 0; i < map->pool_count; i++)
-        if (!run_is_internal_pool(map->pools[i].prefix) &&
-            permissions_allow_pool(job->grants, map->pools[i].prefix, false))
-            json_array_append_new(pools, pool_json(map, &map->pools[i]));
+    for (const struct map_pool *pool = map->pools; pool < map->pools + map->pool_count; pool++) {
+        if (!run_is_internal_pool(pool->prefix) && permissions_allow_pool(job->grants, pool->prefix, false))
+            insert_sorted(pools, pool->prefix, pool_json(map, pool));
+        for (size_t i = 0; i < pool->shared_count; i++)
+            if (!pool->shared[i].removed && permissions_allow_pool(job->grants, pool->shared[i].prefix, false))
+                insert_sorted(pools, pool->shared[i].prefix, shared_json(map, &pool->shared[i]));
+    }
     job__answer_document(job, json_pack("{s:o}", "pools", pools));
 }
 

@@ -15,7 +15,7 @@ static const char *pool_of(const struct sluice_client *client, uint32_t id)
 bool gaps__possible(const struct map_pool *pool)
 {
     return pool->kind == MAP_POOL_VOLATILE || pool->retention_count != 0 || pool->retention_age_ns != 0 ||
-           pool->retention_bytes != 0 || pool->ttl_ns != 0 || pool->max_bytes != 0;
+           pool->retention_bytes != 0 || pool->ttl_ns != 0 || pool->max_bytes != 0 || pool->shared_count != 0;
 }
 
 bool gaps__read(const struct sluice_client *client, const struct reply *reply, struct sluice_gap *out)

@@ -9,6 +9,7 @@
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/quotas__.h"
+#include "core/cluster/shared_pools__.h"
 #include "protocol/map/mirror.h"
 #include "protocol/map/pool_patch.h"
 #include "protocol/map/quota.h"
@@ -100,6 +101,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__pool_begin(edit);
     if (strcmp(name, POOL_PATCH_CHANGE) == 0)
         return change__pool_patch(edit);
+    if (strcmp(name, "pool_unshare") == 0 && edit->next->level >= SHARED_POOLS_LEVEL)
+        return shared__remove(edit);
     if (strcmp(name, "pool_live") == 0)
         return change__pool_live(edit);
     if (strcmp(name, "pool_abort") == 0 || strcmp(name, "pool_delete") == 0)

@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "core/cluster/changes.h"
+#include "protocol/map/shared_pools.h"
 
 /* One change under way: `next` is a copy of the map that may be altered freely. */
 struct edit {
@@ -32,10 +33,7 @@ enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, si
                                       size_t count) SLUICE_MUST_CHECK;
 
 /* retention.c: what a pool keeps, as its policy says it; false: it was refused. And holds. */
-struct change_retention {
-    uint64_t count, age_ns, bytes, ttl_ns, max_bytes; /* 0: no limit */
-};
-bool change__retention(struct edit *edit, const json_t *policy, struct change_retention *out);
+bool change__retention(struct edit *edit, const json_t *policy, struct map_limits *out);
 enum sluice_status change__hold(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 
 /* history.c: the changes named "history_*", and what other changes mean for histories. The pool functions are called

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/cluster/changes__.h"
+#include "core/cluster/shared_pools__.h"
 #include "protocol/wire.h"
 
 static bool recorded(const struct edit *edit)
@@ -107,7 +108,9 @@ void change__history_pool_live(struct edit *edit, struct map_pool *pool)
     /* A later removal at the same enclosing prefix replaces the entry in the list, but does not affect this pool. */
     pool->removed_ns = map_history_removed_at(edit->next, keys, strlen(keys));
     pool->live_ns = next_time(edit);
-    pool->history = may_have_forgotten(edit->next, enclosing) ? pool->live_ns : enclosing->history;
+    pool->history = may_have_forgotten(edit->next, enclosing) || shared__overlaps(enclosing, pool->prefix)
+                        ? pool->live_ns
+                        : enclosing->history;
 }
 
 static int by_prefix(const void *left, const void *right)

@@ -9,6 +9,7 @@
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/quotas__.h"
+#include "core/cluster/shared_pools__.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
 #include "protocol/map/pool_patch.h"
@@ -35,7 +36,7 @@ enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, si
 struct policy {
     enum map_pool_kind kind;
     uint64_t shards, replicas, lateness_ns;
-    struct change_retention retention;
+    struct map_limits retention;
     const char *affinity;
     uint64_t delta_chain;
     uint32_t delta_codecs; /* as in struct map_pool */
@@ -44,6 +45,7 @@ struct policy {
     uint32_t event_time_unit_ns;
     bool has_event_time_unit;
     bool has_kind, has_shards, has_affinity, has_replicas, has_selector;
+    bool shared, has_shared, has_lateness, has_deltas;
 };
 
 static bool policy_number(struct edit *edit, const json_t *object, const char *name, uint64_t low, uint64_t high,
@@ -111,6 +113,7 @@ static bool policy_deltas(struct edit *edit, const json_t *object, struct policy
                        "\"deltas\" must be an object such as {\"codecs\": [\"merge\", \"append\"], \"chain\": 64}");
         return false;
     }
+    out->has_deltas = deltas != NULL;
     out->delta_codecs = codecs != NULL;
     json_array_foreach(codecs, i, name)
     {
@@ -159,6 +162,17 @@ static bool policy_event_time_unit(struct edit *edit, const json_t *object, stru
     return false;
 }
 
+static bool policy_shared(struct edit *edit, const json_t *object, struct policy *out)
+{
+    const json_t *value = json_object_get(object, SHARED_MEMBER);
+    out->has_shared = value != NULL;
+    out->shared = json_is_true(value);
+    if (value == NULL || json_is_boolean(value))
+        return true;
+    change__refuse(edit, SLUICE_INVALID, "\"" SHARED_MEMBER "\" must be true or false");
+    return false;
+}
+
 /* A pool without a selector gets as many replicas as there are nodes. One with a selector gets all that it asks for. */
 static bool selector_suffices(struct edit *edit, const char *selector, uint64_t replicas)
 {
@@ -189,6 +203,8 @@ static bool policy_read(struct edit *edit, const json_t *object, struct policy *
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
         size_t i = 0;
+        if (strcmp(name, SHARED_MEMBER) == 0 && edit->next->level >= SHARED_POOLS_LEVEL)
+            continue;
         while (i < known_count && strcmp(known[i], name) != 0)
             i++;
         if (i == known_count) {
@@ -206,14 +222,14 @@ static bool policy_read(struct edit *edit, const json_t *object, struct policy *
            (!counted ||
             policy_number(edit, object, "shards", 1, CLUSTER_POOL_SHARDS_MAX, &out->shards, &out->has_shards)) &&
            policy_number(edit, object, "replicas", 1, MAP_REPLICAS_MAX, &out->replicas, &out->has_replicas) &&
-           policy_number(edit, object, "lateness", 0, UINT64_MAX, &out->lateness_ns, NULL) &&
-           change__retention(edit, object, &out->retention);
+           policy_number(edit, object, "lateness", 0, UINT64_MAX, &out->lateness_ns, &out->has_lateness) &&
+           policy_shared(edit, object, out) && change__retention(edit, object, &out->retention);
 }
 
 /* Nothing is kept there, so nothing can be said of how. */
 static bool policy_fits(struct edit *edit, const struct policy *policy, enum map_pool_kind kind)
 {
-    const struct change_retention *retention = &policy->retention;
+    const struct map_limits *retention = &policy->retention;
     if (kind != MAP_POOL_TRIGGER ||
         (retention->count == 0 && retention->age_ns == 0 && retention->bytes == 0 && retention->ttl_ns == 0 &&
          retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
@@ -224,7 +240,7 @@ static bool policy_fits(struct edit *edit, const struct policy *policy, enum map
     return false;
 }
 
-static void set_retention(struct map_pool *pool, const struct change_retention *retention)
+static void set_retention(struct map_pool *pool, const struct map_limits *retention)
 {
     pool->retention_count = retention->count;
     pool->retention_age_ns = retention->age_ns;
@@ -254,7 +270,7 @@ static enum sluice_status pool_reply(struct edit *edit, const struct map_pool *p
 /* The store depends on how its own pools are kept, so a policy may only repeat that, or leave it out. */
 static bool keeps_internal_policy(const struct map_pool *pool, const struct policy *policy)
 {
-    const struct change_retention *retention = &policy->retention;
+    const struct map_limits *retention = &policy->retention;
     return policy->event_time_unit_ns == 0 && (retention->count == 0 || retention->count == pool->retention_count) &&
            (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
            (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && retention->ttl_ns == 0 &&
@@ -281,16 +297,57 @@ static bool repeats_creation(const struct edit *edit, const struct map_pool *poo
            (pool->state == MAP_POOL_CREATING || policy->replicas == large_pool_replicas(pool->prefix));
 }
 
+/* A member that is fixed at a pool's creation, and that the policy gives differently; NULL: there is none. */
+static const char *other_layout(const struct map_pool *pool, const struct policy *policy)
+{
+    if (policy->has_kind && policy->kind != pool->kind)
+        return "kind";
+    if (policy->has_shards && policy->shards != pool->shard_count)
+        return "shards";
+    if (policy->has_affinity && (pool->affinity == NULL || strcmp(pool->affinity, policy->affinity) != 0))
+        return "affinity";
+    return NULL;
+}
+
+/* The same for all that a shared pool has from its host. */
+static const char *other_than_host(const struct map_pool *host, const struct policy *policy)
+{
+    const char *lambda = host->delta_lambda != NULL ? host->delta_lambda : "";
+    if (other_layout(host, policy) != NULL)
+        return other_layout(host, policy);
+    if (policy->has_replicas && policy->replicas != host->replicas)
+        return "replicas";
+    if (policy->has_selector && strcmp(policy->selector, host->selector) != 0)
+        return "selector";
+    if (policy->has_lateness && policy->lateness_ns != host->lateness_ns)
+        return "lateness";
+    if (policy->has_event_time_unit && policy->event_time_unit_ns != host->event_time_unit_ns)
+        return "event_time_unit";
+    if (policy->has_deltas && (policy->delta_codecs != host->delta_codecs || policy->delta_chain != host->delta_chain ||
+                               strcmp(policy->delta_lambda != NULL ? policy->delta_lambda : "", lambda) != 0))
+        return "deltas";
+    return policy->has_shared && !policy->shared ? "shards" : NULL;
+}
+
+/* A pool around a shared one is shared too, or the inner one would move to other shards. */
+static bool must_share(const struct map *map, const char *prefix, const struct policy *policy)
+{
+    const struct map_pool *host = map_pool_of(map, prefix, strlen(prefix));
+    return host != NULL &&
+           (policy->shared || map_shared_find(map, prefix) != NULL || shared__inside(host, prefix) != NULL);
+}
+
+static enum sluice_status share(struct edit *edit, const char *prefix, const struct policy *policy)
+{
+    struct map_pool *host = (struct map_pool *)(uintptr_t)map_pool_of(edit->next, prefix, strlen(prefix));
+    return shared__put(edit, host, prefix, &policy->retention, other_than_host(host, policy));
+}
+
 /* What a pool is cannot be changed; how it is kept may. */
 static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, const struct policy *policy, bool patch)
 {
-    const char *field = NULL;
-    if (policy->has_kind && policy->kind != pool->kind)
-        field = "kind";
-    else if (policy->has_shards && policy->shards != pool->shard_count)
-        field = "shards";
-    else if (policy->has_affinity && (pool->affinity == NULL || strcmp(pool->affinity, policy->affinity) != 0))
-        field = "affinity";
+    /* Another client may still be finding out that the prefix has versions. This one then does the same. */
+    const char *field = policy->shared && pool->state == MAP_POOL_LIVE ? SHARED_MEMBER : other_layout(pool, policy);
     if (field != NULL) {
         change__refuse(edit, SLUICE_CONFLICT, "the pool's \"%s\" cannot be changed once it exists; make another pool",
                        field);
@@ -358,6 +415,8 @@ enum sluice_status change__pool_begin(struct edit *edit)
         return SLUICE_OK;
     if (pool != NULL)
         return pool_again(edit, pool, &policy, false);
+    if (must_share(map, prefix, &policy))
+        return share(edit, prefix, &policy);
     if (strncmp(prefix, "_sluice", 7) == 0 && !is_internal_pool(map, prefix, &policy) &&
         (prefix[7] == '/' || prefix[7] == '\0')) {
         change__refuse(edit, SLUICE_FORBIDDEN, "keys below _sluice/ are reserved for the store");
@@ -415,6 +474,12 @@ static struct map_pool *pool_named(struct edit *edit)
     return pool;
 }
 
+static struct map_shared_pool *shared_named(const struct edit *edit)
+{
+    const char *prefix = text_of(edit, "prefix");
+    return prefix == NULL ? NULL : map_shared_find(edit->next, prefix);
+}
+
 static json_t *decimal(uint64_t number)
 {
     return json_sprintf("%llu", (unsigned long long)number);
@@ -460,14 +525,17 @@ enum sluice_status change__pool_patch(struct edit *edit)
                        POOL_PATCH_LEVEL);
         return SLUICE_OK;
     }
-    struct map_pool *pool = pool_named(edit);
-    if (pool == NULL)
+    const struct map_shared_pool *shared = shared_named(edit);
+    struct map_pool *pool = shared != NULL ? NULL : pool_named(edit);
+    if (pool == NULL && shared == NULL)
         return SLUICE_OK;
-    json_t *merged = replaceable_policy(pool);
+    json_t *merged =
+        pool != NULL ? replaceable_policy(pool) : json_pack("{s:o}", "retention", map_limits_json(&shared->limits));
     enum sluice_status status =
         json_object_update_recursive(merged, patch) == 0 && reset_nulls(merged) ? SLUICE_OK : SLUICE_MEMORY;
-    if (status == SLUICE_OK && policy_read(edit, merged, &policy) && policy_fits(edit, &policy, pool->kind))
-        status = pool_again(edit, pool, &policy, true);
+    if (status == SLUICE_OK && policy_read(edit, merged, &policy) &&
+        (pool == NULL || policy_fits(edit, &policy, pool->kind)))
+        status = pool == NULL ? share(edit, shared->prefix, &policy) : pool_again(edit, pool, &policy, true);
     json_decref(merged);
     return status;
 }
@@ -500,10 +568,7 @@ static void remove_pool(struct map *map, struct map_pool *pool)
         kept++;
     }
     map->shard_count = kept;
-    free(pool->prefix);
-    free(pool->affinity);
-    free(pool->delta_lambda);
-    free(pool->shards);
+    map_pool_clear(pool);
     memmove(pool, pool + 1, (map->pool_count - at - 1) * sizeof(*pool));
     map->pool_count--;
 }
@@ -523,6 +588,11 @@ enum sluice_status change__pool_remove(struct edit *edit, bool abort_only)
     }
     if (abort_only && pool->state == MAP_POOL_LIVE) {
         change__refuse(edit, SLUICE_CONFLICT, "the pool has become live meanwhile");
+        return SLUICE_OK;
+    }
+    if (shared__inside(pool, "") != NULL) {
+        change__refuse(edit, SLUICE_CONFLICT, "the pool %.200s has its keys in this pool's shards; remove it first",
+                       shared__inside(pool, "")->prefix);
         return SLUICE_OK;
     }
     enum sluice_status status = bench_is_pool(pool->prefix) ? SLUICE_OK : change__history_pool_removed(edit, pool);

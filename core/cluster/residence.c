@@ -226,6 +226,7 @@ static void want_retention(struct participant *self, const struct map *map, cons
         .map_epoch = map->epoch,
         .holds = holds,
         .mirrors = mirrors,
+        .pool = pool,
         .lambdas = lambdas_awaited(map, pool)};
     for (size_t i = 0; i < map->hold_count; i++)
         if (wanted.hold_count == 0 || holds[wanted.hold_count - 1] != map->holds[i].time)

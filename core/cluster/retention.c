@@ -30,7 +30,7 @@ static bool is_expiry_limit(const char *name)
 }
 
 /* A number without a unit is easily meant as seconds or mebibytes, and would then delete everything. */
-static bool read_expiry_limit(struct edit *edit, const char *name, const json_t *value, struct change_retention *out)
+static bool read_expiry_limit(struct edit *edit, const char *name, const json_t *value, struct map_limits *out)
 {
     if (edit->next->level < MAP_LEVEL_EXPIRY) {
         change__refuse(edit, SLUICE_INVALID,
@@ -57,12 +57,12 @@ static bool read_expiry_limit(struct edit *edit, const char *name, const json_t 
     return false;
 }
 
-bool change__retention(struct edit *edit, const json_t *policy, struct change_retention *out)
+bool change__retention(struct edit *edit, const json_t *policy, struct map_limits *out)
 {
     const json_t *retention = json_object_get(policy, "retention");
     const char *name;
     json_t *value;
-    *out = (struct change_retention){0};
+    *out = (struct map_limits){0};
     if (retention == NULL || json_is_null(retention))
         return true;
     bool good = json_is_object(retention);

@@ -230,6 +230,7 @@ struct host_retention {
     uint32_t lambdas;                  /* that have feeds from every group which are waited for */
     const struct host_mirror *mirrors; /* borrowed */
     uint32_t mirror_count;
+    const struct map_pool *pool; /* borrowed, for its shared pools; may be NULL */
 };
 void host_group_retain(struct host *self, uint32_t group, const struct host_retention *wanted);
 /* Hands the lead over, to `node` or (0) to the replica that holds most; nothing happens where this one does not lead.

@@ -197,8 +197,8 @@ static enum sluice_status index_open(struct walk *self, const struct hot_instant
 /* No rule has reached this oldest version, so nothing before it was removed, unless the key was removed altogether. */
 static bool is_new_key(const struct walk *self, const struct version *oldest)
 {
-    const struct versions *versions = self->versions;
-    return versions->retention.purged_time != 0 && oldest->time > retention__time(&versions->retention) &&
+    const struct versions_retention *retention = versions__rules(self->versions, self->key);
+    return retention->purged_time != 0 && oldest->time > retention__time(retention) &&
            (oldest->flags & (VERSION_RESTORED | VERSION_AHEAD | VERSION_TOMBSTONE)) == 0;
 }
 
@@ -213,7 +213,7 @@ static enum sluice_status narrow_gone(struct walk *self)
         const uint64_t time = version.object_time;
         const uint32_t flags = version.flags;
         if (number == self->first && is_new_key(self, &version))
-            self->gone_until = versions__purged_until(self->versions);
+            self->gone_until = versions__purged_until(versions__rules(self->versions, self->key));
         version_release(&version);
         self->reimported = version_is_reimported(flags);
         if (self->reimported)
@@ -336,7 +336,7 @@ static enum sluice_status read_point(struct versions *self, struct slice key, ui
     enum sluice_status status = walk_open(&walk, from, time, known);
     const struct run *current = walk_current(&walk);
     struct version version;
-    if (status == SLUICE_NOT_FOUND && time < versions__purged_until(self))
+    if (status == SLUICE_NOT_FOUND && time < versions__purged_until(versions__rules(self, key)))
         status = SLUICE_GONE;
     /* One that has gone may have stood between this one and the time. */
     if (status == SLUICE_OK && walk.first > 1 && !walk.reimported &&
@@ -398,7 +398,8 @@ static enum sluice_status highest_time(struct versions *self, struct slice key, 
  */
 static bool is_reimport(const struct versions *self, const struct version *latest, const struct version *next)
 {
-    uint64_t removed = latest->version == 0 ? self->retention.purged_time : 0;
+    uint64_t removed =
+        latest->version == 0 ? versions__rules(self, (struct slice){next->key, next->key_size})->purged_time : 0;
     if ((latest->flags & VERSION_TOMBSTONE) != 0) {
         const struct floor *floor = floors_find(self, (struct slice){next->key, next->key_size});
         removed = floor != NULL && floor->mark.number == latest->version ? latest->time : 0;
@@ -424,7 +425,7 @@ enum sluice_status versions_mark_order(struct versions *self, const struct versi
         ties__has_later(self, (struct slice){next->key, next->key_size}, latest->version, next->object_time))
         return SLUICE_OK;
     if (latest->version == 0)
-        highest = versions__purged_until(self);
+        highest = versions__purged_until(versions__rules(self, (struct slice){next->key, next->key_size}));
     else if (!version_is_in_order(latest->flags))
         status = highest_time(self, (struct slice){next->key, next->key_size}, &highest);
     if (status == SLUICE_OK && next->object_time >= highest)

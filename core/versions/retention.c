@@ -133,14 +133,9 @@ static uint64_t later(uint64_t time, uint64_t span)
     return time > UINT64_MAX - span ? UINT64_MAX : time + span;
 }
 
-static uint64_t purged_until(const struct versions_retention *retention)
+uint64_t versions__purged_until(const struct versions_retention *retention)
 {
     return retention->purged_time == 0 ? 0 : later(retention->purged_time, retention->ahead);
-}
-
-uint64_t versions__purged_until(const struct versions *self)
-{
-    return purged_until(&self->retention);
 }
 
 /* Where a tombstone went, numbers go on from a higher one: the first that is there from `*first` on. */
@@ -373,7 +368,7 @@ static bool list_is_gone(const struct versions_retention *retention, const struc
 {
     uint64_t at = range->at;
     if (range->by_object_time)
-        return at < purged_until(retention) || range->known < retention->purged_time;
+        return at < versions__purged_until(retention) || range->known < retention->purged_time;
     if (at >= retention__time(retention) || is_hold(retention, at))
         return false;
     return at < retention->purged_time || (!nested && retention->rules[0].keep == 1 && at < retention->rules[0].time);

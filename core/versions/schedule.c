@@ -320,7 +320,9 @@ uint64_t schedule_bytes(const struct schedule *self)
 
 struct slice schedule_folder(const struct schedule *self)
 {
-    const char *folder = self->scopes == NULL || self->scope == 0 ? "" : self->scopes->folders;
+    if (self->scopes == NULL || self->scope == 0)
+        return (struct slice){"", 0};
+    const char *folder = self->scopes->folders;
     for (uint32_t scope = 1; scope < self->scope; scope++)
         folder += strlen(folder) + 1;
     return (struct slice){folder, strlen(folder)};

@@ -141,7 +141,7 @@ enum sluice_status versions__list_check(const struct versions *self,
 enum sluice_status versions__kept_from(struct versions *self, struct slice key, uint64_t until, uint64_t *first,
                                        uint64_t *gone_until) SLUICE_MUST_CHECK;
 /* An object time up to which objects may have been there of which nothing is left. */
-uint64_t versions__purged_until(const struct versions *self);
+uint64_t versions__purged_until(const struct versions_retention *retention);
 static inline const struct versions_retention *versions__rules(const struct versions *self, struct slice key)
 {
     return self->scopes.count == 0 ? &self->retention : versions_scope_rules(self, versions_scope_of(self, key));

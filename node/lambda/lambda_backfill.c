@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/base/pattern.h"
+#include "core/versions/scopes.h"
 #include "node/lambda/lambda_env.h"
 
 /* Can the pool hold a key that the lambda watches? A backfill neither reads other pools nor reports their gaps. */
@@ -20,6 +21,19 @@ static bool is_watched(const struct map *map, const struct map_pool *pool, const
     return false;
 }
 
+static struct scope_cutoffs watched_cutoffs(const struct versions *versions, const struct lambda *lambda)
+{
+    const struct pattern *pattern;
+    uint64_t scopes = 0;
+    for (size_t i = 0; (pattern = lambda_pattern(lambda, i)) != NULL; i++) {
+        struct slice prefix;
+        prefix.data = pattern_prefix(pattern, &prefix.size);
+        if (!wire_key_internal(prefix.data, prefix.size))
+            scopes |= versions_scopes_under(versions, prefix);
+    }
+    return versions_cutoffs(versions, scopes);
+}
+
 enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,
                                          const struct map_lambda *entry, uint64_t next, struct lambda_backfill *out)
 {
@@ -33,8 +47,8 @@ enum sluice_status lambda_backfill__plan(struct node *node, const struct node__f
         !is_watched(map, &map->pools[shard->pool], feed->lambda))
         return status;
     status = host_revision_after(node->host, feed->group, map_lambda_after(entry), &out->first);
-    uint64_t whole_from = versions_whole_from(versions);
-    if (entry->from_ns <= versions_whole_after(versions) && next < whole_from && next <= out->end)
+    const struct scope_cutoffs cutoffs = watched_cutoffs(versions, feed->lambda);
+    if (entry->from_ns <= cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end)
         out->gap = "retention has dropped some of the versions since that time";
     else if (map->history.cause == MAP_HISTORY_RESTORED && entry->from_ns <= map->history.id)
         out->gap = "the store was restored from a backup after that time, and restored versions are not events";

@@ -1,5 +1,6 @@
 #include "protocol/map/map__.h"
 #include "protocol/map/mirror.h"
+#include "protocol/map/shared_pools.h"
 
 #include <isa-l/crc.h>
 #include <jansson.h>
@@ -29,6 +30,17 @@ void map_lambda_clear(struct map_lambda *self)
     free(self->canary);
 }
 
+void map_pool_clear(struct map_pool *self)
+{
+    for (size_t i = 0; i < self->shared_count; i++)
+        free(self->shared[i].prefix);
+    free(self->shared);
+    free(self->prefix);
+    free(self->affinity);
+    free(self->delta_lambda);
+    free(self->shards);
+}
+
 void map_destroy(struct map *self)
 {
     if (self == NULL)
@@ -38,12 +50,8 @@ void map_destroy(struct map *self)
             free(self->nodes[i].addresses[k]);
         free(self->nodes[i].addresses);
     }
-    for (size_t i = 0; i < self->pool_count; i++) {
-        free(self->pools[i].prefix);
-        free(self->pools[i].affinity);
-        free(self->pools[i].delta_lambda);
-        free(self->pools[i].shards);
-    }
+    for (size_t i = 0; i < self->pool_count; i++)
+        map_pool_clear(&self->pools[i]);
     for (size_t i = 0; self->lambdas != NULL && i < self->lambda_count; i++)
         map_lambda_clear(&self->lambdas[i]);
     for (size_t i = 0; i < self->key_count; i++)

@@ -121,6 +121,8 @@ struct map_pool {
     bool had_retention;  /* under an earlier policy */
     /* 1 << N for each earlier replica count N under which it may have stored chunks; see large.h. */
     uint32_t former_replicas;
+    struct map_shared_pool *shared; /* sorted by prefix; see shared_pools.h */
+    size_t shared_count;
 };
 
 struct map_watch {
@@ -232,6 +234,8 @@ enum sluice_status map_parse(const char *json, size_t size, struct map **out, ch
 /* The document as text (heap; free it). NULL when memory is out. */
 char *map_format(const struct map *self);
 void map_destroy(struct map *self);
+/* Frees what it points to. */
+void map_pool_clear(struct map_pool *self);
 
 const struct map_pool *map_pool_find(const struct map *self, const char *prefix, size_t size);
 /* The live pool that holds the key: the longest matching prefix. */

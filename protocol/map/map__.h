@@ -41,6 +41,11 @@ enum sluice_status map__read_pool_history(const struct map__reading *reading, co
                                           struct map_pool *pool);
 bool map__write_history(const struct map *self, json_t *document);
 
+/* shared_pools.c. `item` is the host's. */
+enum sluice_status map__read_shared_pools(const struct map__reading *reading, const json_t *item,
+                                          struct map_pool *host);
+bool map__write_shared_pools(const struct map_pool *host, json_t *item);
+
 /* quota.c */
 enum sluice_status map__read_quotas(const struct map__reading *reading, const json_t *document);
 bool map__write_quotas(const struct map *self, json_t *document);

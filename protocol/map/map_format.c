@@ -114,6 +114,7 @@ static json_t *format_pools(const struct map *self)
                                         "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool),
                                         "selector", pool->selector[0] == '\0' ? NULL : pool->selector));
         good = good && time_unit_write(json_array_get(array, i), pool->event_time_unit_ns);
+        good = good && map__write_shared_pools(pool, json_array_get(array, i));
         if (good && pool->former_replicas != 0)
             good = set(json_array_get(array, i), "former_replicas", json_integer(pool->former_replicas));
         json_decref(shards);

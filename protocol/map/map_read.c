@@ -340,6 +340,8 @@ static enum sluice_status read_pools(const struct map__reading *reading, const j
             status = read_pool_shards(reading, item, pool);
         if (status == SLUICE_OK)
             status = map__read_pool_history(reading, item, pool);
+        if (status == SLUICE_OK)
+            status = map__read_shared_pools(reading, item, pool);
     }
     if (status != SLUICE_OK)
         return status;

@@ -10,15 +10,16 @@
 #include "api/sluice_removal.h"
 #include "core/base/crc.h"
 #include "core/shard/read/read__.h"
+#include "tests/sim/shared_pools.h"
 
 #define KEYS         8U
 #define STATES_MAX   256U /* of one key; the user stops before */
 #define WRITES_MAX   120U
-#define VALUE_BYTES  300U
+#define VALUE_BYTES  480U
 #define CALL_MS      2000U
 #define TICK_NS      (20 * NS_PER_MS)
 #define PATIENCE_NS  (30 * NS_PER_S)
-#define KEY_TEMPLATE "frames/0"
+#define KEY_TEMPLATE SIM_FRAMES "/0"
 
 struct state {
     uint64_t number, revision, time;
@@ -44,20 +45,21 @@ static uint64_t draw(uint64_t below)
 
 static struct slice key_name(uint32_t key, char out[sizeof(KEY_TEMPLATE)])
 {
-    return (struct slice){out, (size_t)snprintf(out, sizeof(KEY_TEMPLATE), "frames/%u", key % KEYS)};
+    return (struct slice){out, (size_t)snprintf(out, sizeof(KEY_TEMPLATE), SIM_FRAMES "/%u", key % KEYS)};
 }
 
 bool sim_expiry_pool(bool allowed, struct map_pool *out)
 {
-    static char prefix[] = "frames";
+    static char prefix[] = SIM_YARD;
     memset(&pool, 0, sizeof(pool));
+    sim_shared_begin(NULL);
     if (!allowed || !sim.retains || sim.group_count < 2 || sim.user_count == 0)
         return false;
     random_seed(&pool.random, sim.seed ^ UINT64_C(0x657870697279));
     pool.group = sim.group_count;
     uint64_t kind = draw(4); /* 0: purges alone */
     pool.ttl_ns = kind & 1 ? (100 + draw(500)) * NS_PER_MS : 0;
-    pool.max_bytes = kind & 2 ? 400 + draw(1500) : 0;
+    pool.max_bytes = kind & 2 ? 1000 + draw(900) : 0;
     *out = (struct map_pool){.prefix = prefix,
                              .kind = sim.memory_only ? MAP_POOL_VOLATILE : MAP_POOL_PERSISTENT,
                              .state = MAP_POOL_LIVE,
@@ -66,6 +68,7 @@ bool sim_expiry_pool(bool allowed, struct map_pool *out)
                              .max_bytes = pool.max_bytes,
                              .shards = &pool.group,
                              .shard_count = 1};
+    sim_shared_begin(out);
     return true;
 }
 
@@ -211,8 +214,9 @@ static void check_replicas(uint32_t key)
         if (replica == NULL)
             continue;
         check_key(replica, key);
+        sim_shared_check(replica);
         if (versions_applied(replica->versions, NULL) == sim.logs[pool.group].count &&
-            machine_live_bytes(replica->machine, &bytes) && bytes != live_bytes(&count))
+            sim_shared_live_bytes(replica, &bytes) && bytes != live_bytes(&count))
             sim_fail("expiry: node %u counts %llu bytes of objects, and there are %llu", node,
                      (unsigned long long)bytes, (unsigned long long)live_bytes(&count));
     }
@@ -237,7 +241,8 @@ static void send_request(struct sluice_client *client)
     const struct sluice_operation put = {
         .kind = SLUICE_PUT, .key = name, .key_size = key.size, .data = value, .data_size = 8 + draw(sizeof(value) - 8)};
     const struct sluice_write write = {.call = call, .operations = &put, .operation_count = 1};
-    const struct sluice_delete_prefix all = {.call = call, .prefix = "frames/", .prefix_size = 7, .limit = 3};
+    const struct sluice_delete_prefix all = {
+        .call = call, .prefix = SIM_FRAMES "/", .prefix_size = sizeof(SIM_FRAMES), .limit = 3};
     uint64_t choice = draw(20);
     if (choice == 0)
         sluice_delete_prefix(client, &all, answered, NULL);
@@ -257,6 +262,7 @@ static void tick(struct sim_event *event)
     if (pool.writes++ < WRITES_MAX) {
         sim.user = user;
         send_request(user->client);
+        sim_shared_request(user->client);
         sim.user = NULL;
         sim_user_turn(user);
     }
@@ -277,7 +283,8 @@ static const char *unfinished(void)
     char name[sizeof(KEY_TEMPLATE)];
     uint32_t count = 0;
     uint64_t bytes = live_bytes(&count);
-    if ((pool.ttl_ns != 0 && count > 0) || (pool.max_bytes != 0 && bytes > pool.max_bytes && count > 1))
+    if (sim_shared_limited() &&
+        ((pool.ttl_ns != 0 && count > 0) || (pool.max_bytes != 0 && bytes > pool.max_bytes && count > 1)))
         return "the pool is still beyond its limits";
     for (uint32_t node = 1; node <= sim.node_count; node++)
         for (uint32_t key = 0; replica_of(node) != NULL && key < KEYS; key++)

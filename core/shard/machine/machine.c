@@ -158,7 +158,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                      condition_holds(operation, &latest, current, number, verdict) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
-                                      latest.version == 0 ? machine__first_number(self) : latest.version + 1);
+                                      latest.version == 0 ? machine__first_number(self, key) : latest.version + 1);
         if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
             made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
             made[count].flags |= machine__ahead_flags(self, &latest, &made[count]);
@@ -172,7 +172,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                      ? machine__purge_key(self, &latest, &made[count], facts, outcome)
                      : SLUICE_OK;
         if (holds) {
-            machine__superseded(self, &latest);
+            machine__superseded(self, &latest, &made[count]);
             live_change += self->live == NULL ? 0 : machine__live_change(self, &latest, &made[count]);
             if (status == SLUICE_OK && (made[count].flags & VERSION_OBJECT_TIME) != 0)
                 status = machine__mark_order(self, wire_run_of(command), &latest, &made[count]);
@@ -408,6 +408,8 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
         self->superseded = superseded;
     if (self->superseded != superseded)
         machine__grown(self, entry->time, &facts);
+    if (self->scopes.count > 0)
+        scopes__save(self, entry->time, made_count > 0, &facts);
     const struct versions_fact *items = facts.items;
     bool more_facts = facts.runs.changes.size > 0;
     if (status == SLUICE_OK && more_facts)
@@ -418,6 +420,8 @@ enum sluice_status machine_apply(struct machine *self, const struct entry *entry
         runs__facts_free(&facts.runs);
     if (status == SLUICE_OK && self->retention_changed)
         machine__retain(self);
+    if (status == SLUICE_OK && self->scopes.unpublished != 0)
+        scopes__publish(self);
     if (facts.text.data != NULL)
         bytes_free(&facts.text);
     if (made != &self->made)

@@ -130,10 +130,6 @@ uint64_t machine_live_cost(const struct version *version);
 bool machine_count_live(struct machine *self, uint32_t keys_max);
 /* False: the count is not complete. */
 bool machine_live_bytes(const struct machine *self, uint64_t *out);
-/* Are there tombstones that can go some time? */
-bool machine_purges(const struct machine *self);
-/* May there be some that retention has not counted in yet? Replicas can differ in this. */
-bool machine_new_tombstones(const struct machine *self);
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size);
 /* Counts what prevents a WIRE_COMMAND_CLOSE_PREFIX with this operation, up to `limit`. */
 enum sluice_status machine_count_blockers(struct versions *versions, const struct wire_operation_view *view,

@@ -10,6 +10,7 @@
 #include "core/shard/machine/machine.h"
 #include "core/shard/machine/machine_ledger.h"
 #include "core/shard/machine/machine_runs.h"
+#include "core/shard/machine/machine_scopes__.h"
 
 #include <uthash.h>
 
@@ -92,6 +93,7 @@ struct machine {
     struct versions *versions;
     struct retention_fact retention;
     bool retention_changed;
+    struct machine_scopes scopes;
     uint64_t tombstone;      /* the highest number that one has had */
     uint64_t tombstone_time; /* none is later. Not replicated: after a start it is only a bound */
     uint64_t superseded;     /* bytes */
@@ -117,9 +119,9 @@ struct machine {
 /* Facts that one entry changes, gathered before they go to the store with it. */
 #define FACTS_MAX 40
 struct facts {
-    struct versions_fact items[FACTS_MAX];
+    struct versions_fact items[FACTS_MAX + SCOPES_MAX];
     uint32_t count;
-    uint8_t names[FACTS_MAX][24];
+    uint8_t names[FACTS_MAX + SCOPES_MAX][24];
     struct answer_fact answers[2]; /* to the client, and for the idempotency key */
     struct session_fact session;
     struct machine_restored restored;
@@ -132,10 +134,23 @@ struct facts {
 static inline void facts__add(struct facts *facts, const void *name, size_t name_size, const void *value,
                               size_t value_size)
 {
-    ASSERT(facts->count < FACTS_MAX && name_size <= sizeof(facts->names[0]));
+    ASSERT(facts->count < FACTS_MAX + SCOPES_MAX && name_size <= sizeof(facts->names[0]));
     uint8_t *copy = facts->names[facts->count];
     memcpy(copy, name, name_size);
     facts->items[facts->count++] = (struct versions_fact){.name = {copy, name_size}, .value = {value, value_size}};
+}
+
+static inline uint32_t machine__scope_of(const struct machine *self, const struct version *version)
+{
+    return self->scopes.count == 0 ? 0
+                                   : versions_scope_of(self->versions, (struct slice){version->key, version->key_size});
+}
+
+/* The rules and the tombstones' horizon of the key's scope. */
+static inline const struct versions_retention *machine__rules(const struct machine *self, struct slice key)
+{
+    const uint32_t scope = self->scopes.count == 0 ? 0 : versions_scope_of(self->versions, key);
+    return scope == 0 ? &self->retention.state : &self->scopes.items[scope].fact.state;
 }
 
 /* answers.c */
@@ -187,15 +202,15 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
 /* Tells the versions what was decided. */
 void machine__retain(struct machine *self);
 /* The number of the first version of an object of which nothing is there. */
-uint64_t machine__first_number(const struct machine *self);
-void machine__superseded(struct machine *self, const struct version *latest);
+uint64_t machine__first_number(const struct machine *self, struct slice key);
+void machine__superseded(struct machine *self, const struct version *latest, const struct version *made);
 /* More was superseded by an entry of that time. */
 void machine__grown(struct machine *self, uint64_t time, struct facts *facts);
 void machine__note_made(struct machine *self, const struct version *made, uint32_t count, struct facts *facts);
 /* Whatever was deleted by that time has gone, as where a backup comes from. Holds may keep it. */
-void machine__purge(struct machine *self, uint64_t time, struct facts *facts);
+void machine__purge(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts);
 /* Drops the history before that time, except what holds keep, and lets version numbers skip. Deleted keys stay. */
-void machine__drop_history(struct machine *self, uint64_t time, struct facts *facts);
+void machine__drop_history(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts);
 /* Is it one of retention's facts? */
 bool machine__load_retention(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 

@@ -75,6 +75,7 @@ static void load_fact(void *arg, struct slice name, struct slice value)
     if (loading->status != SLUICE_OK || name.size == 0)
         return;
     if (machine__load_retention(loading->self, name, value, &loading->status) ||
+        scopes__load(loading->self, name, value, &loading->status) ||
         machine__clock_load(loading->self, name, value, &loading->status) || machine__bulk_load(loading->self, name) ||
         machine__purge_load(loading->self, name, value, &loading->status) ||
         ledger__load(&loading->self->ledgers, name, value, &loading->status) ||
@@ -142,6 +143,8 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
         status = loading.status;
     if (status == SLUICE_OK)
         status = runs__loaded(&self->runs);
+    if (status == SLUICE_OK)
+        status = scopes__loaded(self);
     if (loading.count > 0)
         qsort(loading.answers, loading.count, sizeof(*loading.answers), answer_order);
     for (size_t i = 0; i < loading.count && status == SLUICE_OK; i++)
@@ -184,6 +187,7 @@ static bool release(void *arg, int64_t *steps)
         free(self->closed[i]);
     free(self->closed);
     free(self->live);
+    scopes__deinit(self);
     runs__deinit(&self->runs);
     free(self);
     return true;

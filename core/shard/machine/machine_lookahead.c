@@ -4,6 +4,7 @@
 #include "core/shard/machine/machine_bulk.h"
 #include "core/versions/step.h"
 #include "protocol/close_prefix.h"
+#include "protocol/retained.h"
 
 static void ignore(enum sluice_status status)
 {
@@ -64,14 +65,15 @@ static void read_operation(const struct machine *self, const struct wire_command
 /* The revision at which retention's latest cutoff will lie. */
 static void read_cutoff(const struct machine *self, const struct wire_operation_view *view)
 {
-    const struct versions_retention *state = &self->retention.state;
+    const struct slice prefix = {view->key, view->operation->key_size};
     struct wire_retain retain;
     struct wire_retain_rule rules[WIRE_RETAIN_RULES_MAX];
     uint64_t holds[WIRE_RETAIN_HOLDS_MAX], revision = 0;
-    uint64_t cutoff = state->rule_count == 0 ? 0 : state->rules[state->rule_count - 1].time;
     const char *why = NULL;
     if (wire_retain_read(view->value, view->operation->value_size, &retain, rules, holds, &why) != SLUICE_OK)
         return;
+    const uint32_t scope = retain.kind == WIRE_RETAIN_SCOPE ? versions_scope_named(self->versions, prefix) : 0;
+    uint64_t cutoff = versions_cutoffs(self->versions, scope_bit(scope)).time;
     for (uint32_t i = 0; i < retain.rule_count; i++)
         cutoff = rules[i].time > cutoff ? rules[i].time : cutoff;
     if (cutoff != 0)

@@ -21,7 +21,7 @@ bool machine_latest_number(const struct machine *self, struct slice key, uint64_
     struct version latest;
     enum sluice_status status = versions_latest(self->versions, key, false, &latest);
     if (status != SLUICE_OK) {
-        *number = machine__first_number(self) - 1;
+        *number = machine__first_number(self, key) - 1;
         *live = false;
         return status == SLUICE_NOT_FOUND;
     }

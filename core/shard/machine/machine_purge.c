@@ -46,7 +46,8 @@ static const struct floor *obsolete_floor(const struct machine *self)
 {
     const struct versions_retention *state = &self->retention.state;
     const struct floor *floor = floors_oldest(self->versions);
-    if (floor == NULL || state->rule_count == 0 || state->rules[0].keep != 1 || state->rules[0].time < floor->mark.time)
+    const struct versions_retention *own = floor == NULL ? NULL : machine__rules(self, floor->key);
+    if (own == NULL || own->rule_count == 0 || own->rules[0].keep != 1 || own->rules[0].time < floor->mark.time)
         return NULL;
     return state->hold_count == 0 || state->holds[0] >= floor->mark.time ? floor : NULL;
 }

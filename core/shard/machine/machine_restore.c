@@ -93,11 +93,12 @@ static bool below_gap(const struct machine *self, const struct version *version)
 /* Is this very version there already? */
 static enum sluice_status there_already(struct machine *self, const struct version *wanted, bool *out)
 {
+    const struct versions_retention *rules = machine__rules(self, (struct slice){wanted->key, wanted->key_size});
     struct version found;
     *out = false;
     enum sluice_status status = versions_by_version(self->versions, (struct slice){wanted->key, wanted->key_size},
                                                     wanted->version, false, &found);
-    if (status == SLUICE_GONE && self->retention.state.rule_count == 0 && !below_gap(self, wanted))
+    if (status == SLUICE_GONE && rules->rule_count == 0 && !below_gap(self, wanted))
         return SLUICE_OK; /* it never was here: the key was restored from a later version on */
     if (status == SLUICE_GONE) {
         /* It was there, and retention has passed it. */
@@ -106,7 +107,7 @@ static enum sluice_status there_already(struct machine *self, const struct versi
         if (status == SLUICE_OK)
             version_release(&found);
         else if (status == SLUICE_NOT_FOUND) /* with the object's deletion, which came later */
-            *out = wanted->time <= self->retention.state.purged_time && wanted->time < self->restored.time;
+            *out = wanted->time <= rules->purged_time && wanted->time < self->restored.time;
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     }
     if (status != SLUICE_OK)
@@ -203,7 +204,7 @@ static enum sluice_status drop_earlier(struct machine *self, const struct versio
         return SLUICE_OK;
     if (!wire_restored_in_order(taking->head) ||
         (machine_restored_hold(self, 0, version->time) && floors_count(self->versions) >= RESTORED_HELD_GAPS_MAX)) {
-        machine__drop_history(self, version->time, facts);
+        machine__drop_history(self, machine__scope_of(self, version), version->time, facts);
         return SLUICE_OK;
     }
     taking->crowded = !taking->alone;
@@ -211,7 +212,7 @@ static enum sluice_status drop_earlier(struct machine *self, const struct versio
         return SLUICE_OK;
     enum sluice_status status = machine__purge_key(self, latest, version, facts, &outcome);
     if (status == SLUICE_OK && outcome.status != SLUICE_OK)
-        machine__purge(self, version->time, facts);
+        machine__purge(self, machine__scope_of(self, version), version->time, facts);
     return status;
 }
 
@@ -225,7 +226,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
         return status;
     status = versions_latest(self->versions, key, false, &latest);
     if (status == SLUICE_OK && came_again(&latest, version, taking->head)) {
-        machine__purge(self, latest.time, facts);
+        machine__purge(self, machine__scope_of(self, version), latest.time, facts);
         version_release(&latest);
         status = versions_latest(self->versions, key, false, &latest);
         taking->held = status == SLUICE_OK && machine_restored_hold(self, 0, latest.time);
@@ -243,7 +244,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);
     if (taking->why == NULL && !taking->crowded && !taking->held)
-        machine__superseded(self, &latest);
+        machine__superseded(self, &latest, version);
     *live_change += machine__live_change(self, &latest, version);
     if (status == SLUICE_OK && !skips) /* the missing versions may have had any event time */
         status = machine__mark_order(self, NULL, &latest, version);
@@ -266,6 +267,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
     size_t offset = 0;
     uint32_t count = 0;
     int64_t live_change = 0;
+    uint64_t cut_scopes = 0;
     if (wire_restore_read(command, &outcome->detail) != SLUICE_OK) {
         outcome->status = SLUICE_INVALID;
         return SLUICE_OK;
@@ -303,6 +305,8 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         made[count++] = version;
         if (taking.head->cut > restored.cut && (!ordered || taking.after_gap))
             restored.cut = taking.head->cut;
+        if (taking.head->cut != 0 && (!ordered || taking.after_gap))
+            cut_scopes |= ordered ? scope_bit(machine__scope_of(self, &version)) : UINT64_MAX;
         if (ordered) {
             restored.first = restored.first == 0 ? entry->index : restored.first;
             restored.last = entry->index;
@@ -310,6 +314,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         }
     }
     *made_count = count;
+    scopes__note_cut(self, cut_scopes, restored.cut);
     machine__live_add(self, live_change);
     machine__note_made(self, made, count, facts);
     if (count > 0)

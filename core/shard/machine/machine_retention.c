@@ -29,24 +29,15 @@ uint64_t machine_superseded(const struct machine *self)
     return self->superseded;
 }
 
-bool machine_purges(const struct machine *self)
+uint64_t machine__first_number(const struct machine *self, struct slice key)
 {
-    return self->tombstone > self->retention.state.purged_version || self->retention.closing_time != 0;
+    return machine__rules(self, key)->purged_version + 1;
 }
 
-bool machine_new_tombstones(const struct machine *self)
+void machine__superseded(struct machine *self, const struct version *latest, const struct version *made)
 {
-    const struct retention_fact *fact = &self->retention;
-    return self->tombstone_time > fact->state.purged_time && self->tombstone_time > fact->closing_time;
-}
-
-uint64_t machine__first_number(const struct machine *self)
-{
-    return self->retention.state.purged_version + 1;
-}
-
-void machine__superseded(struct machine *self, const struct version *latest)
-{
+    if (self->scopes.count > 0)
+        scopes__note(self, latest, made);
     if (latest->version != 0)
         self->superseded += large_value_size(latest->content_type, latest->content_type_size, latest->value_size) +
                             MACHINE_VERSION_COST;
@@ -109,6 +100,31 @@ static void keep_decision(struct machine *self, struct facts *facts)
     self->retention_changed = true;
 }
 
+static void keep_rules(struct machine *self, uint32_t scope, struct facts *facts)
+{
+    if (scope == 0) {
+        keep_decision(self, facts);
+        return;
+    }
+    self->scopes.unsaved |= scope_bit(scope);
+    self->scopes.unpublished |= scope_bit(scope);
+}
+
+static void note_tombstone(struct machine *self, const struct version *made, struct facts *facts)
+{
+    const uint32_t scope = machine__scope_of(self, made);
+    const struct scope_state state = scopes__state(self, scope);
+    if (scope != 0 && made->version > *state.tombstone)
+        self->scopes.unsaved |= scope_bit(scope);
+    *state.tombstone = MAX(*state.tombstone, made->version);
+    *state.tombstone_time = MAX(*state.tombstone_time, made->time);
+    /* One that comes back from a backup may have gone at once. */
+    if (made->time <= state.rules->purged_time && made->version > state.rules->purged_version) {
+        state.rules->purged_version = made->version;
+        keep_rules(self, scope, facts);
+    }
+}
+
 void machine__note_made(struct machine *self, const struct version *made, uint32_t count, struct facts *facts)
 {
     uint64_t highest = self->tombstone;
@@ -122,21 +138,11 @@ void machine__note_made(struct machine *self, const struct version *made, uint32
             state->ahead = ahead >> 63 != 0 ? UINT64_MAX : (UINT64_C(2) << (63 - __builtin_clzll(ahead))) - 1;
             keep_decision(self, facts);
         }
-        if (!(made[i].flags & VERSION_TOMBSTONE))
-            continue;
-        if (made[i].time > self->tombstone_time)
-            self->tombstone_time = made[i].time;
-        highest = made[i].version > highest ? made[i].version : highest;
-        /* One that comes back from a backup may have gone at once. */
-        if (made[i].time <= state->purged_time && made[i].version > state->purged_version) {
-            state->purged_version = made[i].version;
-            keep_decision(self, facts);
-        }
+        if ((made[i].flags & VERSION_TOMBSTONE) != 0)
+            note_tombstone(self, &made[i], facts);
     }
-    if (highest == self->tombstone)
-        return;
-    self->tombstone = highest;
-    facts__add(facts, TOMBSTONE_FACT, 1, &self->tombstone, sizeof(self->tombstone));
+    if (highest != self->tombstone)
+        facts__add(facts, TOMBSTONE_FACT, 1, &self->tombstone, sizeof(self->tombstone));
 }
 
 static void hold_remove(struct retention_fact *fact, uint32_t at)
@@ -151,7 +157,7 @@ static void hold_remove(struct retention_fact *fact, uint32_t at)
 static bool awaits_restore(const struct machine *self, uint64_t time, uint64_t since)
 {
     return (since & SINCE_RESTORED) != 0 && self->restorable_until != 0 && time >= self->restored.time &&
-           time >= self->retention.state.purged_time;
+           time >= versions_cutoffs(self->versions, UINT64_MAX).purged_time;
 }
 
 /* GONE: something of that time has gone; CONFLICT: there are as many as there may be. */
@@ -169,8 +175,7 @@ static enum sluice_status hold_add(struct machine *self, uint64_t time, uint64_t
             MAX(since & SINCE_MAP, fact->since[at] & SINCE_MAP) | ((since | fact->since[at]) & ~SINCE_MAP);
         return SLUICE_OK;
     }
-    if ((state->rule_count > 0 && time < state->rules[state->rule_count - 1].time &&
-         !awaits_restore(self, time, since)) ||
+    if ((time < versions_cutoffs(self->versions, UINT64_MAX).time && !awaits_restore(self, time, since)) ||
         machine__purged_at(self, time, (since & SINCE_PIN) != 0))
         return SLUICE_GONE;
     if (state->hold_count == VERSIONS_HOLDS_MAX)
@@ -256,22 +261,23 @@ static void take_holds(struct machine *self, const struct wire_retain *retain, c
 
 /* Tombstones go by generations: of all that there were when one was closed, the highest number is known; once the rules
  * have passed that time, whatever of them is still an object's latest version can go. */
-static void close_tombstones(struct machine *self, struct retention_fact *fact, uint64_t now, bool asked)
+static void close_tombstones(struct machine *self, struct scope_state scope, uint64_t now, bool asked)
 {
-    struct versions_retention *state = &fact->state;
+    const struct retention_fact *fact = &self->retention;
+    struct versions_retention *state = scope.rules;
     uint64_t passed = state->rule_count > 0 && state->rules[0].keep == 1 ? state->rules[0].time : 0;
     /* A backup that has read a key's versions must still find its delete. */
-    for (uint32_t i = 0; i < state->hold_count; i++)
+    for (uint32_t i = 0; i < fact->state.hold_count; i++)
         if ((fact->since[i] & SINCE_PIN_HISTORY) != 0)
             passed = 0;
-    if (fact->closing_time != 0 && fact->closing_time <= passed) {
-        state->purged_time = fact->closing_time;
-        state->purged_version = fact->closing_version;
-        fact->closing_time = 0;
+    if (*scope.closing_time != 0 && *scope.closing_time <= passed) {
+        state->purged_time = *scope.closing_time;
+        state->purged_version = *scope.closing_version;
+        *scope.closing_time = 0;
     }
-    if (fact->closing_time == 0 && (asked || self->tombstone > state->purged_version)) {
-        fact->closing_time = now;
-        fact->closing_version = self->tombstone;
+    if (*scope.closing_time == 0 && (asked || *scope.tombstone > state->purged_version)) {
+        *scope.closing_time = now;
+        *scope.closing_version = *scope.tombstone;
     }
 }
 
@@ -290,7 +296,7 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
     if (outcome->status != SLUICE_OK)
         return SLUICE_OK;
     outcome->detail = "success";
-    struct retention_fact *fact = &self->retention;
+    uint32_t scope = 0;
     if (retain.kind == WIRE_RETAIN_PIN || retain.kind == WIRE_RETAIN_UNPIN) {
         outcome->status = apply_pin(self, &retain, holds[0], facts);
         outcome->detail = sluice_status_text(outcome->status);
@@ -305,37 +311,46 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
                                   : "the shard has reached its limit of 64 held timestamps; remove a hold";
             return SLUICE_OK;
         }
+        keep_decision(self, facts);
+        return SLUICE_OK;
+    }
+    if (retain.kind == WIRE_RETAIN_SCOPE) {
+        const struct slice prefix = {view.key, view.operation->key_size};
+        const enum sluice_status status = scopes__ensure(self, prefix, entry->time, &scope, outcome);
+        if (status != SLUICE_OK || outcome->status != SLUICE_OK || retain.rule_count == 0)
+            return status;
     } else {
         take_holds(self, &retain, holds);
-        for (uint32_t i = 0; i < retain.rule_count; i++)
-            if (rules[i].time < entry->time)
-                versions_retention_rule(&fact->state, rules[i].time, rules[i].keep);
-        close_tombstones(self, fact, entry->time, (retain.flags & WIRE_RETAIN_TOMBSTONES) != 0);
     }
-    keep_decision(self, facts);
+    const struct scope_state state = scopes__state(self, scope);
+    for (uint32_t i = 0; i < retain.rule_count; i++)
+        if (rules[i].time < entry->time)
+            versions_retention_rule(state.rules, rules[i].time, rules[i].keep);
+    close_tombstones(self, state, entry->time, (retain.flags & WIRE_RETAIN_TOMBSTONES) != 0);
+    keep_rules(self, scope, facts);
     return SLUICE_OK;
 }
 
-void machine__purge(struct machine *self, uint64_t time, struct facts *facts)
+void machine__purge(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts)
 {
-    struct versions_retention *state = &self->retention.state;
+    struct versions_retention *state = scopes__state(self, scope).rules;
     versions_retention_rule(state, time, 1);
     state->purged_time = time > state->purged_time ? time : state->purged_time;
-    state->purged_version = self->tombstone > state->purged_version ? self->tombstone : state->purged_version;
-    keep_decision(self, facts);
-    versions_retain(self->versions, state);
+    state->purged_version = MAX(*scopes__state(self, scope).tombstone, state->purged_version);
+    keep_rules(self, scope, facts);
+    versions_scope_retain(self->versions, scope, state);
 }
 
-void machine__drop_history(struct machine *self, uint64_t time, struct facts *facts)
+void machine__drop_history(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts)
 {
-    struct versions_retention *state = &self->retention.state;
+    struct versions_retention *state = scopes__state(self, scope).rules;
     if (state->purged_time != 0 && state->rules[0].keep == 1 && state->rules[0].time >= time)
         return;
     versions_retention_rule(state, time, 1);
     if (state->purged_time == 0)
         state->purged_time = 1;
-    keep_decision(self, facts);
-    versions_retain(self->versions, state);
+    keep_rules(self, scope, facts);
+    versions_scope_retain(self->versions, scope, state);
 }
 
 void machine__retain(struct machine *self)

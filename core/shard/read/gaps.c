@@ -2,6 +2,8 @@
 
 #include <sys/param.h>
 
+#include "core/versions/scopes.h"
+
 /* A reader of more keys in one shard is assumed to have lost a version, which bounds the reactor's work. */
 #define EXAMINED_KEYS_MAX 64U
 
@@ -62,24 +64,39 @@ static bool examine_key(void *arg, const struct version *latest)
     return count_key(self, (struct slice){0});
 }
 
-static bool has_lost_tombstones(const struct replica *replica, const struct gap_scope *scope)
+static bool has_lost_tombstones(const struct replica *replica, const struct gap_scope *scope, uint64_t time)
 {
-    uint64_t map_epoch, after = 0, time = machine_retention(replica->machine, &map_epoch).purged_time;
+    uint64_t after = 0;
     if (time == 0 || scope->revision == 0)
         return time != 0 && time >= scope->time;
     return versions_revision_after(replica->versions, time, &after) != SLUICE_OK || after > scope->revision;
 }
 
-void gaps__add_retention(struct gap *self, const struct replica *replica, const struct gap_scope *scope,
-                         uint64_t cutoff)
+static void examine(struct gap *self, const struct replica *replica, const struct gap_scope *scope, uint64_t cutoff,
+                    uint64_t purged_time)
 {
     struct examination examination = {.versions = replica->versions, .scope = scope, .cutoff = cutoff};
     const struct versions_range keys = {
         .prefix = scope->prefix, .at = UINT64_MAX, .tombstones = true, .skipped = count_key};
-    if (has_lost_tombstones(replica, scope))
+    if (has_lost_tombstones(replica, scope, purged_time))
         gaps__add(self, cutoff, WIRE_GAP_KEYS);
     else if (versions_list(replica->versions, &keys, examine_key, &examination) != SLUICE_OK || examination.lost)
         gaps__add(self, cutoff, 0);
+}
+
+void gaps__add_retention(struct gap *self, const struct replica *replica, const struct gap_scope *scope,
+                         uint64_t cutoff)
+{
+    const struct versions *versions = replica->versions;
+    for (uint64_t rest = versions_scopes_under(versions, scope->prefix); rest != 0; rest &= rest - 1) {
+        const struct scope_cutoffs own = versions_cutoffs(versions, scope_bit(scope_first(rest)));
+        const struct slice folder = versions_scope_folder(versions, scope_first(rest));
+        struct gap_scope part = *scope;
+        if (folder.size > part.prefix.size)
+            part.prefix = folder;
+        if (own.time != 0 && (scope->revision != 0 ? own.whole_from > scope->revision : own.time >= scope->time))
+            examine(self, replica, &part, MIN(cutoff, own.time), own.purged_time);
+    }
 }
 
 enum sluice_status gaps__append(const struct gap *self, const struct replica *replica, struct bytes *body)

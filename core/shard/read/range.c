@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/gaps.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
@@ -310,11 +311,9 @@ static void reply(struct range *self, void *link, const struct wire_header *requ
 
 /* Restored versions are older than the log, so retention can reach them before it has passed any entry. If it has, and
  * the range starts there, this raises `*whole` to the cutoff. */
-static enum sluice_status restored_whole_after(struct range *self, uint64_t *whole)
+static enum sluice_status restored_whole_after(struct range *self, uint64_t cutoff, uint64_t *whole)
 {
-    uint64_t map_epoch, oldest = 0;
-    const struct versions_retention state = machine_retention(self->replica->machine, &map_epoch);
-    const uint64_t cutoff = state.rule_count == 0 ? 0 : state.rules[state.rule_count - 1].time;
+    uint64_t oldest = 0;
     struct entry entry;
     /* A backup lists the objects where its history begins, which is impossible before the cutoff. */
     if ((self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && *whole != 0 && *whole < cutoff)
@@ -344,11 +343,14 @@ static enum sluice_status find_gap(struct range *self, struct gap *out)
     const struct wire_query *query = self->query;
     const struct machine_restored *restored = machine_restored(self->replica->machine);
     const struct gap_scope scope = {.prefix = {wire_query_key(query), query->key_size}, .time = query->time_from};
-    uint64_t whole = MAX(restored->cut, versions_whole_after(self->replica->versions));
+    const uint64_t scopes = versions_scopes_under(self->replica->versions, scope.prefix);
+    const struct scope_cutoffs cutoffs = versions_cutoffs(self->replica->versions, scopes);
+    const uint64_t cut = machine_restored_cut(self->replica->machine, scopes);
+    uint64_t whole = MAX(cut, cutoffs.whole_after);
     if (self->restored && restored->first == 0 && restored->cut == 0)
         return SLUICE_OK; /* the run is empty, and the other one reports the gap */
-    enum sluice_status status = self->restored ? restored_whole_after(self, &whole) : SLUICE_OK;
-    if (restored->cut != 0 && query->time_from <= restored->cut)
+    enum sluice_status status = self->restored ? restored_whole_after(self, cutoffs.time, &whole) : SLUICE_OK;
+    if (cut != 0 && query->time_from <= cut)
         gaps__add(out, whole, WIRE_GAP_KEYS);
     else if (whole != 0 && query->time_from <= whole)
         gaps__add_retention(out, self->replica, &scope, whole);

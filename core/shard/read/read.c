@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_author.h"
 #include "core/shard/replication/repair.h"
@@ -206,8 +207,9 @@ void read__yield(struct replica *self, void *link, const struct wire_header *hea
 
 bool read__before_restored(const struct replica *self, const struct wire_query *query)
 {
+    const struct slice key = {wire_query_key(query), query->key_size};
     return (query->flags & WIRE_QUERY_AT) && self->machine != NULL &&
-           query->at < machine_restored(self->machine)->cut &&
+           query->at < machine_restored_cut(self->machine, versions_scopes_under(self->versions, key)) &&
            ((query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ||
             !machine_restored_hold(self->machine, query->at, query->at + 1));
 }

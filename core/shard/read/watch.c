@@ -14,6 +14,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/floors.h"
+#include "core/versions/scopes.h"
 #include "core/versions/step.h"
 #include "protocol/stored_type.h"
 
@@ -361,8 +362,18 @@ static bool check_gaps(struct host__reader *reader)
 }
 
 /* Retention has passed a feed: it gets what is left. Said again where that goes on while the feed stands still. */
-static void feed_behind(struct host__reader *reader, uint64_t upto)
+static void feed_behind(struct host__reader *reader)
 {
+    const struct versions *versions = reader->replica->versions;
+    const struct pattern *pattern;
+    uint64_t scopes = 0;
+    for (size_t i = 0; (pattern = reader->feed.pattern(reader->feed.arg, i)) != NULL; i++) {
+        struct slice prefix;
+        prefix.data = pattern_prefix(pattern, &prefix.size);
+        if (!wire_key_internal(prefix.data, prefix.size))
+            scopes |= versions_scopes_under(versions, prefix);
+    }
+    const uint64_t upto = versions_cutoffs(versions, scopes != 0 ? scopes : scope_bit(0)).whole_from - 1;
     uint64_t from = reader->behind_upto < reader->next_revision ? reader->next_revision : reader->behind_upto + 1;
     if (from > upto)
         return;
@@ -415,7 +426,7 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
     if (!reader->is_feed && !(full && reader->takes_gaps) && !check_gaps(reader))
         return;
     if (reader->is_feed && reader->next_revision < whole_from)
-        feed_behind(reader, whole_from - 1);
+        feed_behind(reader);
     while (!full && !reader->dead && reader->next_revision <= applied && read++ < READER_ENTRIES_MAX) {
         uint64_t next = 0;
         enum sluice_status status = read_next(reader, &body, &effort, &full, &next);

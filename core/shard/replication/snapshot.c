@@ -14,6 +14,7 @@
 #include "core/shard/replication/replication__.h"
 #include "core/versions/dedup.h"
 #include "core/versions/export.h"
+#include "core/versions/scopes.h"
 #include "core/versions/step.h"
 #include "core/versions/survivors.h"
 
@@ -211,7 +212,8 @@ static void send_rules(struct replica *self, struct host__sending *sending, uint
         struct versions_retention retention;
     } message = {{.type = PEER_SNAPSHOT_RULES, .epoch = self->epoch, .id = sending->id, .end = sending->end},
                  machine_retention(self->machine, &map_epoch)};
-    if (message.retention.rule_count > 0)
+    /* The receiver would apply these rules to the keys of all scopes. */
+    if (message.retention.rule_count > 0 && versions_scope_count(self->versions) == 1)
         send(self, sending, (struct slice){&message, sizeof(message)}, NULL, now);
 }
 

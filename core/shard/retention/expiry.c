@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
@@ -51,29 +52,45 @@ void expiry__deinit(struct expiry *self)
 static void start_again(struct expiry *self, uint64_t ballot)
 {
     expiry__deinit(self);
-    *self = (struct expiry){.ttl_ns = self->ttl_ns, .max_bytes = self->max_bytes, .ballot = ballot, .revision = 1};
+    *self = (struct expiry){
+        .scopes = self->scopes, .ttl_ns = self->ttl_ns, .max_bytes = self->max_bytes, .ballot = ballot, .revision = 1};
+}
+
+static bool covers(const struct expiry *self, const struct replica *replica, struct slice key)
+{
+    return self->scopes == 0 || (self->scopes & scope_bit(versions_scope_of(replica->versions, key))) != 0;
+}
+
+static bool live_bytes(const struct expiry *self, const struct replica *replica, uint64_t *out)
+{
+    if (self->scopes == 0)
+        return machine_live_bytes(replica->machine, out);
+    const struct machine_objects *objects = machine_usage_objects(replica->machine, self->scopes);
+    *out = objects == NULL ? 0 : objects->bytes;
+    return objects != NULL;
 }
 
 static uint64_t excess_bytes(const struct expiry *self, const struct replica *replica)
 {
     uint64_t bytes = 0;
-    if (self->max_bytes == 0 || !machine_live_bytes(replica->machine, &bytes))
+    if (self->max_bytes == 0 || !live_bytes(self, replica, &bytes))
         return 0;
     return bytes > self->max_bytes ? bytes - self->max_bytes : 0;
 }
 
-static bool is_expiry(const struct entry *entry)
+static bool is_expiry(const struct expiry *self, const struct replica *replica, const struct entry *entry)
 {
     const struct wire_command *command = watch__command(entry);
     struct wire_operation_view view;
     size_t offset = 0;
     return command != NULL && wire_operation_next(command, &offset, &view) && view.operation->kind == WIRE_DELETE &&
-           (view.operation->flags & WIRE_EXPIRED) != 0;
+           (view.operation->flags & WIRE_EXPIRED) != 0 &&
+           covers(self, replica, (struct slice){view.key, view.operation->key_size});
 }
 
 void expiry__applied(struct expiry *self, struct replica *replica, const struct entry *entry)
 {
-    bool finished = self->proposed > 0 && is_expiry(entry) && --self->proposed == 0;
+    bool finished = self->proposed > 0 && is_expiry(self, replica, entry) && --self->proposed == 0;
     if (!replica->leading || self->proposed > 0 || (!finished && excess_bytes(self, replica) == 0))
         return;
     if (self->stepped_ns + PAUSE_NS < self->due_ns)
@@ -138,6 +155,8 @@ static bool is_due(const struct step *self, const struct entry *entry, uint64_t 
 static enum sluice_status visit_operation(struct step *self, const struct entry *entry, struct slice key)
 {
     struct version latest;
+    if (!covers(self->expiry, self->replica, key))
+        return SLUICE_OK;
     enum sluice_status status = versions_latest(self->replica->versions, key, false, &latest);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
@@ -270,9 +289,11 @@ void expiry__turn(struct expiry *self, struct replica *replica, bool current, ui
         return;
     if (now >= self->due_ns) {
         /* Followers count too, so that a new leader knows the size at once. */
-        bool counting = self->max_bytes != 0 && count_live(self, replica);
+        bool counting = self->max_bytes != 0 && self->scopes == 0 && count_live(self, replica);
         if (self->ballot != replica->paxos.ballot || self->proposed > 0)
             start_again(self, replica->paxos.ballot);
+        if (self->scopes != 0 && self->revision == 1)
+            self->revision = machine_usage_objects(replica->machine, self->scopes)->revision;
         uint64_t pause = replica->leading && current ? take_step(self, replica) : IDLE_NS;
         self->due_ns = now + (counting && self->proposed == 0 ? FETCH_NS : pause);
     }
@@ -281,8 +302,10 @@ void expiry__turn(struct expiry *self, struct replica *replica, bool current, ui
 
 void expiry__sample(const struct expiry *self, const struct replica *replica, struct activities *out)
 {
-    const struct activity_sample sample = {
-        .kind = ACTIVITY_EXPIRY, .shard = replica->group, .position = self->revision};
+    const struct activity_sample sample = {.kind = ACTIVITY_EXPIRY,
+                                           .shard = replica->group,
+                                           .part = self->scopes == 0 ? 0 : scope_first(self->scopes),
+                                           .position = self->revision};
     if (self->ttl_ns == 0 && self->max_bytes == 0)
         return;
     if (self->ttl_ns != 0 && clock__skewed(replica->host))

@@ -8,6 +8,7 @@
 
 /* Only the leader's memory has this: a new leader starts again at the oldest entry. */
 struct expiry {
+    uint64_t scopes;            /* whose keys the limits are for; 0: the shard has only scope 0 */
     uint64_t ttl_ns, max_bytes; /* 0: no limit */
     uint64_t due_ns;            /* monotonic: the next step */
     uint64_t stepped_ns;        /* monotonic: the last one */

@@ -12,6 +12,7 @@
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/retention__.h"
+#include "core/shard/retention/scoped.h"
 #include "core/versions/floors.h"
 #include "core/versions/step.h"
 #include "protocol/map/mirror.h"
@@ -58,6 +59,7 @@ struct host__retain {
     struct known_time known[KNOWN_TIMES]; /* the most recently used first */
     uint64_t count, age_ns, bytes;        /* the pool's, as one shard has them; 0: no limit */
     struct expiry expiry;
+    struct scoped scoped; /* if the shard has several scopes, this replaces the limits above */
     struct pins pins;
     struct backfills backfills;
     /* The map that last changed its limits. The log names it, so that a leader which has restarted with an older map
@@ -97,12 +99,11 @@ static uint64_t every_ns(const struct replica *self)
     return self->host->options.retain_kept_ns / 16;
 }
 
-/* History is gone before that, as far as the leader has said. */
+/* History is gone before that, as far as the leader has said. In a persistent shard with several scopes, the samples
+ * only bound the wait for readers, which concerns the strictest scope first. */
 static uint64_t dropped_before(const struct replica *self)
 {
-    uint64_t map_epoch;
-    const struct versions_retention state = machine_retention(self->machine, &map_epoch);
-    return state.rule_count > 0 && state.rules[0].keep == 1 ? state.rules[0].time : 0;
+    return self->memory_only ? scoped__dropped_before(self) : versions_cutoffs(self->versions, UINT64_MAX).history_time;
 }
 
 /* Has no cutoff reached a superseded version yet? The first stored sample is that of the first such version until the
@@ -160,6 +161,7 @@ void retain__deinit(struct replica *self)
     missed__deinit(self);
     if (self->retain != NULL) {
         expiry__deinit(&self->retain->expiry);
+        scoped__deinit(&self->retain->scoped);
         backfills__deinit(&self->retain->backfills);
         versions_fetch_release(self->retain->fetch);
         free(self->retain->mirrors);
@@ -189,11 +191,13 @@ void host_group_retain(struct host *self, uint32_t group, const struct host_rete
 {
     struct replica *replica = host__replica(self, group);
     bool nothing = wanted->count == 0 && wanted->age_ns == 0 && wanted->bytes == 0 && wanted->hold_count == 0 &&
-                   wanted->ttl_ns == 0 && wanted->max_bytes == 0;
+                   wanted->ttl_ns == 0 && wanted->max_bytes == 0 &&
+                   (wanted->pool == NULL || wanted->pool->shared_count == 0);
     if (replica == NULL || replica->machine == NULL || (nothing && replica->retain == NULL && !needs_state(replica)))
         return;
     struct host__retain *retain = state_of(replica);
-    if (retain == NULL || !set_mirrors(retain, wanted))
+    if (retain == NULL || !set_mirrors(retain, wanted) ||
+        (wanted->pool != NULL && !scoped__set(&retain->scoped, wanted->pool)))
         return; /* with the next map */
     retain->count = wanted->count;
     retain->age_ns = wanted->age_ns != 0 ? wanted->age_ns : wanted->ttl_ns;
@@ -236,7 +240,8 @@ static uint64_t step_bytes(const struct host__retain *retain)
 
 static bool has_limit(const struct host__retain *retain)
 {
-    return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0 || retain->expiry.max_bytes != 0;
+    return retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0 || retain->expiry.max_bytes != 0 ||
+           retain->scoped.count != 0;
 }
 
 /* Of what has gone one sample is enough. Where that makes no room, half of them go, and the next ones are twice as far
@@ -292,7 +297,10 @@ void retain__applied(struct replica *self, const struct entry *entry)
         (self->retain == NULL &&
          ((!self->memory_only && floors_newest(self->versions) == NULL) || state_of(self) == NULL)))
         return;
-    expiry__applied(&self->retain->expiry, self, entry);
+    if (self->retain->scoped.count == 0)
+        expiry__applied(&self->retain->expiry, self, entry);
+    else
+        scoped__applied(&self->retain->scoped, self, entry);
     pins__applied(&self->retain->pins, entry, self);
     take_sample(self, entry->time);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
@@ -350,23 +358,43 @@ static uint64_t history_bytes(const struct replica *self)
     return self->memory_only ? lower(bytes, versions_hot_bytes(self->versions)) : bytes;
 }
 
-struct retain__room retain__room(const struct replica *self, uint64_t bytes)
+uint32_t retain__owner(const struct replica *self, struct slice key)
+{
+    return self->retain == NULL ? 0 : scoped__owner(&self->retain->scoped, self, key);
+}
+
+static struct scope_size size_of(const struct replica *self, uint32_t owner)
 {
     const struct host__retain *retain = self->retain;
-    if (retain == NULL || (!self->memory_only && retain->bytes == 0 && retain->expiry.max_bytes == 0))
-        return (struct retain__room){.status = SLUICE_OK};
-    const uint64_t size = retain->expiry.max_bytes, cutoff = dropped_before(self);
+    if (retain->scoped.count != 0)
+        return scoped__size(&retain->scoped, self, owner);
+    const uint64_t cutoff = dropped_before(self);
     const uint64_t first = retain->samples[retain->samples[0].time == 0 && retain->sample_count > 1].time;
-    struct retain__room room = {.since = cutoff != 0 ? cutoff : first,
+    struct scope_size size = {.bytes = retain->bytes,
+                              .max_bytes = retain->expiry.max_bytes,
+                              .history = superseded_since(self, cutoff),
+                              .since = cutoff != 0 ? cutoff : first};
+    (void)machine_live_bytes(self->machine, &size.live);
+    return size;
+}
+
+struct retain__room retain__room(const struct replica *self, uint32_t owner, uint64_t bytes)
+{
+    const struct host__retain *retain = self->retain;
+    const struct scope_size used = retain == NULL ? (struct scope_size){0} : size_of(self, owner);
+    if (retain == NULL || (!self->memory_only && used.bytes == 0 && used.max_bytes == 0))
+        return (struct retain__room){.status = SLUICE_OK};
+    const uint64_t size = used.max_bytes, live = used.live;
+    struct retain__room room = {.status = used.counting ? SLUICE_BUSY : SLUICE_OK,
+                                .since = used.since,
                                 .newest = higher(retain->inherited, machine_newest_superseded(self->machine))};
-    uint64_t most = retain->bytes == 0 ? UINT64_MAX : retain->bytes, live = 0;
+    uint64_t most = used.bytes == 0 ? UINT64_MAX : used.bytes;
     if (size != 0) {
-        (void)machine_live_bytes(self->machine, &live);
         most = lower(most, size - lower(size, live));
         room.newest = live + bytes > size ? UINT64_MAX : room.newest; /* expiry would delete current values */
     }
     most -= most / 32; /* for the restatements that follow */
-    const uint64_t needed = superseded_since(self, cutoff) + bytes;
+    const uint64_t needed = used.history + bytes;
     if (needed + 3 * (self->load_bytes - self->read_bytes) > most)
         room.status = needed > most ? SLUICE_STORAGE_FULL : SLUICE_BUSY;
     room.shared = room.status == SLUICE_OK && self->memory_only;
@@ -501,9 +529,7 @@ static uint64_t time_of_backlog(const struct replica *self, struct disk__backlog
                                 uint64_t held)
 {
     if (disk__shortens(self, backlog, position)) {
-        uint64_t map_epoch;
-        const struct versions_retention state = machine_retention(self->machine, &map_epoch);
-        const uint64_t passed = state.rule_count == 0 ? 0 : state.rules[state.rule_count - 1].time;
+        const uint64_t passed = versions_cutoffs(self->versions, UINT64_MAX).time;
         const uint64_t bytes = superseded_since(self, higher(held, passed));
         if (bytes > BACKLOG_BYTES_MIN)
             backlog->cutoff = higher(backlog->cutoff, time_of_bytes(self, bytes / 2));
@@ -545,35 +571,49 @@ static bool passes(const struct versions_retention *state, uint64_t time, uint64
 
 static bool reports_tombstones(const struct replica *self)
 {
-    return self->host->level >= MAP_LEVEL_EXPIRY && machine_new_tombstones(self->machine);
+    return self->host->level >= MAP_LEVEL_EXPIRY && machine_scope_pending(self->machine, 0).new_tombstones;
 }
 
-static uint32_t choose_rules(struct replica *self, const struct versions_retention *state,
-                             struct wire_retain_rule rules[2])
+static struct scope_limits limits_of(const struct replica *self, uint32_t scope)
+{
+    const struct host__retain *retain = self->retain;
+    if (retain->scoped.count != 0)
+        return scoped__limits(&retain->scoped, self, scope);
+    struct scope_limits limits = {retain->count, retain->age_ns, time_of_size(self, host_time(self->host)),
+                                  machine_scope_pending(self->machine, 0)};
+    /* A sample stands for all that was superseded until the next one is due. */
+    if (retain->sample_count > 0 && retain->samples[retain->sample_count - 1].time != 0)
+        limits.pending.superseded_time = retain->samples[retain->sample_count - 1].time + retain->step;
+    limits.pending.new_tombstones = reports_tombstones(self);
+    return limits;
+}
+
+static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_retain_rule rules[2])
 {
     struct host__retain *retain = self->retain;
-    retain->held_by = NULL;
+    const struct versions_retention *state = versions_scope_rules(self->versions, scope);
+    const struct scope_limits limits = limits_of(self, scope);
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
-    uint64_t age = retain->age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, retain->age_ns);
-    uint64_t bytes = time_of_size(self, now);
+    uint64_t age = limits.age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, limits.age_ns);
+    uint64_t bytes = limits.size_time;
     uint64_t limit = time_of_minimum(self), memory = time_of_memory(self);
     if (memory != 0)
         memory = lower(memory, time_of_readers(self, kept / VOLATILE_SHARE));
     uint64_t all = higher(lower(higher(age, bytes), limit), memory);
-    uint64_t last = retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
+    uint64_t last = limits.pending.superseded_time;
     uint32_t count = 0;
     /* Where nothing was superseded since the last word, another one would drop nothing; but tombstones may wait for it,
      * and what was superseded before this process had the shard is not known. A stricter policy also drops more. */
-    if (state->rule_count > 0 && last != 0 && last + retain->step < state->rules[0].time &&
-        (state->rules[0].keep > 1 ? all == 0 && (retain->count == 0 || retain->count >= state->rules[0].keep)
-                                  : !machine_purges(self->machine) && !reports_tombstones(self)))
+    if (state->rule_count > 0 && last != 0 && last < state->rules[0].time &&
+        (state->rules[0].keep > 1 ? all == 0 && (limits.count == 0 || limits.count >= state->rules[0].keep)
+                                  : !limits.pending.tombstones && !limits.pending.new_tombstones))
         return 0;
-    if (!passes(state, all, 1) && (retain->count == 0 || !passes(state, limit, retain->count)))
+    if (!passes(state, all, 1) && (limits.count == 0 || !passes(state, limit, limits.count)))
         return 0;
     const uint64_t lambdas = time_of_feeds(self, now), mirrors = time_of_mirrors(self);
     const uint64_t feeds = lower(lower(lambdas, mirrors), time_of_backups(self));
     retain->held_at = feeds;
-    if (feeds < (retain->count > 0 ? higher(all, limit) : all))
+    if (feeds < (limits.count > 0 ? higher(all, limit) : all))
         retain->held_by = feeds == lambdas   ? "a lambda to handle older events"
                           : feeds == mirrors ? "a mirror to send older versions"
                                              : "a backup to read older versions";
@@ -581,8 +621,8 @@ static uint32_t choose_rules(struct replica *self, const struct versions_retenti
     limit = lower(limit, feeds);
     if (passes(state, all, 1))
         rules[count++] = (struct wire_retain_rule){.time = all, .keep = 1};
-    if (retain->count > 0 && limit > all && passes(state, limit, retain->count))
-        rules[count++] = (struct wire_retain_rule){.time = limit, .keep = retain->count};
+    if (limits.count > 0 && limit > all && passes(state, limit, limits.count))
+        rules[count++] = (struct wire_retain_rule){.time = limit, .keep = limits.count};
     return count;
 }
 
@@ -592,18 +632,12 @@ static bool same_holds(const struct host__retain *retain, const struct versions_
            memcmp(retain->holds, state->holds, state->hold_count * sizeof(state->holds[0])) == 0;
 }
 
-static void decide(struct replica *self)
+/* The rules of scope 0, and the holds. */
+static void propose(struct replica *self, const struct wire_retain_rule *rules, uint32_t count)
 {
-    struct host__retain *retain = self->retain;
-    struct wire_retain_rule rules[2];
+    const struct host__retain *retain = self->retain;
     uint64_t map_epoch = 0;
     const struct versions_retention state = machine_retention(self->machine, &map_epoch);
-    uint32_t count = choose_rules(self, &state, rules);
-    retain->proposing = count > 0;
-    if (count > 0 && !missed__prepare(self, rules[count - 1].time)) {
-        count = 0;
-        retain->due_ns = host__now(self->host) + COUNT_ON_NS;
-    }
     /* A hold whose time had gone before it came here is not taken, however often it is named. */
     bool holds = !same_holds(retain, &state) && map_epoch < retain->map_epoch;
     if ((count == 0 && !holds && map_epoch >= retain->expiry_epoch) || !replica__takes_writes(self))
@@ -619,6 +653,42 @@ static void decide(struct replica *self)
         (void)replica__queue_own(self, command, command->size, ENTRY_COMMAND); /* else it is said the next time */
     free(command);
     self->host->next_tick_ns = 0; /* it goes with the next round */
+}
+
+static void follow_scopes(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    if (!scoped__follow(&retain->scoped, self))
+        return;
+    expiry__deinit(&retain->expiry);
+    retain->expiry_epoch = retain->map_epoch;
+    retain->due_ns = 0;
+}
+
+static void decide(struct replica *self)
+{
+    struct host__retain *retain = self->retain;
+    struct wire_retain_rule rules[SCOPES_MAX][2];
+    uint32_t counts[SCOPES_MAX] = {0};
+    uint64_t cutoff = 0;
+    follow_scopes(self);
+    retain->held_by = NULL;
+    if (retain->scoped.incomplete)
+        scoped__propose_missing(&retain->scoped, self);
+    for (uint32_t scope = 0; !retain->scoped.incomplete && scope < versions_scope_count(self->versions); scope++) {
+        counts[scope] = choose_rules(self, scope, rules[scope]);
+        if (counts[scope] > 0)
+            cutoff = higher(cutoff, rules[scope][counts[scope] - 1].time);
+    }
+    retain->proposing = cutoff != 0 || retain->scoped.incomplete;
+    if (cutoff != 0 && !missed__prepare(self, cutoff)) {
+        memset(counts, 0, sizeof(counts));
+        retain->due_ns = host__now(self->host) + COUNT_ON_NS;
+    }
+    propose(self, rules[0], counts[0]);
+    for (uint32_t scope = 1; scope < retain->scoped.count; scope++)
+        if (counts[scope] > 0)
+            scoped__propose(self, scope, rules[scope], counts[scope]);
 }
 
 bool retain__holds_follow(struct replica *self, uint64_t map_epoch)
@@ -739,6 +809,7 @@ void retain__turn(struct replica *self, uint64_t now)
     struct host__retain *retain = self->retain;
     if (retain == NULL || self->machine == NULL)
         return;
+    follow_scopes(self);
     if (now >= retain->due_ns) {
         retain->due_ns = now + every_ns(self) / (self->memory_only ? 8 : 1);
         if (self->memory_only)
@@ -750,7 +821,11 @@ void retain__turn(struct replica *self, uint64_t now)
             decide(self);
         idempotency__lead(self);
     }
-    expiry__turn(&retain->expiry, self, retain->map_epoch >= machine_retention_epoch(self->machine), now);
+    const bool current = retain->map_epoch >= machine_retention_epoch(self->machine);
+    if (retain->scoped.count == 0 && !retain->scoped.incomplete)
+        expiry__turn(&retain->expiry, self, current, now);
+    else
+        scoped__turn(&retain->scoped, self, current, now);
     if (now >= retain->sweep_ns)
         sweep(self, now);
     /* Also where nothing else happens: a node alone hears no beats. */
@@ -787,5 +862,7 @@ void retain__sample(const struct replica *self, struct activities *out)
         sample.patience_ns = every_ns(self);
         activities_note(out, sample, "the shard to commit its next cutoff");
     }
-    expiry__sample(&retain->expiry, self, out);
+    if (retain->scoped.count == 0)
+        expiry__sample(&retain->expiry, self, out);
+    scoped__sample(&retain->scoped, self, out);
 }

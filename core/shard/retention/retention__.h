@@ -39,7 +39,9 @@ struct retain__room {
     uint64_t since;            /* the commit timestamp of the oldest history */
     uint64_t newest;           /* the highest event time that could be displaced */
 };
-struct retain__room retain__room(const struct replica *self, uint64_t bytes);
+struct retain__room retain__room(const struct replica *self, uint32_t owner, uint64_t bytes);
+/* The scope whose limits apply to the key. */
+uint32_t retain__owner(const struct replica *self, struct slice key);
 /* The state machine is another one, which has counted nothing yet. */
 void retain__count_anew(struct replica *self);
 /* Just before the first entry from `revision` on; UINT64_MAX: there is none. */

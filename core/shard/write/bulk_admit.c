@@ -3,6 +3,7 @@
 #include "core/shard/write/bulk_admit.h"
 
 #include "core/shard/retention/retention__.h"
+#include "core/versions/scopes.h"
 #include "protocol/backdated.h"
 #include "protocol/bulk.h"
 #include "protocol/stored_type.h"
@@ -17,15 +18,22 @@ static uint64_t newest_at_risk(const struct replica *self, const struct retain__
     return newest;
 }
 
+static uint32_t owner_of(const struct replica *self, const struct wire_operation_view *view)
+{
+    return retain__owner(self, (struct slice){view->key, view->operation->key_size});
+}
+
 /* May the command go into a full shard? */
-static bool may_displace(struct replica *self, const struct wire_command *command, const struct retain__room *room)
+static bool may_displace(struct replica *self, const struct wire_command *command, uint32_t owner,
+                         const struct retain__room *room)
 {
     const uint64_t newest = newest_at_risk(self, room), now = host_time(self->host);
     struct wire_operation_view view;
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
         const struct bulk_condition condition = bulk_condition_of(view.operation);
         const uint64_t time = view.operation->object_time;
-        if (!condition.guarded || condition.restates || condition.room == BULK_ROOM_ANY)
+        if (!condition.guarded || condition.restates || condition.room == BULK_ROOM_ANY ||
+            owner_of(self, &view) != owner)
             continue;
         const struct stored_type type = stored_type_read(view.content_type, view.operation->content_type_size);
         if (labels_backdated_until(type.labels, type.labels_size) != 0)
@@ -41,13 +49,13 @@ const char *bulk_admit__refusal(struct replica *self, const struct wire_command 
 {
     struct wire_operation_view view;
     uint32_t level = 0;
-    uint64_t bytes = 0;
+    uint64_t bytes[SCOPES_MAX] = {0};
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
         if (!wire_is_bulk(view.operation))
             continue;
         const bool is_new = level == BACKDATED_LEVEL || bulk_condition_of(view.operation).guarded;
         level = is_new ? BACKDATED_LEVEL : BULK_LEVEL;
-        bytes += view.operation->value_size + MACHINE_VERSION_COST;
+        bytes[owner_of(self, &view)] += view.operation->value_size + MACHINE_VERSION_COST;
     }
     *status = SLUICE_AGAIN;
     if (self->host->level < level)
@@ -55,10 +63,16 @@ const char *bulk_admit__refusal(struct replica *self, const struct wire_command 
                                    : "the leader has not reached cluster level 6 yet";
     if (level < BACKDATED_LEVEL)
         return NULL;
-    const struct retain__room room = retain__room(self, bytes);
-    if (room.status == SLUICE_OK || may_displace(self, command, &room) || machine_answered(self->machine, command))
-        return NULL;
-    *status = room.status == SLUICE_BUSY ? BULK_OUT_OF_TURN : BULK_NO_ROOM;
-    return room.shared ? "the volatile pools' memory for history (half of --volatile-bytes) is used up"
-                       : "the shard has reached its share of the pool's limit in bytes";
+    for (uint32_t owner = 0; owner < SCOPES_MAX; owner++) {
+        if (bytes[owner] == 0)
+            continue;
+        const struct retain__room room = retain__room(self, owner, bytes[owner]);
+        if (room.status == SLUICE_OK || may_displace(self, command, owner, &room) ||
+            machine_answered(self->machine, command))
+            continue;
+        *status = room.status == SLUICE_BUSY ? BULK_OUT_OF_TURN : BULK_NO_ROOM;
+        return room.shared ? "the volatile pools' memory for history (half of --volatile-bytes) is used up"
+                           : "the shard has reached its share of the pool's limit in bytes";
+    }
+    return NULL;
 }

@@ -79,6 +79,9 @@ function poolsCard(cluster, policies) {
       cells: [h('a', { href: route.with({ pool: poolId(prefix) }) }, keyName(poolName(prefix))), shards[0].kind, policy && retentionOf(policy), policy?.replicas, shards.length, cells],
     };
   });
+  for (const policy of policies.filter(({ shared }) => shared)) {
+    rows.push({ key: policy.prefix, cells: [keyName(poolName(policy.prefix)), policy.kind, retentionOf(policy), policy.replicas, policy.shards, 'Shared with the enclosing pool'] });
+  }
   return card('pools', 'Pools', null, table(['Pool', 'Kind', 'Keeps', '#Replicas', '#Shards', 'Leader of each shard'], rows));
 }
 

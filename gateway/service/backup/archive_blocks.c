@@ -2,8 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
 #include "protocol/large.h"
+#include "protocol/map/shared_pools.h"
 
 /* Room for the header of a block, whose body is appended next. */
 size_t archive__block_open(struct emit *out)
@@ -109,10 +111,27 @@ void archive__put_objects(struct archive_writer *self, const struct sluice_answe
 }
 
 /* The pools and, if they were asked for, the definitions of lambdas. */
+/* A backup's versions and notes go by the pools that have shards. The shared ones get a list of their own. */
+static bool separate_shared_pools(const struct map *map, json_t *content)
+{
+    json_t *pools = json_object_get(content, "pools");
+    json_auto_t *shared = json_array();
+    for (size_t i = json_array_size(pools); i-- > 0;)
+        if (json_is_true(json_object_get(json_array_get(pools, i), SHARED_MEMBER)))
+            (void)json_array_remove(pools, i);
+    for (const struct map_pool *host = map->pools; host < map->pools + map->pool_count; host++)
+        for (size_t i = 0; i < host->shared_count; i++)
+            if (map_pool_of(map, host->shared[i].prefix, strlen(host->shared[i].prefix)) == host &&
+                json_array_append_new(shared, map_shared_json(&host->shared[i])) != 0)
+                return false;
+    return json_array_size(shared) == 0 || json_object_set(content, "shared_pools", shared) == 0;
+}
+
 static void put_content(const struct archive_writer *self, const char *pools, struct emit *out)
 {
     json_t *content = json_loads(pools, 0, NULL);
     bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
+    good = good && separate_shared_pools(sluice__map(self->client), content);
     char *text = good && archive__describe_site(self, content) ? json_dumps(content, JSON_COMPACT) : NULL;
     if (text != NULL)
         emit_text(out, text);
