@@ -327,6 +327,8 @@ void election__prevote(struct step *step, const struct paxos_message *message)
 {
     struct paxos *self = step->self;
     note_abdication(step, message);
+    if (promise_unsynced(self) && message->from == self->promise_to && message->ballot > self->promised)
+        self->abandoned = self->promised;
     bool granted = would_promise(self, message, step->now);
     struct paxos_message *reply =
         paxos__send(step, message->from, PAXOS_PREVOTE_REPLY, granted ? message->ballot : self->promised);
@@ -562,6 +564,9 @@ void election__persisted(struct step *step)
         if (self->election_at_ns < due)
             election__timer(self, step->now, voting_ns(self));
         self->election_at_ns += paxos__sync_allowance(step->now - self->promised_ns);
+        /* A candidate of an older release does not wait for this disk, but it can vote for this replica. */
+        if (self->abandoned == self->promised)
+            self->election_at_ns = step->now;
     }
     if (self->role == PAXOS_CANDIDATE && self->ballot == self->promised) {
         self->votes |= paxos_mask(self->options.node);

@@ -56,6 +56,18 @@ Test(slow_disks, a_candidate_does_not_wait_for_a_voter_that_has_refused)
     cr_assert_not_null(sent(2, PAXOS_PREVOTE));
 }
 
+Test(slow_disks, a_voter_stands_at_once_if_its_candidate_did_not_wait)
+{
+    struct paxos_message prepare = from(2, PAXOS_PREPARE, ballot(1, 2));
+    prepare.first = 1;
+    cr_assert_eq(receive(prepare), SLUICE_OK);
+    pass(1000);
+    cr_assert_eq(receive(from(2, PAXOS_PREVOTE, ballot(2, 2))), SLUICE_OK);
+    persist();
+    pass(0);
+    cr_assert_not_null(sent(2, PAXOS_PREVOTE));
+}
+
 Test(slow_disks, a_transfer_waits_for_the_writes_in_flight)
 {
     lead();
