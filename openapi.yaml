@@ -1284,7 +1284,7 @@ paths:
     delete:
       tags: [pools]
       operationId: deletePool
-      summary: Removes a pool. A pool that is not empty needs `force`.
+      summary: Removes a pool. A pool that is not empty needs `force`, but a shared one keeps its keys and refuses it.
       parameters:
         - {name: force, in: query, schema: {type: boolean, default: false}}
       responses:
@@ -3134,6 +3134,7 @@ components:
         kind: {description: "`persistent`: on disk. `volatile`: in memory. `trigger`: events are dispatched and not stored, so retention, lateness and deltas are refused.", enum: [persistent, volatile, trigger]}
         shards: {type: integer, minimum: 1}
         replicas: {type: integer, minimum: 1, maximum: 7}
+        shared: {description: "The keys stay in the shards of the enclosing pool, and only `retention` may differ from that pool's. By default, a new pool is shared if its prefix has versions and its policy has `retention`. Needs cluster level 6.", type: boolean}
         affinity: {description: A regular expression. Keys with the same first capture group (or whole match) share a shard., type: [string, "null"]}
         selector: {description: "The storage nodes that hold the replicas; 409 if fewer match than `replicas`. Another selector moves the replicas, an empty one removes it, and a policy without one keeps it.", $ref: "#/components/schemas/Selector"}
         retention:
