@@ -13,8 +13,8 @@ const struct release sluice_release = {
                 {.level = 3, .node = 2, .log = 2, .store = 3},
                 {.level = 4, .node = 3, .log = 3, .store = 4},
                 {.level = 5, .node = 4, .log = 4, .store = 5},
-                {.level = 6, .node = 5, .log = 4, .store = 5},
-                {.level = 7, .node = 6, .log = 5, .store = 6}},
+                {.level = 6, .node = 5, .log = 4, .store = 6},
+                {.level = 7, .node = 6, .log = 5, .store = 7}},
     .format_count = 6,
 };
 #else
@@ -26,13 +26,13 @@ const struct release sluice_release = {
     .fabric_min = 1,
     .fabric = 1,
     /* 2: content types may be followed by trace contexts. The store's 3: long values lie in pieces. Its 4:
-       deduplication records and value files. Its 5: pages and blocks. The log's 3: large entries lie in slices. Its 4:
-       large values lie in value files. */
+       deduplication records and value files. Its 5: pages and blocks. Its 6: trimmed entries. The log's 3: large
+       entries lie in slices. Its 4: large values lie in value files. */
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 3, .node = 2, .log = 2, .store = 3},
                 {.level = 4, .node = 3, .log = 3, .store = 4},
                 {.level = 5, .node = 4, .log = 4, .store = 5},
-                {.level = 6, .node = 5, .log = 4, .store = 5}},
+                {.level = 6, .node = 5, .log = 4, .store = 6}},
     .format_count = 5,
 };
 #endif

@@ -15,6 +15,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/export.h"
 #include "core/versions/floors.h"
+#include "core/versions/trim/log.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 
@@ -271,8 +272,11 @@ void host_progressed(struct host *self, const struct wal_progress *progress)
 void host_indexed(struct host *self, uint32_t group, uint64_t revision)
 {
     struct replica *replica = host__replica(self, group);
-    if (replica != NULL)
-        versions_indexed(replica->versions, revision);
+    if (replica == NULL)
+        return;
+    versions_indexed(replica->versions, revision);
+    if (trim_compact_upto(replica->versions) > replica->compacted)
+        host__busy(replica);
 }
 
 static uint64_t heard_nodes(const struct host *self, uint64_t now)

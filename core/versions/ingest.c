@@ -11,6 +11,7 @@
 #include "core/base/panic.h"
 #include "core/versions/memory.h"
 #include "core/versions/space.h"
+#include "core/versions/trim/trim.h"
 #include "core/versions/versions__.h"
 
 void versions__see(struct versions *self)
@@ -228,6 +229,8 @@ enum sluice_status versions_ingest_entry(struct versions *self, const struct ent
     }
     if (self->stored == NULL) {
         status = hot_append(self->next, entry, made, made_count);
+    } else if (entry->index <= self->applied) {
+        status = SLUICE_OK; /* the log has brought it meanwhile, and this copy may be trimmed */
     } else {
         struct store_item *item = store__item_create(self->stored, entry, made, made_count, NULL, 0);
         if (item == NULL)
@@ -363,12 +366,15 @@ enum sluice_status versions_repair(struct versions *self, const struct entry *en
     if (self->stored == NULL || (entry->index >= self->hot.first && entry->index > store__indexed(self->stored)))
         return SLUICE_OK;
     enum sluice_status status = cold_entry_header(self->cold, self->group, entry->index, &before, &before_size);
-    if (status == SLUICE_OK && (before.time != entry->time || before.kind != entry->kind || before_size != size ||
-                                (size > 0 && before.body_crc != entry->body_crc)))
+    if (status == SLUICE_OK && (before.time != entry->time || before.kind != entry->kind))
+        return SLUICE_CONFLICT;
+    if (status == SLUICE_OK && (before_size != size || (size > 0 && before.body_crc != entry->body_crc)) &&
+        !trim_may_differ(self, entry))
         return SLUICE_CONFLICT;
     if (status != SLUICE_OK && status != SLUICE_CORRUPT && status != SLUICE_NOT_FOUND)
         return status;
     if (!in_order(self, entry))
         return SLUICE_CONFLICT;
-    return store__repair(self->stored, entry);
+    status = trim_admit_repair(self, entry);
+    return status != SLUICE_OK ? status : store__repair(self->stored, entry);
 }

@@ -38,7 +38,8 @@ static enum sluice_status fetch(struct versions *self, const struct hot_object *
         .type_offset = places.type_offset,
         .type_size = hot_type_size(bare),
     };
-    return cold__version(self->cold, self->group, key, number, &record, NULL, true, out);
+    const char *type = (const char *)bare->body->data + bare->type_offset;
+    return cold__version(self->cold, self->group, key, number, &record, type, true, out);
 }
 
 static enum sluice_status give(struct versions *self, struct hot_object *object, uint64_t number, bool with_value,

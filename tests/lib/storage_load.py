@@ -109,7 +109,7 @@ class StorageLoad:
 
     def frames(self, client, draw):
         while True:
-            self.write(client, f"brief/camera/{draw.choices(range(3), (1, 3, 3))[0]}", draw.randbytes(draw.randrange(30_000, 300_000)))
+            self.write(client, f"brief/camera/{draw.choices(range(3), (1, 3, 3))[0]}", draw.randbytes(draw.randrange(2000, draw.choice((30_000, 300_000, 300_000)))))
             yield
 
     def large_values(self, client, draw):

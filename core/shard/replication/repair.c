@@ -443,6 +443,8 @@ static void take(struct replica *self, uint16_t from, const struct peer_repair *
             status = versions_repair(self->versions, &entry);
         buf_unref(entry.body);
     }
+    if (status == SLUICE_BUSY) /* the copy is trimmed further than this replica is yet, so it asks again */
+        return;
     if (status != SLUICE_OK) {
         LOG_WARN("shard", "group=%u cannot use node %u's copy of the corrupt revision %llu: %s", self->group, from,
                  (unsigned long long)given->revision, sluice_status_text(status));

@@ -11,6 +11,7 @@
 #include "core/shard/retention/retention__.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
+#include "core/versions/trim/log.h"
 
 #define CAUGHT_UP_EVERY_NS (100 * NS_PER_MS)
 #define BUSY_TICK_NS       (5 * NS_PER_MS) /* a leader with work is ticked at least so often */
@@ -244,6 +245,9 @@ static uint64_t compact_upto(const struct replica *self)
     uint64_t upto = self->paxos.stable > self->compacted + tail + tail / 4 ? self->paxos.stable - tail : 0;
     if (retained > upto)
         upto = retained;
+    uint64_t spent = self->memory_only ? 0 : trim_compact_upto(self->versions);
+    if (spent > upto)
+        upto = spent;
     return upto > self->compacted ? upto : self->compacted;
 }
 

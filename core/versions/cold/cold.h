@@ -9,6 +9,7 @@
 
 #include "core/base/text.h"
 #include "core/versions/entry.h"
+#include "core/versions/trim/body.h"
 #include "core/versions/versions.h"
 #include "protocol/release.h"
 
@@ -46,6 +47,9 @@
  *                                                 are left
  *  'U' revision BE64, 8 random bytes            → versions that the entry has lost while its directory or count was
  *                                                 unreadable: store_drop.c (from format 5)
+ *  'W' revision BE64                            → the dead bytes in the span's entries: trim/tally.c
+ *  'X'                                          → struct cold_progress: the next revision to survey for those
+ *                                                 (both from format 6)
  *  'P'                                          → struct cold_progress: how far a snapshot has been taken in
  *  'R'                                          → the same: up to where compaction or a snapshot may have left
  *                                                 revisions out
@@ -77,10 +81,11 @@ struct cold_stamp {
     uint32_t format; /* of all that stands here: the latest one that anything was written in */
 };
 _Static_assert(sizeof(struct cold_stamp) == 8, "frozen layout");
-#define COLD_FORMAT        release_formats_latest()->store /* that this release reads */
-#define COLD_FORMAT_PIECES 3u                              /* from here on there may be some */
-#define COLD_FORMAT_VALUES 4u                              /* from here on there may be value files */
-#define COLD_FORMAT_PACKED 5u                              /* from here on there may be pages and blocks */
+#define COLD_FORMAT         release_formats_latest()->store /* that this release reads */
+#define COLD_FORMAT_PIECES  3u                              /* from here on there may be some */
+#define COLD_FORMAT_VALUES  4u                              /* from here on there may be value files */
+#define COLD_FORMAT_PACKED  5u                              /* from here on there may be pages and blocks */
+#define COLD_FORMAT_TRIMMED 6u /* from here on there may be trimmed entries, bundles and longer entries in blocks */
 
 struct cold_state {
     uint32_t crc; /* CRC32C of what follows, and of the group */
@@ -114,7 +119,7 @@ struct cold_record {
     uint64_t object_time;
     uint32_t operation;
     uint32_t value_size;
-    uint32_t value_offset; /* in the entry's body, as the next two */
+    uint32_t value_offset; /* in the entry's body before any trimming, as the next two: see cold__relocate */
     uint32_t key_offset;
     uint32_t type_offset;
     uint32_t type_size;
@@ -163,6 +168,11 @@ static inline bool cold__packs(const struct cold *self)
     return atomic_load(self->current_format) >= COLD_FORMAT_PACKED;
 }
 
+static inline bool cold__trims(const struct cold *self)
+{
+    return atomic_load(self->current_format) >= COLD_FORMAT_TRIMMED;
+}
+
 /* `paused`: without automatic compactions. */
 enum sluice_status cold_open(struct cold *self, const struct store_options *options, bool paused, char *error,
                              size_t error_size) SLUICE_MUST_CHECK;
@@ -174,7 +184,7 @@ bool cold__is_corruption(const char *error);
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 
 /* The kinds of keys that belong to a group. */
-#define COLD_KINDS 17
+#define COLD_KINDS 19
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);
@@ -232,6 +242,15 @@ bool cold__is_sealed(struct slice name, struct slice stored);
 /* cold_range.c. Copies a value of at most COLD_TABLE_BYTES_MAX. */
 enum sluice_status cold__get_short(const struct cold *self, struct slice name, uint8_t *out,
                                    size_t *size) SLUICE_MUST_CHECK;
+/* Has the entry a record of kind 'D'? */
+bool cold__made_none(const struct cold *self, uint32_t group, uint64_t revision);
+/* A copy whose point reads see one state of RocksDB. */
+struct cold_frozen {
+    struct cold cold;
+    const rocksdb_snapshot_t *snapshot; /* NULL: the original was frozen already */
+};
+void cold__freeze(const struct cold *self, struct cold_frozen *out);
+void cold__thaw(struct cold_frozen *self);
 /* An iterator over [from, end), which therefore crosses no deleted records outside. The caller fills in both keys. */
 struct cold_range {
     rocksdb_iterator_t *iterator; /* NULL: not open, which reads as empty */
@@ -274,15 +293,18 @@ enum sluice_status cold__copied_version(struct slice key, uint64_t number, const
  * such piece. */
 enum sluice_status cold__pieces_read(const struct cold *self, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
+/* Corrects the record's offsets for the body that `read` reads. CORRUPT: its operation is not there. */
+enum sluice_status cold__relocate(struct cold_record *record, struct slice key, trim_read read,
+                                  void *arg) SLUICE_MUST_CHECK;
 /* Is the value of this record a long one? */
 bool cold__is_long(const struct cold_record *record);
 /* Adds the value to a version, out of its entry. */
 enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, struct slice key,
                                        const struct cold_record *record, struct version *out) SLUICE_MUST_CHECK;
-/* The same for such a record, or the part of it that is wanted. */
-enum sluice_status cold__long_version(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
-                                      const struct cold_record *record, const char *type,
-                                      struct version *out) SLUICE_MUST_CHECK;
+/* The same without the rest of the entry where it can, and of a long value only the part that is wanted. */
+enum sluice_status cold__add_value(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
+                                   const struct cold_record *record, const char *type,
+                                   struct version *out) SLUICE_MUST_CHECK;
 
 /* Reads. As in versions.h; NOT_FOUND where the store has nothing. */
 enum sluice_status cold_state(const struct cold *self, uint32_t group, struct cold_state *out) SLUICE_MUST_CHECK;

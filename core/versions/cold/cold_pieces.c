@@ -1,5 +1,5 @@
 /* Long values: an entry that brought one lies in pieces, each with a checksum, so that a part costs no more than the
- * pieces that it touches. */
+ * pieces that it touches. A value of a batch in a value file is read without the others in the same way. */
 #include <string.h>
 
 #include "core/base/log/log.h"
@@ -55,18 +55,50 @@ bool cold__is_long(const struct cold_record *record)
     return (record->flags & VERSION_DELTA) == 0 && record->value_size >= COLD_LONG_BYTES;
 }
 
-static enum sluice_status part_read(const struct cold *self, uint32_t group, struct slice key,
-                                    const struct cold_record *record, const char *type, uint32_t offset, uint32_t size,
-                                    struct version *out)
+enum sluice_status cold__relocate(struct cold_record *record, struct slice key, trim_read read, void *arg)
 {
-    struct buf *owner = buf_create((uint32_t)key.size + record->type_size + size);
+    const uint32_t before = record->key_offset;
+    const enum sluice_status status = trim_locate(read, arg, record->operation, key, &record->key_offset);
+    /* The offset of something empty may be 0. */
+    record->type_offset += record->type_offset == 0 ? 0 : record->key_offset - before;
+    record->value_offset += record->value_offset == 0 ? 0 : record->key_offset - before;
+    return status;
+}
+
+/* A stored body, of which bytes are read at rising offsets. */
+struct source {
+    const struct cold *cold;
+    uint32_t group;
+    uint64_t revision;
+    struct value_layout *layout; /* NULL: each read looks for its pieces */
+};
+
+static enum sluice_status source_read(void *arg, uint64_t from, uint32_t size, void *out)
+{
+    const struct source *self = arg;
+    if (self->layout == NULL)
+        return cold__pieces_read(self->cold, self->group, self->revision, from, size, out);
+    value_layout_skip(self->layout, from);
+    return value_layout_read(self->layout, self->cold->values, from, size, out);
+}
+
+static enum sluice_status part_read(struct source *source, struct slice key, struct cold_record record,
+                                    const char *type, uint32_t offset, uint32_t size, struct version *out)
+{
+    const uint32_t words = (uint32_t)wire_pad(key.size + record.type_size);
+    /* Outside a layout, the operation's header costs the read of a piece. */
+    const bool looks =
+        trim_may_move(record.key_offset) || (source->layout != NULL && !value_layout_is_whole(source->layout));
+    enum sluice_status status = looks ? cold__relocate(&record, key, source_read, source) : SLUICE_OK;
+    if (status != SLUICE_OK)
+        return status;
+    struct buf *owner = buf_create(words + size);
     if (owner == NULL)
         return SLUICE_MEMORY;
-    uint8_t *value = owner->data + key.size + record->type_size;
+    uint8_t *value = owner->data + words;
     memcpy(owner->data, key.data, key.size);
-    memcpy(owner->data + key.size, type, record->type_size);
-    enum sluice_status status =
-        cold__pieces_read(self, group, record->revision, (uint64_t)record->value_offset + offset, size, value);
+    memcpy(owner->data + key.size, type, record.type_size);
+    status = source_read(source, (uint64_t)record.value_offset + offset, size, value);
     if (status != SLUICE_OK) {
         buf_unref(owner);
         return status;
@@ -76,24 +108,55 @@ static enum sluice_status part_read(const struct cold *self, uint32_t group, str
     out->content_type = out->key + key.size;
     out->value = value;
     out->value_from = offset;
-    out->flags |= VERSION_PART;
+    out->flags |= size < record.value_size ? VERSION_PART : 0;
     return SLUICE_OK;
 }
 
-enum sluice_status cold__long_version(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
-                                      const struct cold_record *record, const char *type, struct version *out)
+/* NOT_FOUND: the whole entry has to be read. AGAIN without a miss: a thread has to read it. */
+static enum sluice_status read_alone(const struct cold *self, uint32_t group, struct slice key,
+                                     const struct cold_record *record, const char *type, uint32_t offset, uint32_t size,
+                                     struct version *out)
 {
-    uint32_t all = record->value_size;
-    uint32_t offset = self->part_offset < all ? (uint32_t)self->part_offset : all;
-    uint32_t size = self->part_size < all - offset ? (uint32_t)self->part_size : all - offset;
-    bool part = self->part_size > 0 && record->format == COLD_RECORD_PIECES && size < all;
-    if (part && (size < COLD_LONG_BYTES || self->fetches == NULL)) {
-        enum sluice_status status = part_read(self, group, key, record, type, offset, size, out);
-        /* NOT_FOUND: a repair has written it whole. */
-        if (status != SLUICE_NOT_FOUND && (status != SLUICE_AGAIN || nowait_missed()))
-            return status;
+    struct stored_layout stored;
+    struct cold_frozen frozen;
+    struct source source = {self, group, record->revision, &stored.layout};
+    const bool part = size < record->value_size, too_long = size >= COLD_LONG_BYTES && self->fetches != NULL;
+    enum sluice_status status = values_layout_open(self, group, record->revision, &stored);
+    if (status == SLUICE_OK) {
+        if (!part && stored.layout.count == 1)
+            status = SLUICE_NOT_FOUND;
+        else
+            status = too_long ? SLUICE_AGAIN : part_read(&source, key, *record, type, offset, size, out);
+        values_layout_close(&stored);
+        return status;
     }
-    if (part && self->fetches != NULL)
+    /* In pieces, the search for a later operation could cost more than the entry. */
+    if (status != SLUICE_NOT_FOUND || !part || record->format != COLD_RECORD_PIECES || record->operation > 0)
+        return status;
+    if (too_long)
+        return SLUICE_AGAIN;
+    cold__freeze(self, &frozen);
+    source = (struct source){&frozen.cold, group, record->revision, NULL};
+    status = part_read(&source, key, *record, type, offset, size, out);
+    cold__thaw(&frozen);
+    return status;
+}
+
+enum sluice_status cold__add_value(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
+                                   const struct cold_record *record, const char *type, struct version *out)
+{
+    uint32_t offset = 0, size = record->value_size;
+    if ((record->flags & VERSION_DELTA) != 0 || size < VALUE_BUNDLED_BYTES_MIN)
+        return cold__whole_version(self, group, key, record, out);
+    if (self->part_size > 0 && cold__is_long(record)) {
+        offset = self->part_offset < size ? (uint32_t)self->part_offset : size;
+        size = self->part_size < size - offset ? (uint32_t)self->part_size : size - offset;
+    }
+    const enum sluice_status status = read_alone(self, group, key, record, type, offset, size, out);
+    if (status == SLUICE_AGAIN && !nowait_missed())
         return fetches__version(self->fetches, self, group, key, number, record, type, out);
-    return cold__whole_version(self, group, key, record, out);
+    /* The read of the whole entry reports that it is corrupt. */
+    if (status == SLUICE_NOT_FOUND || (status == SLUICE_CORRUPT && size == record->value_size))
+        return cold__whole_version(self, group, key, record, out);
+    return status;
 }

@@ -19,6 +19,33 @@ enum sluice_status cold__get_short(const struct cold *self, struct slice name, u
     return *size <= COLD_TABLE_BYTES_MAX ? SLUICE_OK : SLUICE_CORRUPT;
 }
 
+bool cold__made_none(const struct cold *self, uint32_t group, uint64_t revision)
+{
+    cold_key key;
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    size_t size = cold__dropable_key(key, group, revision);
+    return cold__get_short(self, (struct slice){key, size}, stored, &size) == SLUICE_OK;
+}
+
+void cold__freeze(const struct cold *self, struct cold_frozen *out)
+{
+    *out = (struct cold_frozen){.cold = *self};
+    if (self->frozen)
+        return;
+    out->snapshot = rocksdb_create_snapshot(self->db);
+    out->cold.frozen = true;
+    out->cold.point = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_snapshot(out->cold.point, out->snapshot);
+}
+
+void cold__thaw(struct cold_frozen *self)
+{
+    if (self->snapshot == NULL)
+        return;
+    rocksdb_readoptions_destroy(self->cold.point);
+    rocksdb_release_snapshot(self->cold.db, self->snapshot);
+}
+
 void cold__range_open(struct cold_range *self, const struct cold *cold, bool filtered)
 {
     self->options = rocksdb_readoptions_create();

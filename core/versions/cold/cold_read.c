@@ -217,21 +217,34 @@ static enum sluice_status entry_copy(const struct cold *self, const char *value,
     return SLUICE_OK;
 }
 
-enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
+static enum sluice_status record_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
 {
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision);
     rocksdb_pinnableslice_t *found;
-    enum sluice_status status = span_entry(self, group, revision, out);
-    if (status != SLUICE_NOT_FOUND)
-        return status;
-    status = get(self, key, key_size, &found);
+    enum sluice_status status = get(self, key, key_size, &found);
     if (status != SLUICE_OK || found == NULL)
         return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
     size_t size;
     const char *value = rocksdb_pinnableslice_value(found, &size);
     status = entry_copy(self, value, size, group, revision, out);
     rocksdb_pinnableslice_destroy(found);
+    return status;
+}
+
+enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t revision, struct entry *out)
+{
+    struct cold_frozen frozen;
+    enum sluice_status status = span_entry(self, group, revision, out);
+    if (status != SLUICE_NOT_FOUND)
+        return status;
+    status = record_entry(self, group, revision, out);
+    if (status != SLUICE_CORRUPT || self->frozen || !cold__trims(self))
+        return status;
+    /* The index thread may have trimmed the entry between the reads of its header and its body. */
+    cold__freeze(self, &frozen);
+    status = record_entry(&frozen.cold, group, revision, out);
+    cold__thaw(&frozen);
     return status;
 }
 
@@ -272,6 +285,15 @@ static bool value_fits(const struct cold_record *record, const struct buf *body)
            at + delta_held(record->flags, body->data + at, record->value_size) <= size;
 }
 
+static enum sluice_status read_body(void *arg, uint64_t from, uint32_t size, void *out)
+{
+    const struct buf *body = arg;
+    if (body == NULL || from + size > body->size)
+        return SLUICE_CORRUPT;
+    memcpy(out, body->data + from, size);
+    return SLUICE_OK;
+}
+
 enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, struct slice key,
                                        const struct cold_record *record, struct version *out)
 {
@@ -282,8 +304,10 @@ enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, 
     if (status != SLUICE_OK)
         return entry_expected(status, group, record->revision);
     uint64_t size = entry.body == NULL ? 0 : entry.body->size;
-    if (!value_fits(record, entry.body) || record->key_offset + key.size > size ||
-        (uint64_t)record->type_offset + record->type_size > size ||
+    struct cold_record moved = *record;
+    record = &moved;
+    if (cold__relocate(&moved, key, read_body, entry.body) != SLUICE_OK || !value_fits(record, entry.body) ||
+        record->key_offset + key.size > size || (uint64_t)record->type_offset + record->type_size > size ||
         !version_time_fits(record->flags, record->time, entry.time) ||
         memcmp(entry.body->data + record->key_offset, key.data, key.size) != 0) {
         buf_unref(entry.body);
@@ -342,8 +366,7 @@ enum sluice_status cold__version_by(struct cursor *cursor, struct slice key, uin
     if (row != NULL && row->value != NULL)
         return cold__copied_version(key, number, &row->record, row->type, row->value, out);
     describe(key, number, record, out);
-    return cold__is_long(record) ? cold__long_version(self, cursor->group, key, number, record, type, out)
-                                 : cold__whole_version(self, cursor->group, key, record, out);
+    return cold__add_value(self, cursor->group, key, number, record, type, out);
 }
 
 enum sluice_status cold__version(const struct cold *self, uint32_t group, struct slice key, uint64_t number,

@@ -74,6 +74,8 @@ enum sluice_status store_use_format(struct store *self, uint32_t format)
 {
     enum sluice_status status = cold_use_format(&self->cold, format);
     atomic_store(&self->format, self->cold.format);
+    values_follow_format(self);
+    trim_wake(self);
     return status;
 }
 
@@ -508,6 +510,7 @@ enum sluice_status store__group_open(struct store *self, uint32_t group_number, 
     group->written = state->applied;
     group->written_time = state->time;
     group->highest = found->held > state->applied ? found->held : state->applied;
+    trim_reset(group);
     pthread_mutex_lock(&self->mutex);
     group->next = self->groups;
     self->groups = group;
@@ -518,6 +521,7 @@ enum sluice_status store__group_open(struct store *self, uint32_t group_number, 
         store__ring_news(self);
     }
     pthread_mutex_unlock(&self->mutex);
+    trim_wake(self);
     *out = group;
     return SLUICE_OK;
 }

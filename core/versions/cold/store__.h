@@ -12,10 +12,12 @@
 #include "core/versions/cold/store.h"
 #include "core/versions/hot/hot.h"
 #include "core/versions/packed/packer.h"
+#include "core/versions/trim/trim.h"
 #include "core/versions/values/values.h"
 
 #define STORE_BATCH_BYTES_MAX (4u << 20)
 #define STORE_BATCH_ENTRIES   2048u
+#define STORE_SMALL_BYTES     4608u /* of a body; a value of 4 KiB fits */
 /* Written to RocksDB's memory since the last flush: then it is flushed, so that at most twice this waits in memory. */
 #define STORE_FLUSH_BYTES (8u << 20)
 /* Without room for upkeep, blocks are rewritten in portions of this size, and a reclaim frees the old ones after each.
@@ -73,6 +75,7 @@ struct store_group {
     uint64_t swept_written, pass_ns; /* `written` after the last pass, and the processor time of this one */
     struct schedule schedule;
     uint64_t schedule_bytes; /* its part of the store's sum */
+    struct trim_group trim;
 };
 
 enum store_sweep { SWEEP_IDLE, SWEEP_RUNS, SWEEP_MORE, SWEEP_DONE };
@@ -101,6 +104,7 @@ struct item_made {
 /* Where an entry goes. */
 enum item_form {
     FORM_RECORD, /* of its own */
+    FORM_MOVED,  /* the same, while a block has its slot, and may own the revision's extent */
     FORM_TABLE,
     FORM_FILE,
     FORM_STORED, /* a block has it already */
@@ -120,6 +124,7 @@ enum item_type {
     ITEM_BARRIER,
     ITEM_CALL,
     ITEM_TIDY,
+    ITEM_TRIM,
     ITEM_FLUSH,
     ITEM_STOP
 };
@@ -229,12 +234,14 @@ struct store {
     atomic_bool flush_queued;
     sem_t hurry;         /* ends the index thread's wait for a batch */
     atomic_bool hurried; /* that is posted */
+    atomic_bool trim_woken;
     /* The index thread's. */
     rocksdb_writebatch_t *batch;
     struct store_group *touched; /* those with a part of the window */
     uint64_t window_versions, window_large_bytes, window_ends_ns;
-    bool packs;           /* the window that is being written goes to pages and blocks */
-    uint64_t deferred_ns; /* when store__drop_deferred is due */
+    bool packs;                  /* the window that is being written goes to pages and blocks */
+    uint64_t deferred_ns;        /* when store__drop_deferred is due */
+    uint64_t trim_ns, survey_ns; /* no step of either is due before */
     struct packer *packer;
     struct value_batch values;
     struct store_sorted sorted[STORE_SORTED_MAX];
@@ -259,9 +266,11 @@ uint16_t store__record_format(struct store *self, const struct store_item *item,
 void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
-void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
-                         struct value_set *values);
-/* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. */
+/* Writes another copy of an entry that has a record of its own, and whose slot has no block. */
+void store__entry_replace(struct store *self, uint32_t group, const struct entry *entry, struct value_set *values);
+/* Writes the entry, or the mark of its loss, as a single record. */
+void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry);
+/* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. Its extents stay. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
 /* store_window.c. Takes the item. True: the window is full. */
 bool store__window_add(struct store *self, struct store_item *item);
@@ -281,6 +290,8 @@ void store__run_call(const struct store_item *item);
 void store__run_discard(struct store *self, struct store_group *group);
 /* Unless it has to wait for the window. */
 void store__run_compact(struct store *self, struct store_group *group);
+/* Adds the removal of an entry that made no version to the batch. */
+void store__compact_entry(struct store *self, uint32_t group, uint64_t revision);
 void store__run_repair(struct store *self, const struct store_item *item);
 /* store_retain.c, likewise. */
 void store__run_sweep(struct store *self, const struct store_item *item);

@@ -148,6 +148,7 @@ void store__group_encode(struct store *self, struct store_group *group)
     for (const struct store_item *item = group->first; item != NULL; item = store__next(item, 0))
         store__item_encode(self, item);
     blocks_encode(self, group);
+    tally_window(group);
     encode_versions(self, group);
     encode_facts(self, group);
     store__dedup_encode(self, group);

@@ -17,7 +17,7 @@
 
 struct dropped {
     uint64_t revision, time;
-    uint32_t value_size;
+    uint32_t value_size, key_size;
 };
 
 /* The value of a record of kind 'U'. */
@@ -77,7 +77,7 @@ static void end_page(struct store_drop *self)
 
 void store__drop_version(struct store_drop *self, struct slice key, const struct store_version *version)
 {
-    const struct dropped dropped = {version->revision, version->time, version->value_size};
+    const struct dropped dropped = {version->revision, version->time, version->value_size, (uint32_t)key.size};
     cold_key name;
     if (version->number - version->row != self->first || key.size != self->key.size ||
         memcmp(key.data, self->key.key, key.size) != 0) {
@@ -115,7 +115,8 @@ static void drop_mark(const struct store_drop *self, const struct dropped *versi
 }
 
 /* False: the count is unreadable. `moved`: out of a block, which the revision's extent may belong to. */
-static bool drop_record(const struct store_drop *self, const struct dropped *version, uint32_t versions, bool moved)
+static bool drop_record(const struct store_drop *self, const struct dropped *version, uint32_t versions, bool moved,
+                        bool *stays)
 {
     struct store *store = self->store;
     cold_key key;
@@ -124,14 +125,15 @@ static bool drop_record(const struct store_drop *self, const struct dropped *ver
     const bool several = status == SLUICE_OK;
     if (!several && status != SLUICE_NOT_FOUND)
         return false;
-    if (left > versions) {
+    *stays = left > versions;
+    if (*stays) {
         store__count_encode(store, self->group, version->revision, left - versions);
         return true;
     }
     if (several)
         rocksdb_writebatch_delete(store->batch, (const char *)key,
                                   cold__count_key(key, self->group, version->revision));
-    if (several && !moved && version->value_size < VALUE_BYTES_MIN) /* another of its versions may have been large */
+    if (!moved && (several || version->value_size >= VALUE_BYTES_MIN || cold__trims(&store->cold)))
         values_entry_drop(store, self->group, version->revision);
     store__entry_delete(store, self->group, version->revision, moved ? 0 : version->value_size);
     drop_mark(self, version, several || version->value_size >= COLD_MARK_BYTES / 2);
@@ -141,6 +143,7 @@ static bool drop_record(const struct store_drop *self, const struct dropped *ver
 /* A directory while its entries lose versions. */
 struct open_span {
     struct span span;
+    struct tally tally;
     bool readable, changed, emptied;
 };
 
@@ -148,6 +151,18 @@ static void open_span(const struct store_drop *self, uint64_t revision, struct o
 {
     out->readable = span_read(&self->store->cold, self->group, revision, &out->span) == SLUICE_OK;
     out->changed = out->emptied = false;
+    tally_read(&self->store->cold, self->group, revision, &out->tally);
+}
+
+/* NULL: it is not open, and its next opening looks at all of its tallies. */
+static struct store_group *group_of(const struct store_drop *self)
+{
+    pthread_mutex_lock(&self->store->mutex);
+    struct store_group *group = self->store->groups;
+    while (group != NULL && group->group != self->group)
+        group = group->next;
+    pthread_mutex_unlock(&self->store->mutex);
+    return group;
 }
 
 static void close_span(const struct store_drop *self, struct open_span *open, bool purge)
@@ -155,23 +170,43 @@ static void close_span(const struct store_drop *self, struct open_span *open, bo
     open->span.flags |= purge && open->emptied ? SPAN_URGENT : 0;
     if (open->changed)
         blocks_put_span(self->store, &open->span, open->emptied);
+    struct store_group *group = open->tally.changed ? group_of(self) : NULL;
+    if (group != NULL)
+        tally_submit(group, &open->tally);
+    else
+        tally_put(self->store, &open->tally);
 }
+
+/* What an entry loses. */
+struct loss {
+    uint32_t versions;
+    uint64_t bytes;
+    bool purged;
+};
 
 /* False: something is unreadable, and nothing has changed. */
 static bool drop_of_entry(const struct store_drop *self, struct open_span *open, const struct dropped *version,
-                          uint32_t versions)
+                          struct loss loss)
 {
     struct span *span = &open->span;
     const size_t slot = version->revision % SPAN_SLOTS;
+    bool stays = false;
     if (!open->readable)
         return false;
-    if (span->left[slot] == 0)
-        return drop_record(self, version, versions, span->block[slot] != 0);
-    span->left[slot] -= MIN(span->left[slot], versions);
-    open->changed = true;
-    open->emptied = open->emptied || span->left[slot] == 0;
-    if (span->left[slot] == 0)
-        drop_mark(self, version, false);
+    if (span->left[slot] > 0) {
+        span->left[slot] -= MIN(span->left[slot], loss.versions);
+        stays = span->left[slot] > 0;
+        open->changed = true;
+        open->emptied = open->emptied || !stays;
+        if (!stays)
+            drop_mark(self, version, false);
+    } else if (!drop_record(self, version, loss.versions, span->block[slot] != 0, &stays)) {
+        return false;
+    }
+    if (stays)
+        tally_add(&open->tally, version->revision, loss.bytes, loss.purged);
+    else
+        tally_clear(&open->tally, version->revision);
     return true;
 }
 
@@ -198,10 +233,11 @@ static void drop_in_span(struct store_drop *self, const struct dropped *versions
     struct open_span open;
     open_span(self, versions[0].revision, &open);
     for (size_t from = 0, to = 0; from < count; from = to) {
-        while (to < count && versions[to].revision == versions[from].revision)
-            to++;
-        if (!drop_of_entry(self, &open, &versions[from], (uint32_t)(to - from)))
-            defer(self, &versions[from], (uint32_t)(to - from));
+        struct loss loss = {.purged = purge};
+        for (; to < count && versions[to].revision == versions[from].revision; to++, loss.versions++)
+            loss.bytes += wire_operation_bytes(versions[to].key_size, 0, versions[to].value_size);
+        if (!drop_of_entry(self, &open, &versions[from], loss))
+            defer(self, &versions[from], loss.versions);
     }
     close_span(self, &open, purge);
 }
@@ -214,8 +250,8 @@ static bool drop_deferred(const struct store_drop *self, struct open_span *open,
     if (stored.size != sizeof(deferred) || !cold__is_sealed(name, stored))
         return false;
     memcpy(&deferred, stored.data, sizeof(deferred));
-    if (!drop_of_entry(self, open, &(struct dropped){revision, deferred.time, deferred.value_size},
-                       (uint32_t)deferred.versions))
+    if (!drop_of_entry(self, open, &(struct dropped){revision, deferred.time, deferred.value_size, 0},
+                       (struct loss){.versions = (uint32_t)deferred.versions, .bytes = 1, .purged = true}))
         return false;
     close_span(self, open, false);
     rocksdb_writebatch_delete(self->store->batch, name.data, name.size);
@@ -259,12 +295,9 @@ static int by_revision(const void *left, const void *right)
 /* Value files are collected by themselves, so what they lose is no reason to rewrite the tables. */
 static void deduct_extents(struct store_drop *self, size_t from)
 {
-    const struct bytes *dropped = &self->store->values.dropped;
-    const uint64_t least = (uint64_t)self->count * RECORD_COST;
-    for (; from < dropped->size && self->bytes > least; from += sizeof(struct value_span)) {
-        const struct value_span *span = (const void *)(dropped->data + from);
-        self->bytes -= MIN(span->size, self->bytes - least);
-    }
+    const uint64_t least = (uint64_t)self->count * RECORD_COST, freed = values_dropped_since(self->store, from);
+    if (self->bytes > least)
+        self->bytes -= MIN(freed, self->bytes - least);
 }
 
 void store__drop_end(struct store_drop *self, bool purge)
@@ -282,4 +315,7 @@ void store__drop_end(struct store_drop *self, bool purge)
     }
     deduct_extents(self, extents_from);
     bytes_free(&self->entries);
+    struct store_group *group = purge ? group_of(self) : NULL;
+    if (group != NULL)
+        trim_purged(group);
 }

@@ -109,9 +109,10 @@ bool store__write_upkeep(struct store *self, const char *what)
     return written;
 }
 
-static void tidy_all(struct store *self)
+static void tidy_all(struct store *self, struct store_group *group)
 {
     store__drop_deferred(self);
+    trim_all(group);
     for (int lap = 0; lap < 2; lap++) /* one may be under way */
         while (tidy_step(self, true))
             continue;
@@ -147,7 +148,7 @@ static void control(struct store *self, struct store_item *item)
     else if (item->type == ITEM_REPAIR && !store__failed(self))
         store__run_repair(self, item);
     else if (item->type == ITEM_TIDY && !store__failed(self))
-        tidy_all(self);
+        tidy_all(self, item->group);
     if (item->group != NULL) /* the caller wants the group brought up to date */
         atomic_store(&item->group->sweep_at_ns, 0);
     if (item->type == ITEM_ERASE || item->type == ITEM_FINISH)
@@ -159,6 +160,7 @@ static void control(struct store *self, struct store_item *item)
         group->durable = group->flushing = 0;
         group->written = group->written_time = group->marked = group->highest = group->compacted = 0;
         group->news = false;
+        trim_reset(group);
     }
     if (item->type == ITEM_FINISH && !store__failed(self)) {
         struct store_group *group = item->group;
@@ -204,6 +206,8 @@ static void sweep(struct store *self, const struct store_item *item)
 static void obey(struct store *self, struct store_item *item)
 {
     const enum item_type type = item->type;
+    if (type == ITEM_TRIM) /* it only wakes the thread */
+        return;
     if (type != ITEM_COMPACT && type != ITEM_SWEEP)
         store__window_write(self, item->group);
     if (type == ITEM_COMPACT) {
@@ -247,7 +251,7 @@ static uint64_t due_ns(struct store *self)
     if (store__failed(self) || !cold__packs(&self->cold))
         return window_ns;
     const uint64_t merge_ns = atomic_load(&self->damaged) ? UINT64_MAX : merge_due_ns(self->packer);
-    return MIN(MIN(window_ns, self->deferred_ns), MIN(self->packer->tidy_ns, merge_ns));
+    return MIN(MIN(window_ns, self->deferred_ns), MIN(MIN(self->packer->tidy_ns, merge_ns), trim_due_ns(self)));
 }
 
 static void do_due_work(struct store *self)
@@ -261,6 +265,8 @@ static void do_due_work(struct store *self)
         store__drop_deferred(self);
     else if (now >= self->packer->tidy_ns)
         (void)tidy_step(self, false);
+    else if (now >= trim_due_ns(self))
+        trim_step(self);
     else
         merge_step(self);
     yield_if_due();

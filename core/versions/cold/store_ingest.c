@@ -91,7 +91,7 @@ void store__run_discard(struct store *self, struct store_group *group)
         store__fail(self, status);
         return;
     }
-    for (const char *kind = "DETU"; *kind != '\0'; kind++) /* of entries that have no version */
+    for (const char *kind = "DETUW"; *kind != '\0'; kind++) /* of entries that have no version */
         rocksdb_writebatch_delete_range(self->batch, (const char *)from,
                                         cold__revision_key(from, *kind, group->group, group->written + 1),
                                         (const char *)end, cold__revision_key(end, *kind, group->group, UINT64_MAX));
@@ -103,29 +103,14 @@ void store__run_discard(struct store *self, struct store_group *group)
     (void)store__write_upkeep(self, "discarding a snapshot");
 }
 
-/* Was the entry written in pieces? Where that can't be told any more, reads take it whole as well. */
-static bool had_pieces(struct store *self, const struct store_item *item)
-{
-    cold_key key;
-    char *failure = NULL;
-    size_t size = cold__piece_key(key, item->group->group, item->entry.index, 0);
-    rocksdb_pinnableslice_t *found =
-        rocksdb_get_pinned(self->cold.db, self->cold.point, (const char *)key, size, &failure);
-    bool had = found != NULL || failure != NULL;
-    if (found != NULL)
-        rocksdb_pinnableslice_destroy(found);
-    rocksdb_free(failure);
-    return had && item->entry.body != NULL;
-}
-
 static void repair_record(struct store *self, const struct store_item *item)
 {
     struct value_extent extent;
     struct value_set *values = NULL;
     if (item->entry.body != NULL &&
         values_extent_find(&self->cold, item->group->group, item->entry.index, &extent) == SLUICE_OK)
-        values = values_write_one(self, item->entry.body);
-    store__entry_encode(self, item->group->group, &item->entry, had_pieces(self, item), values);
+        values = values_write_one(self, item->entry.body, NULL);
+    store__entry_replace(self, item->group->group, &item->entry, values);
 }
 
 /* Retention or a purge may have removed the entry while a peer was sending it. */
@@ -155,8 +140,16 @@ void store__run_repair(struct store *self, const struct store_item *item)
         span.flags |= SPAN_URGENT;
         blocks_put_span(self, &span, true);
     }
+    tally_repaired(item->group, &item->entry);
     if (store__write_now(self, "writing a repaired entry"))
         store__flush_now(self);
+}
+
+void store__compact_entry(struct store *self, uint32_t group, uint64_t revision)
+{
+    cold_key key;
+    rocksdb_writebatch_delete(self->batch, (const char *)key, cold__entry_key(key, group, revision));
+    rocksdb_writebatch_delete(self->batch, (const char *)key, cold__dropable_key(key, group, revision));
 }
 
 void store__run_compact(struct store *self, struct store_group *group)
@@ -169,6 +162,7 @@ void store__run_compact(struct store *self, struct store_group *group)
     if (upto == 0 || (group->first != NULL && upto >= group->first->entry.index))
         return;
     group->compact_upto = 0;
+    trim_compacted(group);
     range.from_size = cold__dropable_key(range.from, group->group, MIN(group->compacted, upto));
     range.end_size = cold__dropable_key(range.end, group->group, upto + 1);
     /* Before anything is missing it is said that something may be. */
@@ -176,12 +170,7 @@ void store__run_compact(struct store *self, struct store_group *group)
     cold__range_open(&range, &self->cold, false);
     for (rocksdb_iter_seek_to_first(range.iterator); ok && cold__range_at(&range, &name, &nothing);
          rocksdb_iter_next(range.iterator)) {
-        const uint64_t revision = cold__key_revision(name);
-        cold_key key;
-        size_t key_size = cold__entry_key(key, group->group, revision);
-        rocksdb_writebatch_delete(self->batch, (const char *)key, key_size);
-        key_size = cold__dropable_key(key, group->group, revision);
-        rocksdb_writebatch_delete(self->batch, (const char *)key, key_size);
+        store__compact_entry(self, group->group, cold__key_revision(name));
         if (++count % COMPACT_BATCH == 0)
             ok = store__write_now(self, "compacting");
     }

@@ -138,6 +138,9 @@ void store__fact_encode(struct store *self, uint32_t group, struct slice name, c
     cold_key key;
     size_t key_size = cold__fact_key(key, group, name);
     uint32_t crc = cold__fact_crc(name, value, size);
+    /* Long facts are outboxes, which are deleted within moments, and stay in their blob file until a reclaim. */
+    if (size > COLD_TABLE_BYTES_MAX)
+        self->dropped_bytes += size;
     if (size == 0)
         rocksdb_writebatch_delete(self->batch, (const char *)key, key_size);
     else
@@ -155,48 +158,78 @@ static void encode_pieces(struct store *self, uint32_t group, uint64_t revision,
     }
 }
 
-void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size)
+static void delete_pieces(struct store *self, uint32_t group, uint64_t revision)
 {
     cold_key from, to;
-    size_t size = cold__entry_key(from, group, revision);
-    rocksdb_writebatch_delete(self->batch, (const char *)from, size);
-    if (value_size >= VALUE_BYTES_MIN)
-        values_entry_drop(self, group, revision);
-    if (value_size < COLD_LONG_BYTES)
-        return;
-    size = cold__piece_key(from, group, revision, 0);
+    size_t size = cold__piece_key(from, group, revision, 0);
     cold__piece_key(to, group, revision, UINT32_MAX);
     rocksdb_writebatch_delete_range(self->batch, (const char *)from, size, (const char *)to, size);
+}
+
+/* Another copy of the entry may be shorter, or have its bytes at other offsets. A piece that can't be read counts. */
+static bool delete_pieces_if_any(struct store *self, uint32_t group, uint64_t revision)
+{
+    cold_key key;
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    size_t size = cold__piece_key(key, group, revision, 0);
+    const bool any = cold__get_short(&self->cold, (struct slice){key, size}, stored, &size) != SLUICE_NOT_FOUND;
+    if (any)
+        delete_pieces(self, group, revision);
+    return any;
+}
+
+void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size)
+{
+    cold_key key;
+    rocksdb_writebatch_delete(self->batch, (const char *)key, cold__entry_key(key, group, revision));
+    if (value_size >= COLD_LONG_BYTES)
+        delete_pieces(self, group, revision);
+}
+
+static void put_entry(struct store *self, uint32_t group, const struct entry *entry, const void *rest, size_t size)
+{
+    cold_key key;
+    struct entry_header header;
+    entry_header_write(entry, &header);
+    put_parts(self, key, cold__entry_key(key, group, entry->index), &header, sizeof(header), rest, size);
+}
+
+void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry)
+{
+    cold_key key;
+    if (entry->lost)
+        rocksdb_writebatch_put(self->batch, (const char *)key, cold__entry_key(key, group, entry->index),
+                               BLOBS_LOST_MARK, strlen(BLOBS_LOST_MARK));
+    else if (entry->body == NULL)
+        put_entry(self, group, entry, "", 0);
+    else
+        put_entry(self, group, entry, entry->body->data, entry->body->size);
 }
 
 static void encode_entry(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
                          struct value_set *values, bool again)
 {
-    cold_key key;
-    struct entry_header header;
-    entry_header_write(entry, &header);
-    size_t size = cold__entry_key(key, group, entry->index);
     if (values_entry_put(self, group, entry, values, again)) {
-        rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
-        return;
-    }
-    if (entry->lost) {
-        rocksdb_writebatch_put(self->batch, (const char *)key, size, BLOBS_LOST_MARK, strlen(BLOBS_LOST_MARK));
-        return;
-    }
-    if (pieces) {
-        rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&header, sizeof(header));
+        put_entry(self, group, entry, "", 0);
+    } else if (pieces && !entry->lost) {
+        put_entry(self, group, entry, "", 0);
         encode_pieces(self, group, entry->index, entry->body);
-        return;
+    } else {
+        store__entry_encode(self, group, entry);
     }
-    put_parts(self, key, size, &header, sizeof(header), entry->body == NULL ? (const void *)"" : entry->body->data,
-              header.body_size);
 }
 
-void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
-                         struct value_set *values)
+void store__entry_replace(struct store *self, uint32_t group, const struct entry *entry, struct value_set *values)
 {
-    encode_entry(self, group, entry, pieces, values, true);
+    const bool pieces = delete_pieces_if_any(self, group, entry->index);
+    const struct slice block =
+        values == NULL && trim_is_trimmed(entry) ? blocks_shrink_trimmed(self, entry) : (struct slice){0};
+    if (block.size == 0) {
+        encode_entry(self, group, entry, pieces && entry->body != NULL, values, true);
+        return;
+    }
+    values_entry_drop(self, group, entry->index);
+    put_entry(self, group, entry, block.data, block.size);
 }
 
 static void encode_record(struct store *self, const struct store_item *item)
@@ -205,14 +238,14 @@ static void encode_record(struct store *self, const struct store_item *item)
     const uint32_t group = item->group->group;
     const struct slice block = item->values == NULL && !item->again ? blocks_shrink(self, item) : (struct slice){0};
     cold_key key;
-    if (block.size > 0) {
-        struct entry_header header;
-        entry_header_write(entry, &header);
-        put_parts(self, key, cold__entry_key(key, group, entry->index), &header, sizeof(header), block.data,
-                  block.size);
-    } else {
+    if (item->again)
+        (void)delete_pieces_if_any(self, group, entry->index);
+    if (block.size > 0)
+        put_entry(self, group, entry, block.data, block.size);
+    else if (item->form == FORM_MOVED)
+        store__entry_encode(self, group, entry);
+    else
         encode_entry(self, group, entry, in_pieces(self, item), item->values, item->again);
-    }
     if (item->versions > 1)
         store__count_encode(self, group, entry->index, item->versions);
     if (item->versions == 0)
@@ -226,7 +259,7 @@ void store__item_encode(struct store *self, const struct store_item *item)
     const struct entry *entry = &item->entry;
     struct store_group *group = item->group;
     cold_key key;
-    if (item->form == FORM_RECORD)
+    if (item->form == FORM_RECORD || item->form == FORM_MOVED)
         encode_record(self, item);
     /* A snapshot has gaps: there each first entry of a run is marked. */
     bool mark = item->type == ITEM_INGEST ? entry->index / COLD_MARK_EVERY != group->marked / COLD_MARK_EVERY

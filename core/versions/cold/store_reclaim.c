@@ -23,6 +23,7 @@
 #define RETRY_MIN_NS     (5 * NS_PER_S)
 #define RETRY_MAX_NS     (300 * NS_PER_S)
 #define MARGIN_BYTES     (4u << 20)
+#define OLDEST_BYTES_MIN (32u << 20) /* fewer live values are cheap to move */
 #define EARLY_BYTES_MIN  (1u << 20)
 #define EARLY_PAUSE      3u /* times the duration of the last attempt */
 
@@ -104,6 +105,25 @@ static double fraction_that_fits(const struct store *self, uint64_t room, uint64
     return count == 0 ? 0 : count == files.count ? 1 : ((double)count + 0.5) / (double)files.count;
 }
 
+static bool move_values(struct store *self, double fraction, bool tight)
+{
+    set_collection(self, fraction, tight);
+    const bool moved = rewrite_tables(self);
+    set_collection(self, 0, false);
+    store__measure_space(self);
+    return moved;
+}
+
+/* Retention empties the oldest files, except for a few values that are kept longer. Moving only those saves a copy of
+ * all others. False: much is still dead. */
+static bool collect_oldest(struct store *self, uint64_t bytes, uint64_t dead)
+{
+    uint64_t last = 0;
+    const double fraction = bytes - dead > OLDEST_BYTES_MIN ? fraction_that_fits(self, dead, &last) : 0;
+    return fraction > 0 && move_values(self, fraction, false) &&
+           store__property(self, "rocksdb.live-blob-file-garbage-size") < dead / 4;
+}
+
 /* Moves all live values at once if there is room; else the oldest files first, each step making room for the next. */
 static enum attempt collect_blobs(struct store *self, bool tight)
 {
@@ -117,10 +137,9 @@ static enum attempt collect_blobs(struct store *self, bool tight)
             return fraction < 0 ? ATTEMPT_DONE : ATTEMPT_NO_ROOM;
         if (first && blobs_discard_corrupt(self) != SLUICE_OK)
             return ATTEMPT_FAILED;
-        set_collection(self, fraction, tight);
-        bool moved = rewrite_tables(self);
-        set_collection(self, 0, false);
-        store__measure_space(self);
+        if (first && !tight && fraction >= 1 && collect_oldest(self, bytes, dead))
+            return ATTEMPT_DONE;
+        bool moved = move_values(self, fraction, tight);
         if (!moved || fraction >= 1)
             return moved ? ATTEMPT_DONE : ATTEMPT_FAILED;
     }

@@ -29,7 +29,7 @@ static uint64_t bytes_max(const struct store *self)
  * quarters of the window. */
 static uint64_t large_bytes_of(struct store *self, const struct store_item *item)
 {
-    if (item->body_size <= SPAN_BODY_BYTES_MAX)
+    if (item->body_size <= STORE_SMALL_BYTES)
         return 0;
     if (!values_are_final(self, item->entry.body))
         return item->cost;

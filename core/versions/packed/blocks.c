@@ -36,11 +36,9 @@ static bool is_intact(const struct entry *entry)
     return !entry->lost && crc32c(entry->body->data, entry->body->size) == entry->body_crc;
 }
 
-struct slice blocks_shrink(struct store *store, const struct store_item *item)
+static struct slice shrink(struct store *store, const struct entry *entry)
 {
-    const struct entry *entry = &item->entry;
-    if (!store->packs || !is_batch_of_small_values(item) || entry->body->size > BLOCK_BODY_BYTES_MAX ||
-        !is_intact(entry))
+    if (entry->body->size > BLOCK_BODY_BYTES_MAX || !is_intact(entry))
         return (struct slice){0};
     struct column_writer writer = {.data = store->packer->scratch, .capacity = PACKER_SCRATCH_BYTES};
     block_encode(entry, 1, &writer);
@@ -50,25 +48,45 @@ struct slice blocks_shrink(struct store *store, const struct store_item *item)
     return (struct slice){writer.data, writer.size < entry->body->size ? writer.size : 0};
 }
 
+struct slice blocks_shrink(struct store *store, const struct store_item *item)
+{
+    return store->packs && is_batch_of_small_values(item) ? shrink(store, &item->entry) : (struct slice){0};
+}
+
+struct slice blocks_shrink_trimmed(struct store *store, const struct entry *entry)
+{
+    const struct wire_command *command = trim_command_of(entry);
+    struct wire_operation_view view;
+    bool small = command != NULL && command->operation_count > 1 && cold__packs(&store->cold);
+    for (size_t offset = 0; small && wire_operation_next(command, &offset, &view);)
+        small = view.operation->value_size < VALUE_BUNDLED_BYTES_MIN;
+    return small ? shrink(store, entry) : (struct slice){0};
+}
+
 /* ---- Choosing ---- */
 
-static enum item_form form_of(const struct store_item *item)
+static enum item_form form_of(struct store *store, const struct store_item *item)
 {
     const struct entry *entry = &item->entry;
-    if (entry->lost || item->made_count == 0 || item->made_count > SPAN_VERSIONS_MAX ||
-        item->body_size > SPAN_BODY_BYTES_MAX)
+    if (entry->lost || item->made_count == 0 || item->made_count > SPAN_VERSIONS_MAX)
+        return FORM_RECORD;
+    if (item->body_size > STORE_SMALL_BYTES &&
+        (!cold__trims(&store->cold) || item->body_size > SPAN_BODY_BYTES_MAX || values_are_logged(store, entry->body)))
         return FORM_RECORD;
     if (sizeof(struct entry_header) + item->body_size > COLD_TABLE_BYTES_MAX)
         return is_batch_of_small_values(item) ? FORM_RECORD : FORM_FILE;
     return is_intact(entry) ? FORM_TABLE : FORM_RECORD;
 }
 
-static bool made_none(const struct store *store, const struct store_item *item)
+/* A trimmed copy in a block may lack what this one brings. */
+static bool supersedes(const struct store *store, const struct store_item *item)
 {
-    cold_key key;
-    uint8_t stored[COLD_TABLE_BYTES_MAX];
-    size_t size = cold__dropable_key(key, item->group->group, item->entry.index);
-    return cold__get_short(&store->cold, (struct slice){key, size}, stored, &size) == SLUICE_OK;
+    struct entry stored;
+    if (item->entry.lost || span_entry(&store->cold, item->group->group, item->entry.index, &stored) != SLUICE_OK)
+        return false;
+    const bool trimmed = trim_is_trimmed(&stored);
+    buf_unref(stored.body);
+    return trimmed;
 }
 
 /* An interrupted snapshot may have brought the entry and some of its versions. Those stay where they are. */
@@ -88,9 +106,13 @@ static enum sluice_status recognize(struct store *store, struct store_item *item
         added += !made->stored;
         status = status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     }
-    item->versions = stored == 1 && made_none(store, item) ? item->made_count : MAX(item->made_count, stored + added);
-    if (stored > 0 || span.block[slot] != 0)
-        item->form = span.left[slot] > 0 ? FORM_STORED : FORM_RECORD;
+    item->versions = stored == 1 && cold__made_none(&store->cold, group, item->entry.index)
+                         ? item->made_count
+                         : MAX(item->made_count, stored + added);
+    if (span.block[slot] != 0)
+        item->form = span.left[slot] > 0 && !supersedes(store, item) ? FORM_STORED : FORM_MOVED;
+    else if (stored > 0)
+        item->form = FORM_RECORD;
     return status;
 }
 
@@ -141,7 +163,7 @@ static size_t write_file_block(struct store *store, struct store_item *first, co
     for (const struct store_item *item = first; item != end; item = item->next)
         bodies += item->form == FORM_FILE ? item->body_size : 0;
     for (struct store_item *item = first; bodies >= FILE_BLOCK_BYTES && item != end;
-         item = store__next(item, MIN(item->body_size, SPAN_BODY_BYTES_MAX)))
+         item = store__next(item, MIN(item->body_size, STORE_SMALL_BYTES)))
         if (item->form == FORM_FILE) {
             head = head == NULL ? item : head;
             item->file_bytes = (uint32_t)lay_out(self, &item->entry, self->scratch + size, &pause);
@@ -163,7 +185,7 @@ static void check_directory(const struct store *store, struct store_item *item, 
         return;
     for (; item != end; item = item->next)
         if (item->form != FORM_STORED && (!readable || span.block[item->entry.index % SPAN_SLOTS] != 0))
-            item->form = FORM_RECORD;
+            item->form = readable ? FORM_MOVED : FORM_RECORD;
 }
 
 uint64_t blocks_prepare(struct store *store)
@@ -172,7 +194,7 @@ uint64_t blocks_prepare(struct store *store)
     for (struct store_group *group = store->touched; group != NULL; group = group->next_touched) {
         for (struct store_item *item = group->first; item != NULL;
              item = store__next(item, item->form == FORM_TABLE ? STORE_HEAD_BYTES : 0)) {
-            item->form = form_of(item);
+            item->form = form_of(store, item);
             const enum sluice_status status = item->again ? recognize(store, item) : SLUICE_OK;
             if (status != SLUICE_OK)
                 store__fail(store, status);
@@ -241,7 +263,7 @@ void blocks_delete(struct store *store, struct span *span, size_t head)
 void blocks_move_out(struct store *store, struct span *span, const struct entry *entry)
 {
     uint64_t *left = &span->left[entry->index - span->first];
-    store__entry_encode(store, span->group, entry, false, NULL);
+    store__entry_encode(store, span->group, entry);
     if (*left > 1)
         store__count_encode(store, span->group, entry->index, (uint32_t)*left);
     *left = 0;
@@ -288,14 +310,15 @@ static void encode_span(struct store *store, struct span *span, const struct sto
     struct entry entries[SPAN_SLOTS];
     const struct store_item *file = NULL;
     size_t count = 0;
-    bool had_table = false;
+    bool had_table = false, moved = false;
     for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
         had_table = had_table || (span->block[slot] != 0 && !span_in_file(span, slot));
     for (; item != end; item = item->next) {
         const size_t slot = item->entry.index - span->first;
         if (item->form == FORM_RECORD)
             continue;
-        span->left[slot] = MIN(item->versions, SPAN_VERSIONS_MAX);
+        moved = moved || item->form == FORM_MOVED;
+        span->left[slot] = item->form == FORM_MOVED ? 0 : MIN(item->versions, SPAN_VERSIONS_MAX);
         if (item->form == FORM_TABLE)
             entries[count++] = item->entry;
         if (item->form != FORM_FILE)
@@ -309,7 +332,7 @@ static void encode_span(struct store *store, struct span *span, const struct sto
                          (struct value_span){file->block_place,
                                              span_file_offset(span, file->entry.index - span->first, SPAN_SLOTS)});
     blocks_put_table(store, span, entries, count);
-    blocks_put_span(store, span, had_table && count > 0 && has_short_blocks(span));
+    blocks_put_span(store, span, moved || (had_table && count > 0 && has_short_blocks(span)));
 }
 
 void blocks_encode(struct store *store, struct store_group *group)

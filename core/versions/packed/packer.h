@@ -66,6 +66,7 @@ uint64_t blocks_prepare(struct store *store);
 void blocks_encode(struct store *store, struct store_group *group);
 /* A batch of small values, encoded by column for a record of its own. Empty: it is stored as it is. */
 struct slice blocks_shrink(struct store *store, const struct store_item *item);
+struct slice blocks_shrink_trimmed(struct store *store, const struct entry *entry);
 /* Adds table blocks of these entries, whose slots have no block. */
 void blocks_put_table(struct store *store, struct span *span, const struct entry *entries, size_t count);
 /* Deletes a block, and takes it out of its slots. */
@@ -82,6 +83,9 @@ void blocks_deinit(struct packer *self);
 void tidy_request(struct store *store, struct span *span);
 /* Rewrites some spans that are due, or with `all` some of all untidy ones. Writes the batch. True: there are more. */
 bool tidy_step(struct store *store, bool all);
+/* Packs the table blocks anew, with those of these entries that have a body. The caller stores the directory. */
+enum sluice_status tidy_replace(struct store *store, struct span *span,
+                                const struct entry replacements[SPAN_SLOTS]) SLUICE_MUST_CHECK;
 void tidy_deinit(struct packer *self);
 
 #endif

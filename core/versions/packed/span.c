@@ -72,7 +72,7 @@ size_t span_encode(const struct span *self, struct slice name, uint8_t out[COLD_
     column_put_numbers(&writer, self->block, SPAN_SLOTS);
     column_put_numbers(&writer, self->left, SPAN_SLOTS);
     column_put_numbers(&writer, self->size, SPAN_SLOTS);
-    ASSERT(writer.size <= writer.capacity); /* a slot takes at most 9 + 7 + 13 bits */
+    ASSERT(writer.size <= writer.capacity); /* a slot takes at most 9 + 7 + 14 bits */
     cold__seal(name, out, writer.size);
     return writer.size;
 }
@@ -339,14 +339,10 @@ enum sluice_status span_entry(const struct cold *cold, uint32_t group, uint64_t 
     if (status != SLUICE_CORRUPT || cold->frozen)
         return status;
     /* The index thread may have rewritten the block between two steps. Only a read of one state can tell. */
-    struct cold frozen = *cold;
-    const rocksdb_snapshot_t *snapshot = rocksdb_create_snapshot(cold->db);
-    frozen.fetches = NULL;
-    frozen.frozen = true;
-    frozen.point = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_snapshot(frozen.point, snapshot);
-    status = read_entry(&frozen, group, revision, out);
-    rocksdb_readoptions_destroy(frozen.point);
-    rocksdb_release_snapshot(cold->db, snapshot);
+    struct cold_frozen frozen;
+    cold__freeze(cold, &frozen);
+    frozen.cold.fetches = NULL;
+    status = read_entry(&frozen.cold, group, revision, out);
+    cold__thaw(&frozen);
     return status;
 }

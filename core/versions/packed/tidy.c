@@ -173,24 +173,31 @@ static void count_garbage(struct store *store, const struct span *span)
     store->dropped_bytes += has_removed(span) ? parts * COLD_TABLE_BYTES_MAX : 0;
 }
 
-static enum sluice_status rewrite_blocks(struct store *store, struct span *span)
+/* With `replacements`, the file blocks stay. */
+static enum sluice_status rewrite_blocks(struct store *store, struct span *span, const struct entry *replacements)
 {
     struct entry entries[SPAN_SLOTS] = {0}, taken[SPAN_SLOTS];
     enum sluice_status result = SLUICE_OK;
     size_t count = 0;
     for (size_t slot = 0; slot < SPAN_SLOTS; slot++) {
         enum sluice_status status = SLUICE_OK;
-        if (span_is_head(span, slot))
+        if (span_is_head(span, slot) && (replacements == NULL || !span_in_file(span, slot)))
             status = span_in_file(span, slot) ? dissolve_file_block(store, span, slot)
                                               : take_table_block(store, span, slot, entries);
         result = result != SLUICE_OK ? result : status;
         if (span->block[slot] == 0 && span->left[slot] > 0)
-            taken[count++] = entries[slot];
+            taken[count++] =
+                replacements != NULL && replacements[slot].body != NULL ? replacements[slot] : entries[slot];
     }
     blocks_put_table(store, span, taken, count);
     for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
         buf_unref(entries[slot].body);
     return result;
+}
+
+enum sluice_status tidy_replace(struct store *store, struct span *span, const struct entry replacements[SPAN_SLOTS])
+{
+    return rewrite_blocks(store, span, replacements);
 }
 
 static void tidy_span(struct store *store, uint32_t group, uint64_t revision)
@@ -200,7 +207,7 @@ static void tidy_span(struct store *store, uint32_t group, uint64_t revision)
     enum sluice_status status = span_read(&store->cold, group, revision, &span);
     if (status == SLUICE_OK) {
         count_garbage(store, &span);
-        status = rewrite_blocks(store, &span);
+        status = rewrite_blocks(store, &span, NULL);
         span.flags = status == SLUICE_OK ? 0 : span.flags;
         blocks_put_span(store, &span, false);
     }

@@ -37,7 +37,18 @@ enum sluice_status values_open(struct store *store, const struct store_options *
         .find_hint = hints_find,
         .arg = store};
     store->cold.values = NULL;
-    return options->memory && options->value_device == NULL ? SLUICE_OK : value_files_open(&files, &store->cold.values);
+    if (options->memory && options->value_device == NULL)
+        return SLUICE_OK;
+    const enum sluice_status status = value_files_open(&files, &store->cold.values);
+    if (status == SLUICE_OK)
+        values_follow_format(store);
+    return status;
+}
+
+void values_follow_format(struct store *store)
+{
+    if (store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_TRIMMED)
+        value_files_use_bundles(store->cold.values);
 }
 
 void values_close(struct store *store)
@@ -69,6 +80,11 @@ static bool usable(struct store *store)
     return store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_VALUES && !store__failed(store);
 }
 
+static bool is_long_enough(const struct store *store, const struct buf *body)
+{
+    return body->size >= (cold__trims(&store->cold) ? VALUE_BUNDLE_BYTES_MIN : VALUE_BYTES_MIN);
+}
+
 static struct value_set **held_sets(const struct store *store, size_t *count)
 {
     *count = store->values.sets.size / sizeof(struct value_set *);
@@ -90,7 +106,7 @@ static struct value_set *write_body(struct store *store, struct buf *body, bool 
     struct value_set *set = NULL;
     if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
         set = value_set_of_command(store->cold.values, body);
-    if (set == NULL && whole)
+    if (set == NULL && whole && body->size > SPAN_BODY_BYTES_MAX)
         set = value_set_of_body(store->cold.values, body);
     set = hold(store, set, set != NULL && !value_set_compresses(set, EIGHTHS));
     if (set == NULL)
@@ -104,35 +120,52 @@ static struct value_set *write_body(struct store *store, struct buf *body, bool 
     return set;
 }
 
-/* The records must go with the entry's last version: see store__entry_delete. */
-static bool may_have_records(const struct store_item *item)
+/* The records must go with the entry's last version: see store_drop.c. */
+static bool may_have_records(const struct store *store, const struct store_item *item)
 {
-    return item->made_count > 0 && item->entry.body->size >= VALUE_BYTES_MIN &&
-           (item->made_count > 1 || item->made[0].record.value_size >= VALUE_BYTES_MIN);
+    if (item->made_count == 0 || item->form != FORM_RECORD || !is_long_enough(store, item->entry.body))
+        return false;
+    return cold__trims(&store->cold) || item->made_count > 1 || item->made[0].record.value_size >= VALUE_BYTES_MIN;
+}
+
+/* Returns a reference, or NULL. */
+static struct value_set *logged_set(struct store *store, const struct buf *body)
+{
+    struct value_set *logged = NULL;
+    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
+        logged = value_set_find(store->cold.values, body);
+    if (logged != NULL)
+        value_set_await(logged); /* the other replicas can commit an entry before this one has written it */
+    return logged;
+}
+
+bool values_are_logged(struct store *store, const struct buf *body)
+{
+    struct value_set *logged = is_long_enough(store, body) && usable(store) ? logged_set(store, body) : NULL;
+    const bool any = logged != NULL && value_set_bytes(logged) > 0;
+    value_set_release(logged);
+    return any;
 }
 
 static struct value_set *values_of(struct store *store, const struct store_item *item)
 {
-    struct value_set *logged = NULL;
-    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
-        logged = value_set_find(store->cold.values, item->entry.body);
-    if (logged != NULL)
-        value_set_await(logged); /* the other replicas can commit an entry before this one has written it */
+    struct value_set *logged = logged_set(store, item->entry.body);
     /* A lost value keeps its place, because a read error may pass. */
     if (logged != NULL && value_set_bytes(logged) > 0)
         return hold(store, logged,
                     logged->lost ||
                         !value_set_compresses(logged, atomic_load(&logged->shared) ? SHARED_EIGHTHS : EIGHTHS));
     value_set_release(logged);
-    return item->entry.lost ? NULL : write_body(store, item->entry.body, item->made_count == 1);
+    return item->entry.lost ? NULL
+                            : write_body(store, item->entry.body, item->made_count == 1 || cold__trims(&store->cold));
 }
 
 bool values_are_final(struct store *store, const struct buf *body)
 {
-    if (body->size < VALUE_BYTES_MIN || !usable(store))
+    if (!is_long_enough(store, body) || !usable(store))
         return false;
     struct value_set *set = value_set_find(store->cold.values, body);
-    bool stays = set != NULL && atomic_load(&set->done) && body->size - value_set_bytes(set) <= SPAN_BODY_BYTES_MAX;
+    bool stays = set != NULL && atomic_load(&set->done) && body->size - value_set_bytes(set) <= STORE_SMALL_BYTES;
     for (uint32_t i = 0; stays && i < set->count; i++)
         stays = (uint64_t)set->parts[i].packed_size * 8 > (uint64_t)set->parts[i].span.size * EIGHTHS;
     value_set_release(set);
@@ -154,7 +187,7 @@ uint64_t values_write_batch(struct store *store)
         return 0;
     for (const struct store_group *group = store->touched; group != NULL; group = group->next_touched)
         for (struct store_item *item = group->first; item != NULL; item = item->next)
-            if (may_have_records(item)) {
+            if (may_have_records(store, item)) {
                 hints_begin(store, item->type == ITEM_INGEST);
                 item->values = values_of(store, item);
                 any = true;
@@ -173,9 +206,33 @@ uint64_t values_write_batch(struct store *store)
     return bytes;
 }
 
-struct value_set *values_write_one(struct store *store, struct buf *body)
+struct value_set *values_inherit(struct store *store, const struct entry *entry, struct buf *trimmed)
 {
-    struct value_set *set = usable(store) && body->size >= VALUE_BYTES_MIN ? write_body(store, body, true) : NULL;
+    struct stored_layout stored;
+    struct value_set *set = usable(store) ? value_set_of_command(store->cold.values, trimmed) : NULL;
+    if (set != NULL && values_layout_open(&store->cold, entry->group, entry->index, &stored) == SLUICE_OK) {
+        value_layout_lend(&stored.layout, entry->body, set);
+        values_layout_close(&stored);
+    }
+    return hold(store, set, set != NULL && value_set_bytes(set) > 0);
+}
+
+uint64_t values_dropped_since(const struct store *store, size_t size)
+{
+    const struct value_span *spans = (const void *)store->values.dropped.data;
+    uint64_t bytes = 0;
+    for (size_t i = size / sizeof(*spans); i < store->values.dropped.size / sizeof(*spans); i++)
+        bytes += spans[i].size;
+    return bytes;
+}
+
+struct value_set *values_write_one(struct store *store, struct buf *body, struct value_set *inherited)
+{
+    struct value_set *set = inherited;
+    if (set != NULL)
+        value_set_write(set);
+    else if (usable(store) && is_long_enough(store, body))
+        set = write_body(store, body, true);
     if (set == NULL)
         return NULL;
     value_files_sync(store->cold.values);

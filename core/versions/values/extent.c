@@ -8,7 +8,6 @@
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/versions/cold/store__.h"
-#include "core/versions/values/layout.h"
 
 #define SPANS_AT   offsetof(struct value_extent, place)
 #define PART_SPANS ((COLD_TABLE_BYTES_MAX - SPANS_AT) / sizeof(struct value_span))
@@ -157,23 +156,38 @@ static enum sluice_status read_whole(const struct cold *cold, uint32_t group, ui
     return status;
 }
 
-enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
-                                     uint64_t size, uint8_t *out)
+enum sluice_status values_layout_open(const struct cold *cold, uint32_t group, uint64_t revision,
+                                      struct stored_layout *out)
 {
     cold_key name;
     struct found found;
-    struct value_layout layout;
     struct slice encoded;
     const struct slice key = {name, cold__piece_key(name, group, revision, VALUE_LAYOUT_PIECE)};
-    enum sluice_status status = get(cold, key, &found);
+    const enum sluice_status status = get(cold, key, &found);
+    out->pin = found.pin;
+    if (status != SLUICE_OK)
+        return status;
+    if (cold__piece_read(key.data, key.size, found.record.data, found.record.size, &encoded) == SLUICE_OK &&
+        value_layout_parse(encoded, &out->layout))
+        return SLUICE_OK;
+    found_release(&found);
+    return corrupt(group, revision);
+}
+
+void values_layout_close(struct stored_layout *self)
+{
+    rocksdb_pinnableslice_destroy(self->pin);
+}
+
+enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
+                                     uint64_t size, uint8_t *out)
+{
+    struct stored_layout stored;
+    enum sluice_status status = values_layout_open(cold, group, revision, &stored);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? read_whole(cold, group, revision, from, size, out) : status;
-    if (cold__piece_read(key.data, key.size, found.record.data, found.record.size, &encoded) == SLUICE_OK &&
-        value_layout_parse(encoded, &layout))
-        status = value_layout_read(&layout, cold->values, from, size, out);
-    else
-        status = corrupt(group, revision);
-    found_release(&found);
+    status = value_layout_read(&stored.layout, cold->values, from, size, out);
+    values_layout_close(&stored);
     return status;
 }
 
@@ -205,8 +219,9 @@ static void put_spans(struct store *store, uint32_t group, uint64_t revision, co
     for (uint32_t i = 0; i < set->count; i++) {
         const struct value_span span = set->parts[i].span;
         struct value_span *last = count == 0 ? NULL : &record.items[count - 1];
+        const uint32_t end = last == NULL ? 0 : last->place.offset + last->size;
         if (last != NULL && span.place.file == last->place.file &&
-            span.place.offset == last->place.offset + roundup(last->size, VALUE_BLOCK_BYTES)) {
+            (span.place.offset == end || span.place.offset == roundup(end, VALUE_BLOCK_BYTES))) {
             last->size = span.place.offset - last->place.offset + span.size;
         } else if (span.place.file != 0) {
             if (count == PART_SPANS) {
@@ -275,10 +290,12 @@ void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
 bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set, bool again)
 {
     const uint32_t format = atomic_load(&store->format);
-    if (entry->body == NULL || entry->body->size < VALUE_BYTES_MIN || format < COLD_FORMAT_VALUES)
+    if (entry->body == NULL || format < COLD_FORMAT_VALUES)
         return false;
     if (again)
         values_entry_drop(store, group, entry->index);
+    if (set == NULL && entry->body->size < VALUE_BYTES_MIN)
+        return false;
     if (set != NULL && format < VALUE_FORMAT_LAYOUTS) {
         put_whole(store, group, entry->index, &set->parts[0]);
     } else if (set == NULL || !put_layout(store, group, entry->index, set)) {

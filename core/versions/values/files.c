@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/log/log.h"
 #include "core/versions/memory.h"
@@ -94,7 +95,12 @@ void value_files_close(struct value_files *self)
 
 uint32_t value_files_bytes_min(const struct value_files *self)
 {
-    return self->options.bytes_min;
+    return MIN(self->options.bytes_min, VALUE_BUNDLE_BYTES_MIN);
+}
+
+void value_files_use_bundles(struct value_files *self)
+{
+    atomic_store(&self->bundles, true);
 }
 
 void value_files_listen(struct value_files *self, void (*done)(void *arg, bool staged), void *arg)

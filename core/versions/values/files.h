@@ -2,7 +2,8 @@
  *
  * - A value is durable before the WAL or RocksDB gets its place.
  * - A block is written once. It is freed only when no set pins it and no record covers it, now or after a crash.
- * - Two values share blocks only after a comparison of all their bytes. */
+ * - Two entries share blocks only after a comparison of all the bytes of a value.
+ * - The short values of one entry lie in a row, as a bundle. They are freed together, and never shared. */
 #ifndef VERSIONS_VALUES_FILES_H
 #define VERSIONS_VALUES_FILES_H
 
@@ -11,8 +12,11 @@
 #include "core/versions/entry.h"
 #include "core/versions/values/device.h"
 
-#define VALUE_BYTES_MIN   (32u << 10)
-#define VALUE_PIECE_BYTES (256u << 10) /* each has a checksum */
+#define VALUE_BYTES_MIN         (32u << 10) /* without bundles */
+#define VALUE_ALONE_BYTES_MIN   (16u << 10) /* with them; from here on, padding adds at most a quarter */
+#define VALUE_BUNDLED_BYTES_MIN 512u
+#define VALUE_BUNDLE_BYTES_MIN  (10u << 10)  /* fewer are not worth a second sync before the acknowledgement */
+#define VALUE_PIECE_BYTES       (256u << 10) /* each has a checksum */
 
 struct value_place {
     uint32_t file; /* 0: not in a value file */
@@ -39,7 +43,7 @@ struct value_files;
 struct value_files_options {
     struct value_device device;
     bool threads;          /* false: value_files_drain writes in the caller */
-    uint32_t bytes_min;    /* smaller values stay in their entries */
+    uint32_t bytes_min;    /* smaller values stay in their entries, or are bundled */
     uint32_t recent_slots; /* about how many written values are remembered for sharing */
     /* How full the disk would be with so many more bytes. NULL: there is ample space. */
     enum value_space (*space)(void *arg, uint64_t bytes);
@@ -51,7 +55,10 @@ enum sluice_status value_files_open(const struct value_files_options *options,
                                     struct value_files **out) SLUICE_MUST_CHECK;
 /* NULL is fine. Only value_files_pin may still hold sets. */
 void value_files_close(struct value_files *self);
+/* No shorter body ever has a set. */
 uint32_t value_files_bytes_min(const struct value_files *self);
+/* From now on, new sets may have a bundle. */
+void value_files_use_bundles(struct value_files *self);
 /* `done` is called under a lock whenever a queued set is done. NULL ends that. */
 void value_files_listen(struct value_files *self, void (*done)(void *arg, bool staged), void *arg);
 /* Tells the WAL of a purge, because the values that go to these files do not overwrite its old bytes. */
@@ -95,6 +102,8 @@ struct value_set {
     uint32_t count;
     struct value_part parts[];
 };
+
+bool value_is_bundled(const struct value_set *set, const struct value_part *part);
 
 /* These return a reference, or NULL if there is no such set or no memory. */
 /* The large values of a command's puts. Nothing is written yet. */

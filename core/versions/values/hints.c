@@ -52,7 +52,7 @@ void hints_begin(struct store *store, bool refilling)
 void hints_put(struct store *store, const struct entry *entry, const struct value_set *set)
 {
     for (uint32_t i = 0; store->values.hints_until_ns != 0 && i < set->count; i++) {
-        if (set->parts[i].span.place.file == 0)
+        if (set->parts[i].span.place.file == 0 || value_is_bundled(set, &set->parts[i]))
             continue;
         uint8_t bytes[KEY_BYTES];
         const struct value_hint hint = value_set_hint(set, i);

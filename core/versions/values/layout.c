@@ -73,7 +73,7 @@ bool value_layout_parse(struct slice encoded, struct value_layout *out)
     if (head.count == 0 || head.count > WIRE_OPERATIONS_MAX || head.body_size > ENTRY_BODY_BYTES_MAX ||
         end > head.body_size || at + head.body_size - value_bytes != encoded.size)
         return false;
-    *out = (struct value_layout){head.body_size, head.count, data + sizeof(head), data + at};
+    *out = (struct value_layout){head.body_size, head.count, data + sizeof(head), data + at, 0};
     return true;
 }
 
@@ -90,7 +90,7 @@ static const uint8_t *next_value(const uint8_t **at, struct value *out)
 static void copy_rest(const struct value_layout *self, uint64_t from, uint64_t to, uint8_t *out)
 {
     const uint8_t *at = self->values, *rest = self->rest;
-    for (uint32_t i = 0, gap = 0; i <= self->count; i++) {
+    for (uint32_t i = 0, gap = self->begin; i <= self->count && gap < to; i++) {
         struct value value = {.at = self->body_size};
         if (i < self->count)
             (void)next_value(&at, &value);
@@ -107,17 +107,72 @@ enum sluice_status value_layout_read(const struct value_layout *self, const stru
 {
     const uint8_t *at = self->values;
     enum sluice_status status = SLUICE_OK;
-    if (from + size > self->body_size)
+    if (from < self->begin || from + size > self->body_size)
         return SLUICE_CORRUPT;
     copy_rest(self, from, from + size, out);
     for (uint32_t i = 0; i < self->count && status == SLUICE_OK; i++) {
         struct value value;
         const uint8_t *crcs = next_value(&at, &value);
+        if (value.at >= from + size)
+            break;
         const uint64_t begin = MAX(from, value.at), end = MIN(from + size, value.at + value.span.size);
         if (begin < end)
             status = value_files_read(files, value.span, crcs, begin - value.at, end - begin, out + (begin - from));
     }
     return status;
+}
+
+bool value_layout_is_whole(const struct value_layout *self)
+{
+    struct value first;
+    memcpy(&first, self->values, sizeof(first));
+    return first.span.size == self->body_size;
+}
+
+void value_layout_skip(struct value_layout *self, uint64_t offset)
+{
+    for (const uint8_t *at = self->values; self->count > 0; self->count--) {
+        struct value value;
+        (void)next_value(&at, &value);
+        if (value.at + value.span.size > offset)
+            return;
+        self->values = at;
+        self->rest += value.at - self->begin;
+        self->begin = value.at + value.span.size;
+    }
+}
+
+/* Both have their values in the same order. Returns the value's checksums, or NULL. */
+static const uint8_t *find_equal(struct value_layout *self, const struct buf *body, struct slice wanted,
+                                 struct value *out)
+{
+    const uint8_t *at = self->values;
+    for (uint32_t i = 0; i < self->count; i++) {
+        const uint8_t *crcs = next_value(&at, out);
+        if (out->span.size == wanted.size && memcmp(body->data + out->at, wanted.data, wanted.size) == 0) {
+            value_layout_skip(self, out->at + wanted.size);
+            return crcs;
+        }
+    }
+    return NULL;
+}
+
+void value_layout_lend(const struct value_layout *self, const struct buf *body, struct value_set *set)
+{
+    struct value_layout rest = *self;
+    for (struct value_part *part = set->parts; part < set->parts + set->count && self->body_size == body->size;
+         part++) {
+        struct value value;
+        const struct slice wanted = {set->body->data + part->at, part->span.size};
+        const uint8_t *crcs = value_is_bundled(set, part) ? NULL : find_equal(&rest, body, wanted, &value);
+        if (crcs == NULL)
+            continue;
+        memcpy(part->crcs, crcs, crc_bytes(value.span));
+        pthread_mutex_lock(&set->files->mutex);
+        if (value__keep(set->files, value.span))
+            part->span = value.span;
+        pthread_mutex_unlock(&set->files->mutex);
+    }
 }
 
 bool value_layout_reserve(const struct value_layout *self, struct value_files *files)

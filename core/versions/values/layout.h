@@ -19,12 +19,19 @@ void value_layout_encode(const struct value_set *set, uint8_t *out);
 struct value_layout {
     uint32_t body_size, count;
     const uint8_t *values, *rest;
+    uint32_t begin; /* the offset of `rest` in the body */
 };
 /* False: it is malformed. */
 bool value_layout_parse(struct slice encoded, struct value_layout *out);
 /* Verifies and copies a range of the body. */
 enum sluice_status value_layout_read(const struct value_layout *self, const struct value_files *files, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
+/* Is the whole body one value? */
+bool value_layout_is_whole(const struct value_layout *self);
+/* Forgets the values that end before this offset, which makes later reads cheaper. Those may not begin earlier. */
+void value_layout_skip(struct value_layout *self, uint64_t offset);
+/* Gives the values of a new set the places of equal ones in this layout of `body`, unless they are bundled. */
+void value_layout_lend(const struct value_layout *self, const struct buf *body, struct value_set *set);
 
 /* For the WAL's replay, before any write or sweep. */
 /* Keeps new files from taking the numbers that the layout names. False: one of its files is missing or short. */

@@ -1,5 +1,6 @@
 /* The large values of a body, and how long they stay pinned. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/versions/memory.h"
 #include "core/versions/values/files__.h"
@@ -37,11 +38,42 @@ struct value_set *value__set_enlist(struct value_set *self)
     return self;
 }
 
+static uint32_t alone_bytes_min(const struct value_files *files)
+{
+    return MIN(files->options.bytes_min, VALUE_ALONE_BYTES_MIN);
+}
+
+bool value_is_bundled(const struct value_set *set, const struct value_part *part)
+{
+    return part->span.size < alone_bytes_min(set->files) && part->at > 0;
+}
+
+static uint32_t head_bytes(const struct wire_command *command)
+{
+    return command->kind == WIRE_COMMAND_RESTORE ? sizeof(struct wire_restored) : 0;
+}
+
+/* The size from which the command's values go to a file. A bundle's padding may add a quarter. */
+static uint32_t bytes_min_of(const struct value_files *files, const struct wire_command *command)
+{
+    const uint32_t alone = alone_bytes_min(files);
+    struct wire_operation_view view;
+    uint32_t bundle = 0;
+    if (!atomic_load(&files->bundles))
+        return files->options.bytes_min;
+    for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
+        const uint32_t size = view.operation->value_size - MIN(view.operation->value_size, head_bytes(command));
+        bundle += view.operation->kind == WIRE_PUT && size >= VALUE_BUNDLED_BYTES_MIN && size < alone ? size : 0;
+    }
+    const bool pays = bundle >= VALUE_BUNDLE_BYTES_MIN && roundup(bundle, VALUE_BLOCK_BYTES) <= bundle + bundle / 4;
+    return pays ? VALUE_BUNDLED_BYTES_MIN : alone;
+}
+
 /* Counts the large values, and adds them to `set` unless that is NULL. It takes only bytes that the state machine does
  * not read, so that an entry can still be applied after they are lost. */
 static uint32_t find_values(const struct wire_command *command, uint32_t bytes_min, struct value_set *set)
 {
-    const uint32_t head = command->kind == WIRE_COMMAND_RESTORE ? sizeof(struct wire_restored) : 0;
+    const uint32_t head = head_bytes(command);
     struct wire_operation_view view;
     uint32_t count = 0;
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
@@ -62,13 +94,13 @@ struct value_set *value_set_of_command(struct value_files *files, struct buf *bo
     if (wire_command_read(body->data, body->size, &command, &why) != SLUICE_OK ||
         (command->kind != WIRE_COMMAND_WRITE && command->kind != WIRE_COMMAND_RESTORE))
         return NULL;
-    const uint32_t count = find_values(command, files->options.bytes_min, NULL);
+    const uint32_t bytes_min = bytes_min_of(files, command), count = find_values(command, bytes_min, NULL);
     struct value_set *self = count == 0 ? NULL : value__set_create(files, body, count);
     if (self == NULL)
         return NULL;
     /* A backup does not say which of its versions lambdas wrote. */
     self->derived = wire_run_of(command) != NULL || command->kind == WIRE_COMMAND_RESTORE;
-    (void)find_values(command, files->options.bytes_min, self);
+    (void)find_values(command, bytes_min, self);
     return value__set_enlist(self);
 }
 

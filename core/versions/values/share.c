@@ -39,7 +39,7 @@ static const struct value_part *find_in_memory(struct value_set *set, const stru
         if (other->lost || (atomic_load(&other->done) ? may_repair : other->lane != set->lane))
             continue;
         for (const struct value_part *each = other->parts; each < other->parts + other->count; each++)
-            if (each->span.place.file != 0 && each->span.size == part->span.size &&
+            if (each->span.place.file != 0 && !value_is_bundled(other, each) && each->span.size == part->span.size &&
                 looks_equal(data_of(other, each), data_of(set, part), part->span.size)) {
                 other->refs++;
                 *source = other;
@@ -177,7 +177,8 @@ void value__remember(const struct value_set *set)
         const struct value_place place = part->span.place;
         const uint32_t digest = digest_of(part);
         struct value_recent *recent = slot_of(set->files, digest);
-        if (place.file != 0 && (recent->place.file != place.file || recent->place.offset != place.offset))
+        if (place.file != 0 && !value_is_bundled(set, part) &&
+            (recent->place.file != place.file || recent->place.offset != place.offset))
             *recent = (struct value_recent){
                 .place = place, .digest = digest, .size = part->span.size & INT32_MAX, .derived = set->derived};
     }

@@ -5,7 +5,7 @@
 #define VERSIONS_VALUES_VALUES_H
 
 #include "core/versions/cold/cold.h"
-#include "core/versions/values/files.h"
+#include "core/versions/values/layout.h"
 
 #define VALUE_PIECES_MAX     (ENTRY_BODY_BYTES_MAX / VALUE_PIECE_BYTES + 1u)
 #define VALUE_FORMAT_LAYOUTS 5u                /* of the store */
@@ -36,6 +36,14 @@ enum sluice_status values_extent_find(const struct cold *cold, uint32_t group, u
                                       struct value_extent *out) SLUICE_MUST_CHECK;
 /* Do the entry's records keep these bytes? */
 bool values_extent_covers(const struct cold *cold, uint32_t group, uint64_t revision, struct value_span bytes);
+/* An entry's layout, which stays valid until it is closed. NOT_FOUND: it has none. */
+struct stored_layout {
+    struct value_layout layout;
+    rocksdb_pinnableslice_t *pin;
+};
+enum sluice_status values_layout_open(const struct cold *cold, uint32_t group, uint64_t revision,
+                                      struct stored_layout *out) SLUICE_MUST_CHECK;
+void values_layout_close(struct stored_layout *self);
 /* Verifies and copies a range of the entry's body. NOT_FOUND likewise. */
 enum sluice_status values_entry_read(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
@@ -61,14 +69,22 @@ struct value_batch {
 
 /* Sets store->cold.values. */
 enum sluice_status values_open(struct store *store, const struct store_options *options) SLUICE_MUST_CHECK;
+/* The store's format has changed. Any thread. */
+void values_follow_format(struct store *store);
 void values_close(struct store *store);
 /* Gives the batch's items their `values`: those that the WAL has written, or else new ones. Returns the bytes
  * that they count toward a flush. */
 uint64_t values_write_batch(struct store *store);
 /* Whether the entry's values are in files already and stay there, so that it adds little to a batch. */
 bool values_are_final(struct store *store, const struct buf *body);
-/* Writes one body anew. NULL: RocksDB must take it. */
-struct value_set *values_write_one(struct store *store, struct buf *body);
+/* Whether the WAL has put any of the body's values in a file. */
+bool values_are_logged(struct store *store, const struct buf *body);
+/* A set for the trimmed body of a stored entry, with the places that it takes over. NULL: there are none. */
+struct value_set *values_inherit(struct store *store, const struct entry *entry, struct buf *trimmed);
+/* Writes one body anew, except for what it has `inherited`. NULL: RocksDB must take it. */
+struct value_set *values_write_one(struct store *store, struct buf *body, struct value_set *inherited);
+/* The bytes that the batch has dropped since `dropped` had this size. */
+uint64_t values_dropped_since(const struct store *store, size_t size);
 /* Writes bytes that have checksums of their own. False: RocksDB must take them. */
 bool values_append(struct store *store, struct slice bytes, struct value_place *out);
 /* False: all that was appended since the last call is void. */

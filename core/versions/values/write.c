@@ -1,14 +1,17 @@
 /* Appends to value files. A lane syncs once for all the sets that it has written meanwhile. */
 #include <errno.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <time.h>
 #include <zstd.h>
 
 #include "core/base/clock.h"
+#include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
+#include "core/versions/memory.h"
 #include "core/versions/values/files__.h"
 
 #define SYNC_BYTES   (4u << 20) /* a lane that has written so much syncs before it goes on */
@@ -22,33 +25,62 @@
 #define PAUSE_NS_MAX (5 * NS_PER_MS)
 #define COMMITS_NS   (10 * NS_PER_MS) /* for so long after a group commit, another is expected */
 
-/* An estimate of the value's size after RocksDB's compression. */
-static uint64_t packed_bytes(struct value_lane *self, const struct value_set *set, const struct value_part *part)
+/* An estimate of the size after RocksDB's compression. */
+static uint64_t estimate(struct value_lane *self, const uint8_t *data, size_t size)
 {
     uint8_t packed[ZSTD_COMPRESSBOUND(SAMPLE_BYTES)];
-    const size_t size = part->span.size, samples = MIN(1 + (size - 1) / VALUE_PIECE_BYTES, SAMPLES_MAX);
-    const size_t stride = size / samples;
+    const size_t samples = MIN(1 + (size - 1) / VALUE_PIECE_BYTES, SAMPLES_MAX);
+    const size_t stride = size / samples, length = MIN(size, SAMPLE_BYTES);
     size_t total = 0;
-    if (part->packed_size != 0)
-        return part->packed_size;
-    if (size < SAMPLE_BYTES)
+    if (size < VALUE_BUNDLE_BYTES_MIN)
         return size;
     if (self->compressor == NULL)
         self->compressor = ZSTD_createCCtx();
     for (size_t i = 0; i < samples && self->compressor != NULL; i++) {
-        const uint8_t *sample = set->body->data + part->at + i * stride + (stride - SAMPLE_BYTES) / 2;
-        size_t got = ZSTD_compressCCtx(self->compressor, packed, sizeof(packed), sample, SAMPLE_BYTES, SAMPLE_LEVEL);
-        total += ZSTD_isError(got) ? SAMPLE_BYTES : got;
+        const uint8_t *sample = data + i * stride + (stride - length) / 2;
+        size_t got = ZSTD_compressCCtx(self->compressor, packed, sizeof(packed), sample, length, SAMPLE_LEVEL);
+        total += ZSTD_isError(got) ? length : got;
     }
-    return total * stride / SAMPLE_BYTES;
+    return total * stride / length;
+}
+
+static uint64_t packed_bytes(struct value_lane *self, const struct value_set *set, const struct value_part *part)
+{
+    return part->packed_size != 0 ? part->packed_size : estimate(self, set->body->data + part->at, part->span.size);
+}
+
+/* Copies the start of the set's bundle, and returns the size of all of it. */
+static uint32_t gather_bundle(const struct value_set *set, uint8_t *out, uint32_t capacity)
+{
+    uint32_t size = 0;
+    for (const struct value_part *part = set->parts; part < set->parts + set->count; part++) {
+        if (!value_is_bundled(set, part))
+            continue;
+        if (size < capacity)
+            memcpy(out + size, set->body->data + part->at, MIN(part->span.size, capacity - size));
+        size += part->span.size;
+    }
+    return size;
+}
+
+/* The bundle as one value. Its values are sampled together, because they may only compress together. */
+static struct value_part measure_bundle(struct value_lane *self, const struct value_set *set)
+{
+    uint8_t sample[SAMPLE_BYTES];
+    const uint32_t size = gather_bundle(set, sample, sizeof(sample)), length = MIN(size, SAMPLE_BYTES);
+    return (struct value_part){
+        .span.size = size, .packed_size = size == 0 ? 0 : (uint32_t)(estimate(self, sample, length) * size / length)};
 }
 
 bool value_set_compresses(const struct value_set *self, uint32_t eighths)
 {
-    uint64_t packed = 0, bytes = 0;
+    struct value_lane *lane = &self->files->lanes[VALUE_LANE_CALLER];
+    const bool done = atomic_load(&self->done);
+    const struct value_part bundle = done ? (struct value_part){0} : measure_bundle(lane, self);
+    uint64_t packed = bundle.packed_size, bytes = bundle.span.size;
     for (const struct value_part *part = self->parts; part < self->parts + self->count; part++)
-        if (!atomic_load(&self->done) || part->span.place.file != 0) {
-            packed += packed_bytes(&self->files->lanes[VALUE_LANE_CALLER], self, part);
+        if (done ? part->span.place.file != 0 : !value_is_bundled(self, part)) {
+            packed += packed_bytes(lane, self, part);
             bytes += part->span.size;
         }
     return packed * 8 <= bytes * eighths;
@@ -146,10 +178,10 @@ static bool may_pace(struct value_lane *self, const struct value_set *set)
 
 /* A sync of the WAL waits for all that the disk has been given. While the WAL is busy, a staged value therefore goes in
  * small pieces, and leaves the disk alone for two thirds of the time. */
-static int write_part(struct value_lane *self, const struct value_set *set, const struct value_part *part)
+static int write_part(struct value_lane *self, const struct value_set *set, const struct value_part *part,
+                      const uint8_t *data)
 {
     const struct value_device *device = &self->files->options.device;
-    const uint8_t *data = set->body->data + part->at;
     const uint64_t offset = part->span.place.offset;
     if (self->direct.mapping != NULL)
         return value__direct_append(self, part->span.place.offset, data, part->span.size);
@@ -173,20 +205,53 @@ static int write_part(struct value_lane *self, const struct value_set *set, cons
     return device->write(device->context, self->handle, offset + done, data + done, part->span.size - done);
 }
 
-static void append(struct value_lane *self, const struct value_set *set, struct value_part *part)
+/* Under the mutex, so that no sweep sees the blocks before their users. */
+static void place_bundle(struct value_set *set, struct value_place place)
+{
+    for (struct value_part *part = set->parts; part < set->parts + set->count; part++)
+        if (value_is_bundled(set, part)) {
+            part->span.place = place;
+            place.offset += part->span.size;
+        }
+}
+
+/* `bundle`: the bytes of the set's bundle, for which `part` then stands; or NULL. */
+static void append(struct value_lane *self, struct value_set *set, struct value_part *part, const uint8_t *bundle)
 {
     struct value_files *files = self->files;
     const uint32_t padded = roundup(part->span.size, VALUE_BLOCK_BYTES);
     pthread_mutex_lock(&files->mutex);
     struct value_file *file = value__file(files, self->next.file);
     part->span.place = self->next;
+    if (bundle != NULL)
+        place_bundle(set, self->next);
     file->bytes += padded;
     file->allocated_bytes += padded;
     files->allocated_bytes += padded;
     pthread_mutex_unlock(&files->mutex);
     self->next.offset += padded;
     self->unsynced_bytes += padded;
-    (void)succeeded(self, "writing", write_part(self, set, part));
+    (void)succeeded(self, "writing", write_part(self, set, part, bundle != NULL ? bundle : set->body->data + part->at));
+}
+
+static void write_bundle(struct value_lane *self, struct value_set *set)
+{
+    struct value_part whole = measure_bundle(self, set);
+    const uint32_t size = whole.span.size;
+    if (size == 0 || (uint64_t)whole.packed_size * 8 <= (uint64_t)size * 7 || !belongs(self, set, &whole) ||
+        (self->handle < 0 && !begin_file(self)))
+        return;
+    uint8_t *bundle = memory__allocate(size);
+    if (bundle == NULL)
+        return;
+    (void)gather_bundle(set, bundle, size);
+    for (struct value_part *part = set->parts; part < set->parts + set->count; part++)
+        if (value_is_bundled(set, part)) {
+            part->crcs[0] = crc32c(set->body->data + part->at, part->span.size);
+            part->packed_size = part->span.size;
+        }
+    append(self, set, &whole, bundle);
+    free(bundle);
 }
 
 static bool is_unsynced(const struct value_lane *self, const struct value_part *part)
@@ -248,9 +313,11 @@ static void sync_lane(struct value_lane *self)
 static void write_set(struct value_lane *self, struct value_set *set)
 {
     struct value_queue durable = STAILQ_HEAD_INITIALIZER(durable), *queue = &durable;
-    for (struct value_part *part = set->parts; part < set->parts + set->count && !self->failed; part++) {
-        if (!value__share(set, part) && belongs(self, set, part) && (self->handle >= 0 || begin_file(self)))
-            append(self, set, part);
+    write_bundle(self, set);
+    for (struct value_part *part = set->parts; part < set->parts + set->count; part++) {
+        const bool wanted = !self->failed && part->span.place.file == 0 && !value_is_bundled(set, part);
+        if (wanted && !value__share(set, part) && belongs(self, set, part) && (self->handle >= 0 || begin_file(self)))
+            append(self, set, part, NULL);
         if (is_unsynced(self, part))
             queue = &self->unsynced;
     }
@@ -298,7 +365,7 @@ static void write_queued(struct value_lane *self)
 
 struct value_set *value_set_queue(struct value_files *files, struct buf *body, bool staged)
 {
-    if (body->size < files->options.bytes_min || atomic_load(&files->unsupported))
+    if (body->size < value_files_bytes_min(files) || atomic_load(&files->unsupported))
         return NULL;
     struct value_lane *lane = &files->lanes[body->size > LONG_BYTES ? VALUE_LANE_LONG : VALUE_LANE_SHORT];
     struct value_set *found = value_set_find(files, body);

@@ -17,6 +17,7 @@ import time
 import background
 import costs
 import edge
+import footage
 import machine
 import pipeline
 import rates
@@ -30,7 +31,7 @@ from servers import ROOT
 from table import HEADER, MANUAL_HEADER, Line, Options, Row
 
 MAIN_ROWS: dict[str, Row] = {**pipeline.ROWS, **rates.ROWS, **tail.ROWS, **storage.ROWS, **background.ROWS, **machine.ROWS}
-ROWS: dict[str, Row] = {**MAIN_ROWS, **rates.ACKNOWLEDGED_ROWS, **costs.ROWS, **edge.ROWS, **scrubbing.ROWS, **refill.ROWS}
+ROWS: dict[str, Row] = {**MAIN_ROWS, **rates.ACKNOWLEDGED_ROWS, **costs.ROWS, **edge.ROWS, **scrubbing.ROWS, **refill.ROWS, **footage.ROWS}
 ROWS |= {"keys": costs.new_keys, "random-keys": functools.partial(costs.new_keys, scatter=True)}
 
 

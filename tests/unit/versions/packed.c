@@ -99,11 +99,23 @@ static struct version add_put(struct wire_command *command, struct slice key, ui
     return made;
 }
 
+static void add_run(struct wire_command *command)
+{
+    struct wire_run *run = (void *)(command + 1);
+    *run = (struct wire_run){.size = (uint32_t)(sizeof(*run) + wire_pad(packed.outbox)),
+                             .outbox_size = packed.outbox,
+                             .flags = WIRE_RUN_COMMITS,
+                             .feed = command->client};
+    fill_value((uint8_t *)(run + 1), packed.outbox);
+    command->version = RUN_COMMAND_VERSION;
+    command->size += run->size;
+}
+
 void packed_put(uint64_t key, uint32_t count, uint32_t size)
 {
     CHECK(packed.last + 1 < ENTRIES_MAX);
     struct logged *logged = &packed.log[++packed.last];
-    struct buf *body = buf_create((uint32_t)sizeof(struct wire_command) + count * (size + 72));
+    struct buf *body = buf_create((uint32_t)sizeof(struct trim_head) + packed.outbox + 8 + count * (size + 72));
     struct wire_command *command = memset(body->data, 0, body->size);
     packed.time += 1 + packed_below(1000000);
     *command = (struct wire_command){.version = 1,
@@ -113,6 +125,8 @@ void packed_put(uint64_t key, uint32_t count, uint32_t size)
                                      .client = (1 + packed_below(2)) * UINT64_C(0x9e3779b97f4a7c15),
                                      .sequence = packed.last,
                                      .watermark = packed.last - packed_below(2)};
+    if (packed.outbox > 0)
+        add_run(command);
     *logged = (struct logged){.made = calloc(count + 1, sizeof(struct version)), .count = count};
     for (uint32_t i = 0; i < count; i++)
         logged->made[i] = add_put(command, packed_key_of(key + i), size);
@@ -140,6 +154,28 @@ void packed_catch_up(void)
     }
 }
 
+/* False: trimming would not change the entry. */
+static bool deliver_trimmed(const struct logged *logged, uint32_t skipped)
+{
+    bool kept[KEYS];
+    struct version made[KEYS];
+    struct entry entry;
+    struct wire_operation_view view;
+    for (uint32_t i = 0; i < logged->count; i++)
+        kept[i] = i >= skipped;
+    if (skipped == logged->count || trim_entry(&logged->entry, kept, &entry) != SLUICE_OK)
+        return false;
+    for (size_t offset = 0, i = 0; wire_operation_next((const void *)entry.body->data, &offset, &view); i++) {
+        made[i] = logged->made[i];
+        made[i].key = view.key;
+        made[i].content_type = view.content_type;
+        made[i].value = view.value;
+    }
+    CHECK(versions_ingest_entry(packed.stored.versions, &entry, made + skipped, logged->count - skipped) == SLUICE_OK);
+    buf_unref(entry.body);
+    return true;
+}
+
 void packed_deliver_in_part(void)
 {
     uint64_t position = 0;
@@ -148,6 +184,8 @@ void packed_deliver_in_part(void)
          revision += packed_below(8) == 0 ? 1 + packed_below(9) : 1) {
         const struct logged *logged = &packed.log[revision];
         const uint32_t skipped = packed_below(4) == 0 ? (uint32_t)packed_below(logged->count + 1) : 0;
+        if (packed.format >= COLD_FORMAT_TRIMMED && packed_below(2) == 0 && deliver_trimmed(logged, skipped))
+            continue;
         CHECK(versions_ingest_entry(packed.stored.versions, &logged->entry, logged->made + skipped,
                                     logged->count - skipped) == SLUICE_OK);
     }
@@ -262,6 +300,29 @@ void packed_compare_reads(uint32_t count)
     }
 }
 
+bool packed_is_kept(const struct version *made)
+{
+    struct version version;
+    if (versions_here(packed.memory.versions, (struct slice){made->key, made->key_size}, made->version, 0, &version) !=
+        SLUICE_OK)
+        return false;
+    version_release(&version);
+    return true;
+}
+
+static void check_trimmed(const struct entry *got, const struct logged *logged)
+{
+    const struct wire_command *command = trim_command_of(got);
+    struct wire_operation_view view;
+    CHECK(packed.format >= COLD_FORMAT_TRIMMED && got->index <= versions_gaps(packed.stored.versions));
+    CHECK(command != NULL && command->operation_count == logged->count && command->sequence == got->index);
+    CHECK(got->time == logged->entry.time && got->ballot == logged->entry.ballot);
+    for (size_t offset = 0, i = 0; wire_operation_next(command, &offset, &view); i++)
+        CHECK(trim_is_filler(&view)
+                  ? !packed_is_kept(&logged->made[i])
+                  : memcmp(view.operation, logged->made[i].key - sizeof(*view.operation), view.operation->size) == 0);
+}
+
 enum sluice_status packed_read_entry(uint64_t revision)
 {
     struct entry got;
@@ -272,21 +333,20 @@ enum sluice_status packed_read_entry(uint64_t revision)
         return status;
     entry_header_write(wanted, &headers[0]);
     entry_header_write(&got, &headers[1]);
-    CHECK(memcmp(&headers[0], &headers[1], sizeof(*headers)) == 0);
-    CHECK(memcmp(got.body->data, wanted->body->data, got.body->size) == 0);
+    if (trim_is_trimmed(&got))
+        check_trimmed(&got, &packed.log[revision]);
+    else
+        CHECK(memcmp(&headers[0], &headers[1], sizeof(*headers)) == 0 &&
+              memcmp(got.body->data, wanted->body->data, got.body->size) == 0);
     buf_unref(got.body);
     return status;
 }
 
 static bool has_a_version(const struct logged *logged)
 {
-    struct version version;
     for (const struct version *made = logged->made; made < logged->made + logged->count; made++)
-        if (versions_here(packed.memory.versions, (struct slice){made->key, made->key_size}, made->version, 0,
-                          &version) == SLUICE_OK) {
-            version_release(&version);
+        if (packed_is_kept(made))
             return true;
-        }
     return false;
 }
 

@@ -33,7 +33,8 @@ extern struct packed {
         uint32_t count;
     } log[ENTRIES_MAX]; /* by revision */
     uint64_t last, time;
-    bool disorder; /* some event times go back */
+    bool disorder;   /* some event times go back */
+    uint32_t outbox; /* not 0: entries are commits of runs with so many further bytes */
     char keys[KEYS][16];
     struct floor_mark floors[KEYS];
     struct versions_retention retention;
@@ -68,11 +69,13 @@ void packed_tidy(void);
 void packed_crash(void);
 uint64_t packed_answer(struct versions *versions, enum question question, struct random random);
 void packed_compare_reads(uint32_t count);
-/* An entry that can be read must be the logged one, byte for byte. */
+/* An entry that can be read must be the logged one, byte for byte, but for what trimming may remove. */
 enum sluice_status packed_read_entry(uint64_t revision);
 /* Exactly the entries that still have a version are left. */
 void packed_compare_entries(void);
 struct census packed_take_census(struct slice sought);
+/* Does the reference still have this version? */
+bool packed_is_kept(const struct version *made);
 void packed_write_burst(void);
 void packed_work(uint32_t rounds);
 void packed_put_row(uint32_t count, uint32_t size);

@@ -280,12 +280,32 @@ uint64_t stack_collect(struct stack *self)
     return value_disk_figures(self->value_disk).allocated_bytes;
 }
 
+/* Only an operation that a later entry has overwritten may be missing. */
+static bool equal_if_trimmed(const struct stack *self, const struct entry *got)
+{
+    const struct stack_group *group = &self->groups[got->group];
+    const struct entry whole = stack_entry(self, got->group, got->index);
+    struct wire_operation_view view;
+    struct entry wanted;
+    bool kept[STACK_KEYS];
+    uint32_t overwritten = 0;
+    for (uint64_t later = got->index + 1; later <= MIN(group->swept, group->last); later++)
+        overwritten = MAX(overwritten, command_at(group, later)->operation_count);
+    for (size_t offset = 0, i = 0; wire_operation_next(trim_command_of(got), &offset, &view); i++)
+        kept[i] = i >= overwritten || !trim_is_filler(&view);
+    cr_assert_eq(trim_entry(&whole, kept, &wanted), SLUICE_OK);
+    const bool same = equal(got->body, wanted.body);
+    buf_unref(wanted.body);
+    return same;
+}
+
 enum sluice_status stack_read(struct stack *self, uint32_t group, uint64_t revision)
 {
     struct entry entry;
     const enum sluice_status status = cold_entry(&self->store->cold, group, revision, &entry);
     if (status == SLUICE_OK) {
-        cr_assert(equal(entry.body, self->groups[group].log[revision]));
+        cr_assert(trim_is_trimmed(&entry) ? equal_if_trimmed(self, &entry)
+                                          : equal(entry.body, self->groups[group].log[revision]));
         buf_unref(entry.body);
     }
     return status;

@@ -831,7 +831,7 @@ static uint64_t bytes_in(const char *path)
     while ((entry = readdir(directory)) != NULL) {
         struct stat found;
         if (fstatat(dirfd(directory), entry->d_name, &found, 0) == 0 && S_ISREG(found.st_mode))
-            bytes += (uint64_t)found.st_size;
+            bytes += (uint64_t)found.st_blocks * 512;
     }
     closedir(directory);
     return bytes;

@@ -4,9 +4,10 @@
 #include <sys/param.h>
 
 #include "core/base/crc.h"
+#include "core/versions/versions__.h"
 #include "stack.h"
 
-#define LEVEL       5u
+#define LEVEL       6u
 #define FRAME       UINT64_C(100000)
 #define FRAME_SPACE roundup(FRAME, VALUE_BLOCK_BYTES)
 #define LONG        (2 * COLD_LONG_BYTES + 999u)
@@ -283,8 +284,8 @@ static void append_any(uint32_t group, uint32_t step)
     const uint32_t count = below(3) == 0 ? 1 + below(STACK_KEYS) : 1;
     for (uint32_t i = 0; i < count; i++) {
         const uint32_t which = step / 16 + below(4);
-        const size_t sizes[] = {VALUE_BYTES_MIN, 50, 40001, 36000, VALUE_PIECE_BYTES + 1};
-        values[i] = (struct slice){below(12) == 0 ? zeros : noise + which, sizes[which % 5]};
+        const size_t sizes[] = {VALUE_BYTES_MIN, 50, 40001, 11001, 6000, 17000, VALUE_PIECE_BYTES + 1};
+        values[i] = (struct slice){below(12) == 0 ? zeros : noise + which, sizes[which % 7]};
     }
     stack_append(&stack, group, stack_command(values, count, below(3) != 0));
 }
@@ -296,6 +297,8 @@ static void take_step(uint32_t step)
         append_any(group, step);
     else if (what < 60)
         (void)stack_persist(&stack);
+    else if (what < 64)
+        cr_assert_eq(store__tidy(stack.groups[group].versions->stored), SLUICE_OK);
     else if (what < 75)
         stack_apply(&stack, group);
     else if (what < 81)
@@ -318,12 +321,12 @@ Test(written_once, failures_and_power_cuts_lose_no_acknowledged_entry_and_leak_n
 {
     const uint64_t seed = random_next(&stack.random);
     stack_close(&stack);
-    stack_open(&stack, seed, LEVEL - 1);
+    stack_open(&stack, seed, LEVEL - 2);
     for (uint32_t step = 0; step < 1500 / FEWER_WITH_TSAN; step++) {
         take_step(step);
         if (!stack.log_disk.powerless)
             continue;
-        stack.level = step < 100 ? LEVEL - 1 : LEVEL;
+        stack.level = MIN(LEVEL - 2 + step / 100, LEVEL);
         stack_crash(&stack);
         stack_verify(&stack);
     }

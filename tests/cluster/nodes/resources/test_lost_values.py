@@ -17,9 +17,9 @@ def noise(seed, size):
 
 
 # One value for each way of storing it.
-LOST = {"cam/blob": noise(1, 5000), "cam/chunks": noise(2, 5000) + bytes(2 << 20), "cam/file": noise(3, 100_000),
+LOST = {"cam/blob": noise(1, 5000) + bytes(20_000), "cam/chunks": noise(2, 5000) + bytes(2 << 20), "cam/file": noise(3, 100_000),
         "cam/patched": noise(4, 9000), "cam/batch": noise(5, 5000)}
-KEPT = {f"{key}-next": noise(key, 5000) for key in LOST}
+KEPT = {f"{key}-next": noise(key, 5000) + bytes(20_000) for key in LOST}
 
 
 def set_pool(cluster, name, **policy):
@@ -46,7 +46,7 @@ def write_beside_junk(cluster):
     set_pool(cluster, "junk")
     write(cluster)
     for number in range(80):
-        assert cluster.http().put(f"junk/{number}", noise(100 + number, 30_000)).status == 201
+        assert cluster.http().put(f"junk/{number}", noise(100 + number, 30_000) + bytes(30_000)).status == 201
 
 
 def flip(cluster, node):

@@ -1,0 +1,49 @@
+#include "core/versions/trim/log.h"
+
+#include <sys/param.h>
+
+#include "core/versions/cold/store__.h"
+#include "core/versions/versions__.h"
+
+uint64_t trim_compact_upto(const struct versions *versions)
+{
+    const uint64_t upto = versions->stored == NULL ? 0 : atomic_load(&versions->stored->trim.compact_upto);
+    return MIN(upto, versions->applied);
+}
+
+void trim_ask_compaction(struct store_group *group, uint64_t upto)
+{
+    struct store *store = group->store;
+    pthread_mutex_lock(&store->mutex);
+    const bool rises = upto > atomic_load(&group->trim.compact_upto);
+    if (rises) {
+        atomic_store(&group->trim.compact_upto, upto);
+        group->news = true;
+    }
+    pthread_mutex_unlock(&store->mutex);
+    if (rises)
+        store__ring_news(store);
+}
+
+bool trim_may_differ(const struct versions *versions, const struct entry *copy)
+{
+    const struct wire_command *command = trim_command_of(copy);
+    return command != NULL && (command->operation_count > 1 || wire_run_of(command) != NULL) &&
+           (copy->index <= versions->gaps || trim_is_trimmed(copy));
+}
+
+enum sluice_status trim_admit_repair(struct versions *versions, const struct entry *copy)
+{
+    bool kept[WIRE_OPERATIONS_MAX];
+    if (!trim_is_trimmed(copy) || trim_command_of(copy) == NULL)
+        return SLUICE_OK;
+    if (copy->index > versions->gaps || !cold__trims(versions->cold)) {
+        trim_ask_compaction(versions->stored, copy->index);
+        return SLUICE_BUSY;
+    }
+    /* A snapshot's sender is the leader, whose reads follow all committed rules. Its sweep waits for the snapshot. */
+    if (versions->keeps_tombstones)
+        return SLUICE_OK;
+    const enum sluice_status status = trim_find_kept(store__cold(versions->stored), copy, kept);
+    return status == SLUICE_CONFLICT ? SLUICE_BUSY : status;
+}
