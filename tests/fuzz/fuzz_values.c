@@ -28,6 +28,8 @@ static void try_layout(struct value_files *files, struct slice encoded, uint32_t
     const enum sluice_status status = value_layout_read(&layout, files, from, layout.body_size - from, part);
     ASSERT(status == SLUICE_OK || status == SLUICE_CORRUPT);
     (void)value_layout_reserve(&layout, files);
+    value_layout_skip(&layout, from);
+    ASSERT(value_layout_read(&layout, files, from, layout.body_size - from, part) == status);
     free(part);
     free(again);
     value_set_release(set);

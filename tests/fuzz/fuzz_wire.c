@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/trim/body.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/outbox.h"
 #include "protocol/wire.h"
@@ -57,12 +58,45 @@ static void read_run(const struct wire_run *run)
     read_outbox(wire_run_outbox(run), run->outbox_size);
 }
 
+static enum sluice_status read_body(void *arg, uint64_t from, uint32_t size, void *out)
+{
+    const struct buf *body = arg;
+    if (from + size > body->size)
+        return SLUICE_CORRUPT;
+    memcpy(out, body->data + from, size);
+    return SLUICE_OK;
+}
+
+/* An operation is found again after all others have been trimmed. */
+static void trim_command(const void *data, uint32_t size)
+{
+    struct entry entry = {.kind = ENTRY_COMMAND, .body = buf_dup(data, size)}, trimmed = {0};
+    const struct wire_command *command = trim_command_of(&entry);
+    bool kept[WIRE_OPERATIONS_MAX] = {false};
+    struct wire_operation_view view = {0};
+    uint32_t at = UINT32_MAX;
+    sink = trim_locate(read_body, entry.body, size % 3, (struct slice){"k", 1}, &at);
+    const uint32_t last = command == NULL ? 0 : command->operation_count - 1u;
+    kept[last] = true;
+    if (command != NULL && trim_entry(&entry, kept, &trimmed) == SLUICE_OK) {
+        for (size_t offset = 0; wire_operation_next(command, &offset, &view);)
+            continue;
+        ASSERT(trim_locate(read_body, trimmed.body, last, (struct slice){view.key, view.operation->key_size}, &at) ==
+               SLUICE_OK);
+        ASSERT(memcmp(trimmed.body->data + at - sizeof(*view.operation), view.operation, view.operation->size) == 0);
+    }
+    buf_unref(trimmed.body);
+    buf_unref(entry.body);
+}
+
 static void read_command(const void *data, size_t size)
 {
     const struct wire_command *command = NULL;
     const char *why = NULL;
     struct wire_operation_view view;
     size_t offset = 0, count = 0;
+    if (size > 0)
+        trim_command(data, (uint32_t)size);
     if (wire_command_read(data, size, &command, &why) != SLUICE_OK) {
         ASSERT(why != NULL);
         return;

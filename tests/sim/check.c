@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/replication/replication__.h"
+#include "core/versions/trim/body.h"
 #include "tests/check/check.h"
 #include "tests/sim/bulk.h"
 #include "tests/sim/delivered.h"
@@ -20,7 +21,8 @@ static void check_entry(struct sim_node *node, uint32_t group, struct versions *
     sim_frames_check(node, entry);
     if (entry->index <= log->count) {
         const struct sim_chosen *known = &log->entries[entry->index - 1];
-        if (known->time != chosen.time || known->crc != chosen.crc || known->kind != chosen.kind)
+        const bool trimmed = trim_is_trimmed(entry) && entry->index <= versions_gaps(versions); /* from a snapshot */
+        if (known->time != chosen.time || (known->crc != chosen.crc && !trimmed) || known->kind != chosen.kind)
             sim_fail("agreement: node %u applied another entry at revision %llu of group %u", node->id,
                      (unsigned long long)entry->index, group);
         return;

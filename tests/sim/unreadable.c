@@ -1,6 +1,7 @@
 /* Reads that fail at run time: an entry that the store held
  * whole is damaged when somebody comes to read it, on one replica. Linked in front of core/versions' reads; what the
  * simulator itself looks at is read past it. */
+#include "core/versions/trim/body.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/slow_reads.h"
 
@@ -182,7 +183,7 @@ enum sluice_status __wrap_versions_repair(struct versions *self, const struct en
     if (status == SLUICE_GONE && sim.retains)
         return SLUICE_OK; /* retention removed it while the copy was on its way */
     if (status != SLUICE_OK || whole.time != entry->time || whole.kind != entry->kind ||
-        whole.body_crc != entry->body_crc)
+        (whole.body_crc != entry->body_crc && !trim_is_trimmed(&whole) && !trim_is_trimmed(entry)))
         sim_fail("a peer gave another entry for revision %llu of group %u", (unsigned long long)entry->index,
                  entry->group);
     buf_unref(whole.body);

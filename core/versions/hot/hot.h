@@ -99,6 +99,7 @@ struct hot_slot {
     uint32_t body_size; /* so that adding up sizes touches no body */
     uint16_t kind;
     uint16_t made_count;
+    uint32_t dead_bytes; /* of the values in the body whose versions have gone */
     union {
         struct hot_object *one;
         struct hot_object **many; /* made_count > 1: heap */
@@ -262,6 +263,10 @@ void hot__ring_pop(struct hot *self); /* the oldest; its contents are gone alrea
 void hot__slot_clear(struct hot *self, struct hot_slot *slot, bool in_window);
 /* The version that the entry made of this object has gone. */
 void hot__slot_forget(struct hot *self, uint64_t revision, const struct hot_object *object);
+/* hot_ingest.c: the version that the entry made of the object; NULL: it has gone. */
+struct hot_version *hot__made_at(const struct hot_object *object, uint64_t revision, uint64_t *number);
+/* hot_trim.c: frees the entry's dead bytes if that pays. The log is compacted beyond it. */
+void hot__slot_trim(struct hot *self, struct hot_slot *slot, uint64_t revision);
 /* hot_retain.c: room for so many more; then all that the object has goes there, since what comes does not follow it. */
 enum sluice_status hot__aside_reserve(struct hot *self, struct hot_object *object, uint32_t extra) SLUICE_MUST_CHECK;
 void hot__set_all_aside(struct hot_object *object);

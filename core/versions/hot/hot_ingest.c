@@ -6,7 +6,8 @@
 #include "core/versions/hot/hot.h"
 #include "core/versions/memory.h"
 
-#define APPEND_DEQUE_MAX 4096u
+#define APPEND_DEQUE_MAX  4096u
+#define TRIMMED_BYTES_MIN 1536u /* a shorter body is not worth the cache miss of a look for its outbox */
 
 enum sluice_status hot_skip(struct hot *self, uint64_t until)
 {
@@ -24,12 +25,14 @@ enum sluice_status hot_skip(struct hot *self, uint64_t until)
     return SLUICE_OK;
 }
 
-static void drop_idle(struct hot *self, struct hot_slot *slot, bool in_window)
+static void drop_idle(struct hot *self, struct hot_slot *slot, uint64_t revision)
 {
+    if (slot->made_count > 0 && slot->body_size >= TRIMMED_BYTES_MIN)
+        hot__slot_trim(self, slot, revision);
     if (slot->made_count > 0 || slot->kind == HOT_GAP)
         return;
     self->bytes -= slot->body == NULL ? 0 : slot->body->size;
-    hot__slot_clear(self, slot, in_window);
+    hot__slot_clear(self, slot, revision >= self->first);
 }
 
 uint64_t hot_compact(struct hot *self, uint64_t from, uint64_t upto)
@@ -39,12 +42,12 @@ uint64_t hot_compact(struct hot *self, uint64_t from, uint64_t upto)
         upto = self->last;
     struct hot_kept *kept = hot_kept_from(self, from);
     for (; kept != NULL && kept < self->kept + self->kept_count && kept->revision <= upto; kept++) {
-        drop_idle(self, &kept->slot, false);
+        drop_idle(self, &kept->slot, kept->revision);
         if (--left == 0)
             return kept->revision;
     }
     for (uint64_t revision = from > self->first ? from : self->first; revision <= upto; revision++) {
-        drop_idle(self, hot_slot(self, revision), true);
+        drop_idle(self, hot_slot(self, revision), revision);
         if (--left == 0)
             upto = revision;
     }
@@ -66,13 +69,12 @@ enum sluice_status hot_append(struct hot *self, const struct entry *entry, const
     return status != SLUICE_OK ? status : hot_apply(self, entry, made, made_count);
 }
 
-/* The version that the entry at `revision` made of the object, if it is still there. */
-static bool version_of(const struct hot_object *object, uint64_t revision, struct version *out)
+struct hot_version *hot__made_at(const struct hot_object *object, uint64_t revision, uint64_t *number)
 {
     for (uint32_t i = 0; i < object->aside_count; i++)
         if (object->aside[i].version.revision == revision) {
-            hot_view_of(object, &object->aside[i].version, object->aside[i].number, true, out);
-            return true;
+            *number = object->aside[i].number;
+            return &object->aside[i].version;
         }
     uint32_t low = 0, high = object->count;
     while (low < high) {
@@ -83,9 +85,18 @@ static bool version_of(const struct hot_object *object, uint64_t revision, struc
             high = middle;
     }
     if (low == object->count || object->versions[object->start + low].revision != revision)
-        return false;
-    hot_view(object, object->first + low, true, out);
-    return true;
+        return NULL;
+    *number = object->first + low;
+    return &object->versions[object->start + low];
+}
+
+static bool version_of(const struct hot_object *object, uint64_t revision, struct version *out)
+{
+    uint64_t number = 0;
+    const struct hot_version *version = hot__made_at(object, revision, &number);
+    if (version != NULL)
+        hot_view_of(object, version, number, true, out);
+    return version != NULL;
 }
 
 /* The versions that an entry made, as they were given: those that are left. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/delta.h"
 #include "core/versions/hot/hot.h"
 #include "core/versions/memory.h"
 
@@ -119,8 +120,14 @@ void hot__slot_forget(struct hot *self, uint64_t revision, const struct hot_obje
                 slot->made.many[i] = NULL;
             left += slot->made.many[i] != NULL;
         }
-        if (left > 0)
+        if (left > 0) {
+            uint64_t number = 0;
+            const struct hot_version *gone = hot__made_at(object, revision, &number);
+            ASSERT(gone != NULL);
+            slot->dead_bytes += delta_held(gone->flags, gone->body->data + gone->value_offset, gone->value_size);
+            hot__slot_trim(self, slot, revision);
             return;
+        }
         free(slot->made.many);
     }
     hot__slot_clear(self, slot, in_window);

@@ -261,3 +261,24 @@ Test(trim, a_repair_takes_either_form_but_none_that_lacks_what_the_replica_needs
     buf_unref(trimmed.body);
     packed_end();
 }
+
+Test(trim, a_volatile_shard_frees_outboxes_and_expired_values_too)
+{
+    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    put_run(0, 1, 6, 100 * KIB);
+    packed_put(1, 4, 10 * KIB);
+    packed_put(1, 3, 5);
+    const uint64_t before = versions_hot_bytes(packed.memory.versions);
+    keep_newest();
+    cr_assert_leq(versions_hot_bytes(packed.memory.versions), before - 120ull * KIB);
+    for (uint64_t revision = 1; revision <= 2; revision++) {
+        const struct version *made = &packed.log[revision].made[packed.log[revision].count - 1];
+        struct version got;
+        cr_assert_eq(versions_latest(packed.memory.versions, (struct slice){made->key, made->key_size}, true, &got),
+                     SLUICE_OK);
+        cr_assert_leq(got.owner->size, 3 * made->value_size + KIB);
+        cr_assert_arr_eq(got.value, made->value, made->value_size);
+        version_release(&got);
+    }
+    packed_end();
+}
