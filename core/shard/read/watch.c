@@ -16,6 +16,7 @@
 #include "core/versions/floors.h"
 #include "core/versions/scopes.h"
 #include "core/versions/step.h"
+#include "core/versions/trim/body.h"
 #include "protocol/stored_type.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
@@ -182,6 +183,8 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
             reader->next_operation = number;
             return false;
         }
+        if (reader->is_feed && entry->index <= reader->behind_upto && trim_is_filler(&view))
+            missed__uncounted(reader, entry->index, entry->index);
         if (!watch__wants(reader, key.data, key.size))
             continue;
         /* The entry says what was asked for; what became of it stands in the versions: nothing, where a condition

@@ -29,7 +29,7 @@ static struct host__pending *pending_slot(struct replica *self, uint64_t index)
 enum sluice_status replica__entry(struct replica *self, uint64_t index, struct entry *out)
 {
     if (index <= versions_applied(self->versions, NULL))
-        return versions_entry(self->versions, index, out);
+        return trim_untrimmed_entry(self->versions, index, out);
     const struct entry *held = slot(self, index);
     if (held->index != index)
         return SLUICE_NOT_FOUND;

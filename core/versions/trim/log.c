@@ -11,6 +11,15 @@ uint64_t trim_compact_upto(const struct versions *versions)
     return MIN(upto, versions->applied);
 }
 
+enum sluice_status trim_untrimmed_entry(struct versions *versions, uint64_t revision, struct entry *out)
+{
+    const enum sluice_status status = versions_entry(versions, revision, out);
+    if (status != SLUICE_OK || revision > versions->gaps || !trim_is_trimmed(out))
+        return status;
+    buf_unref(out->body);
+    return SLUICE_GONE;
+}
+
 void trim_ask_compaction(struct store_group *group, uint64_t upto)
 {
     struct store *store = group->store;

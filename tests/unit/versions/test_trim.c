@@ -206,6 +206,7 @@ Test(trim, outboxes_stay_until_the_log_is_compacted_as_the_store_asks)
     cr_assert_eq(versions_compact(packed.stored.versions, upto), SLUICE_OK);
     packed_tidy();
     cr_assert(stored_size(upto) < KIB && stored_size(upto + 1) > KIB * KIB);
+    cr_assert_eq(trim_untrimmed_entry(packed.stored.versions, upto, &(struct entry){0}), SLUICE_GONE);
     packed_end();
 }
 
