@@ -58,6 +58,9 @@ static size_t decode(const uint8_t *at, size_t left, uint32_t *code)
 static const char *value_error(const char *value, size_t size)
 {
     for (size_t at = 0, length; at < size; at += length) {
+        length = 1;
+        if (value[at] >= ' ' && value[at] <= '~')
+            continue;
         uint32_t code = 0;
         length = decode((const uint8_t *)value + at, size - at, &code);
         if (length == 0)

@@ -95,9 +95,11 @@ struct bulk {
     struct bulk_key *keys;
     size_t key_count, visited;
     bool (*visit)(struct bulk_key *key);
-    uint64_t largest_current; /* value, in bytes */
-    struct bytes labels;      /* of the batch */
-    size_t compared;          /* sorted records that have been given to a reader */
+    uint64_t largest_current;  /* value, in bytes */
+    struct sluice_labels mark; /* of the last backdated record */
+    uint64_t mark_until;       /* its value; UINT64_MAX: the record has other labels too */
+    struct bytes labels;       /* of the batch */
+    size_t compared;           /* sorted records that have been given to a reader */
     struct bulk_reader readers[BULK_READERS];
     struct sluice_operation batch[BULK_BATCH_MAX];
     enum sluice_status status;

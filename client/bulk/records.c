@@ -9,19 +9,9 @@
 static const char too_many_ties[] =
     "a bulk write gives a key at most 1024 versions with the same event time; use more precise times, or more keys";
 
-static int compare_keys(const struct sluice_operation *a, const struct sluice_operation *b)
-{
-    if (a->key_size != b->key_size)
-        return a->key_size < b->key_size ? -1 : 1;
-    return memcmp(a->key, b->key, a->key_size);
-}
-
 static int compare_records(const void *left, const void *right)
 {
     const struct bulk_record *a = *(struct bulk_record *const *)left, *b = *(struct bulk_record *const *)right;
-    const int order = compare_keys(a->put, b->put);
-    if (order != 0)
-        return order;
     if (a->time != b->time)
         return a->time > b->time ? -1 : 1;
     return (a > b) - (a < b);
@@ -142,33 +132,77 @@ static bool find_lane(struct bulk *self, struct bulk_record *record)
     return true;
 }
 
-static bool begins_key(const struct bulk *self, size_t index)
+/* FNV-1a. The seed keeps a writer from choosing keys that collide. */
+static size_t hash_key(uint64_t seed, struct slice key)
 {
-    return index == 0 || compare_keys(self->sorted[index - 1]->put, self->sorted[index]->put) != 0;
+    for (size_t i = 0; i < key.size; i++)
+        seed = (seed ^ ((const uint8_t *)key.data)[i]) * UINT64_C(0x100000001b3);
+    return (size_t)((seed * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+}
+
+static struct slice key_of(const struct bulk_record *record)
+{
+    return (struct slice){record->put->key, record->put->key_size};
+}
+
+/* Links each record to the next one of its key, and counts the keys. */
+static bool link_records(struct bulk *self, size_t *keys)
+{
+    const size_t count = self->request.record_count;
+    size_t size = 2;
+    while (size < 2 * count)
+        size *= 2;
+    uint32_t *table = calloc(size, sizeof(*table)); /* 1 + the index of a key's last record so far */
+    if (table == NULL)
+        return false;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct slice key = key_of(&self->records[i]);
+        size_t at = hash_key(self->task.client->id, key) & (size - 1);
+        while (table[at] != 0 && !same_bytes(key, key_of(&self->records[table[at] - 1])))
+            at = (at + 1) & (size - 1);
+        if (table[at] != 0)
+            self->records[table[at] - 1].later = &self->records[i];
+        *keys += table[at] == 0;
+        table[at] = i + 1;
+    }
+    free(table);
+    return true;
+}
+
+/* Rising times, which most keys have, need only be reversed. */
+static void sort_key(struct bulk *self, struct bulk_key *key)
+{
+    struct bulk_record **sorted = self->sorted + key->first;
+    size_t count = 0;
+    bool rises = true;
+    for (struct bulk_record *record = key->records; record != NULL; record = record->later) {
+        record->key = key;
+        sorted[count++] = record;
+        rises &= record->later == NULL || record->later->time > record->time;
+    }
+    key->end = key->first + count;
+    if (!rises)
+        qsort((void *)sorted, count, sizeof(struct bulk_record *), compare_records);
+    for (struct bulk_record *record = key->records; rises && record != NULL; record = record->later)
+        sorted[--count] = record;
 }
 
 static bool assign_keys(struct bulk *self)
 {
-    const size_t count = self->request.record_count;
-    size_t keys = 0;
-    for (size_t i = 0; i < count; i++)
-        keys += begins_key(self, i);
-    self->keys = calloc(keys + 1, sizeof(*self->keys));
+    size_t keys = 0, sorted = 0;
+    self->keys = link_records(self, &keys) ? calloc(keys + 1, sizeof(*self->keys)) : NULL;
     self->lanes = calloc(self->task.client->map->shard_count + 1, sizeof(*self->lanes));
     if (self->keys == NULL || self->lanes == NULL)
         return bulk__fail(self, self->records, SLUICE_MEMORY, "no memory for the records");
-    for (size_t i = 0; i < count; i++) {
-        if (begins_key(self, i))
-            self->keys[self->key_count++] = (struct bulk_key){.bulk = self, .first = i};
-        struct bulk_key *key = self->sorted[i]->key = &self->keys[self->key_count - 1];
-        key->end = i + 1;
-        if (key->first == i && !find_lane(self, self->sorted[i]))
+    for (struct bulk_record *record = self->records; self->key_count < keys; record++) {
+        if (record->key != NULL)
+            continue;
+        struct bulk_key *key = &self->keys[self->key_count++];
+        *key = (struct bulk_key){.bulk = self, .records = record, .first = sorted};
+        sort_key(self, key);
+        sorted = key->end;
+        if (!find_lane(self, record))
             return false;
-    }
-    for (size_t i = count; i-- > 0;) {
-        struct bulk_record *record = &self->records[i];
-        record->later = record->key->records;
-        record->key->records = record;
     }
     return true;
 }
@@ -184,13 +218,12 @@ void bulk__group(struct bulk *self)
 {
     const size_t count = self->request.record_count;
     for (size_t i = 0; i < count; i++) {
-        struct bulk_record *record = self->sorted[i] = &self->records[i];
+        struct bulk_record *record = &self->records[i];
         record->time = record->put->has_object_time ? record->put->object_time_ns : 0;
         record->guarded =
             record->time != 0 && self->task.client->map->level >= BACKDATED_LEVEL && !is_video_frame(record->put);
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
     }
-    qsort((void *)self->sorted, count, sizeof(struct bulk_record *), compare_records);
     if (!assign_keys(self))
         return;
     for (size_t first = 0; first < count && drop_duplicates(self, first);)

@@ -51,17 +51,20 @@ static bool joins_batch(const struct bulk *self, const struct bulk_record *first
 static bool mark_backdated(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
 {
     struct bulk_key *key = record->key;
-    struct sluice_labels labels;
-    const char *why = bulk__mark((struct slice){put->labels, put->labels_size}, BACKDATED_LABEL,
-                                 record->time < key->plan.oldest_time ? key->plan.until : 0, &labels);
+    const uint64_t until = record->time < key->plan.oldest_time ? key->plan.until : 0;
+    const bool is_ready = put->labels_size == 0 && self->mark.size > 0 && self->mark_until == until;
+    const char *why =
+        is_ready ? NULL
+                 : bulk__mark((struct slice){put->labels, put->labels_size}, BACKDATED_LABEL, until, &self->mark);
+    self->mark_until = put->labels_size == 0 ? until : UINT64_MAX;
     if (why != NULL)
         return bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
     if (self->labels.size == 0 && bytes_reserve(&self->labels, BATCH_BYTES) != SLUICE_OK)
         return bulk__fail(self, record, SLUICE_MEMORY, "no memory for the records");
-    ASSERT(self->labels.size + labels.size <= BATCH_BYTES);
-    put->labels = memcpy(self->labels.data + self->labels.size, labels.text, labels.size);
-    put->labels_size = labels.size;
-    self->labels.size += labels.size;
+    ASSERT(self->labels.size + self->mark.size <= BATCH_BYTES);
+    put->labels = memcpy(self->labels.data + self->labels.size, self->mark.text, self->mark.size);
+    put->labels_size = self->mark.size;
+    self->labels.size += self->mark.size;
     key->backdated = MAX(key->backdated, 1);
     self->must_restate = true;
     return true;

@@ -81,7 +81,7 @@ static void drop_first(struct bulk_stream *self)
 
 void bulk_stream_destroy(struct bulk_stream *self)
 {
-    if (self->timer.armed)
+    if (self->call != NULL && self->timer.armed)
         service_timer_clear(self->call->service, &self->timer);
     self->call = NULL;
     if (self->sending)

@@ -396,6 +396,23 @@ static bool is_lost(const struct replica *self, const struct wire_header *header
     return (query->flags & WIRE_QUERY_AT) != 0 && query->at < began;
 }
 
+/* An import starts a key's history anew after a loss of memory, as it does after a purge. */
+static bool is_reimported(const struct replica *self, const struct wire_header *header, const struct wire_query *query)
+{
+    const uint64_t began = machine_began(self->machine),
+                   time = header->type == WIRE_HISTORY ? query->time_from : query->at;
+    const struct slice key = {wire_query_key(query), query->key_size};
+    struct version version;
+    if (!self->memory_only || header->type == WIRE_LIST || (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 ||
+        began - time < BACKDATED_LIVE_NS ||
+        versions_by_object_time(self->versions, key, began - BACKDATED_LIVE_NS, UINT64_MAX, false, &version) !=
+            SLUICE_OK)
+        return false;
+    const bool absolute = version.object_time >= BACKDATED_ABSOLUTE_NS;
+    version_release(&version);
+    return absolute;
+}
+
 /* Reads that search share a round's time: once that is used up, each takes a few steps only. */
 static void search_begin(struct replica *self, const struct versions_search *before)
 {
@@ -412,7 +429,7 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
                            const struct wire_query *query, uint32_t tries, const struct versions_search *search)
 {
     self->host->figures.reads++;
-    if (is_lost(self, header, query)) {
+    if (is_lost(self, header, query) && !is_reimported(self, header, query)) {
         serve__text(self->host, link, header, SLUICE_EPOCH_LOST,
                     "the pool has lost its memory since that time; read at a later one");
         return;

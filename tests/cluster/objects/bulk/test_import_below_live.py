@@ -232,6 +232,29 @@ def gauge(event, context):
     assert exported(cluster, "gauge") == [901, 902]
 
 
+@pytest.mark.deep
+def test_a_crash_in_an_import_costs_no_current_value_and_a_volatile_pool_takes_history_again():
+    with Cluster(nodes=1) as store, sluice.Client(store.url, timeout=60) as client, ThreadPoolExecutor(1) as thread:
+        make_pool(store, "memory", kind="volatile", shards=1)
+        put_live(client, "memory/a", [900])
+        put_live(client, "disk/a", [900])
+        records = past("disk/a", range(8000))
+        body = "\n".join(json.dumps({"key": key, "value": n, "object_time": at}) for key, n, at in records)
+        thread.submit(store.http().call, "POST", "/v1/bulk", body.encode(), Content_Type="application/x-ndjson")
+        store.wait_for(lambda: store.http().get("disk/a", "?version=2").status == 200, 60, "the import stalls")
+        store.gateway.kill()
+        store.nodes[1].kill()
+        store.nodes[1].start()
+        store.gateway.start()
+        store.wait_ready()
+        assert client.get("disk/a").value == b"900"
+        client.put_many(records[:1])
+        assert client.get("disk/a").version == len(exported(store, "disk/a")) + 1
+        client.put_many(past("memory/a", range(5)))
+        assert [store.http().get("memory/a", f"?clock=object&at={at}").status for at in (PAST, NOW + 900)] == [200, 410]
+        assert totals(store, "memory/a", f"clock=object&from={PAST}") == (5, 10)
+
+
 class Model:
     """One key under a count limit. Its rows are versions in commit order; a restatement repeats a value."""
 
