@@ -49,11 +49,14 @@ bool rtsp_auth_choose(struct rtsp_auth *self, struct slice head)
 {
     /* A server lists its digests in its order of preference. Basic reveals the password, so it is the last resort. */
     *self->challenge = '\0';
-    self->uses = 0;
+    self->uses = self->digests = 0;
     char offer[RTSP_VALUE_BYTES];
-    while (algorithm_of(self->challenge) == NULL && rtsp_next_value(&head, "WWW-Authenticate:", offer))
-        if (algorithm_of(offer) != NULL || strncasecmp(offer, "Basic", 5) == 0)
+    while (rtsp_next_value(&head, "WWW-Authenticate:", offer)) {
+        const bool digest = algorithm_of(offer) != NULL;
+        if (digest ? self->digests == 0 || self->takes_last : self->digests == 0 && strncasecmp(offer, "Basic", 5) == 0)
             memcpy(self->challenge, offer, strlen(offer) + 1);
+        self->digests += digest;
+    }
     return *self->challenge != '\0';
 }
 

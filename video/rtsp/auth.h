@@ -9,6 +9,8 @@ struct rtsp_auth {
     const char *user, *password;
     char challenge[RTSP_VALUE_BYTES]; /* empty: the camera has not asked yet */
     unsigned uses;
+    unsigned digests; /* that the camera offered and that are supported */
+    bool takes_last;  /* of them, instead of the first */
 };
 
 /* Chooses among the challenges of a 401 response. False: none is supported. */

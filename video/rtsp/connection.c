@@ -110,16 +110,19 @@ static CURLcode read_more(struct rtsp_connection *self)
     return code == CURLE_OK && size == 0 ? CURLE_RECV_ERROR : code;
 }
 
+static bool is_same_host(const union socket_address *a, const union socket_address *b)
+{
+    return a->any.sa_family == AF_INET ? a->v4.sin_addr.s_addr == b->v4.sin_addr.s_addr
+                                       : IN6_ARE_ADDR_EQUAL(&a->v6.sin6_addr, &b->v6.sin6_addr);
+}
+
 static void read_datagram(struct rtsp_connection *self, int channel, struct rtsp_message *out)
 {
     union socket_address from = {.v6 = {0}};
     const ssize_t size =
         recvfrom(self->udp[channel], self->datagram, sizeof(self->datagram), 0, &from.any, &(socklen_t){sizeof(from)});
-    const bool expected = from.any.sa_family == AF_INET
-                              ? from.v4.sin_addr.s_addr == self->sender.v4.sin_addr.s_addr
-                              : IN6_ARE_ADDR_EQUAL(&from.v6.sin6_addr, &self->sender.v6.sin6_addr);
     self->arrival_ns = (int64_t)clock_realtime_ns();
-    if (size > 0 && expected)
+    if (size > 0 && (is_same_host(&from, &self->sender) || is_same_host(&from, &self->source)))
         *out = (struct rtsp_message){RTSP_PACKET, channel, .body = {self->datagram, (size_t)size}};
 }
 
@@ -199,6 +202,13 @@ void rtsp_connect_udp(struct rtsp_connection *self, const char *transport)
 {
     union socket_address *sender = &self->sender;
     (void)getpeername(self->socket, &sender->any, &(socklen_t){sizeof(*sender)});
+    self->source = *sender;
+    const char *source = strstr(transport, "source=");
+    char host[INET6_ADDRSTRLEN];
+    if (source != NULL && sscanf(source, "source=%45[^;]", host) == 1)
+        (void)inet_pton(sender->any.sa_family, host,
+                        sender->any.sa_family == AF_INET ? (void *)&self->source.v4.sin_addr
+                                                         : &self->source.v6.sin6_addr);
     const char *ports = strcasestr(transport, "server_port=");
     if (ports != NULL) {
         self->sender_ports[0] = rtsp_parameter(ports, "=", 0);

@@ -24,9 +24,9 @@ struct rtsp_connection {
     int64_t arrival_ns; /* of the last message */
     bool secure;
     bool uses_udp;
-    int udp[2]; /* for RTP and RTCP, which are the channels 0 and 1 */
-    union socket_address sender;
-    int sender_ports[2]; /* 0: unknown */
+    int udp[2];                          /* for RTP and RTCP, which are the channels 0 and 1 */
+    union socket_address sender, source; /* the camera, and another address that it may send from */
+    int sender_ports[2];                 /* 0: unknown */
     uint8_t datagram[UINT16_MAX];
 };
 

@@ -9,12 +9,12 @@
 #define HEADER_BYTES   12
 #define CHECKSUM_BYTES 32
 #define REORDER_NS     100000000 /* how long packets wait for an earlier one */
-#define MARKED_FRAMES  8         /* until a missing marker counts as a loss */
+#define SKIPS_MAX      16        /* until the camera seems not to count in ones */
 #define STRAYS_MAX     3         /* until the camera seems to have restarted its numbers */
 
 enum { PADDING = 0x20, EXTENSION = 0x10, MARKER = 0x80, FRAGMENT_START = 0x80, FRAGMENT_END = 0x40 };
-enum { H264_LAST_SLICE = 5, H264_FU_A = 28, H264_FU_B = 29 };
-enum { H265_LAST_SLICE = 31, H265_FU = 49, H265_PACI = 50 };
+enum { H264_FU_A = 28, H264_FU_B = 29 };
+enum { H265_FU = 49, H265_PACI = 50 };
 
 static uint16_t read_16(const uint8_t *at)
 {
@@ -81,15 +81,11 @@ static void check_frame(struct rtp_receiver *self, const uint8_t *packet, bool s
     /* Some cameras number packets that they send elsewhere. No frame fits between two that keep the rhythm. */
     const uint32_t longest = MAX(step, MAX(self->steps[0], self->steps[1]));
     const bool in_rhythm = longest < INT32_MAX && longest / 3 < MIN(step, MIN(self->steps[0], self->steps[1])) / 2;
-    self->lost |= skips && !(self->reliable && self->marker && in_rhythm);
-    if (step != 0 && self->has_slice) {
-        self->lost |= !self->marker && self->marked_frames >= MARKED_FRAMES;
-        self->marked_frames = self->marker ? self->marked_frames + 1 : 0;
-    }
+    self->skips = skips ? MIN(self->skips + 1, SKIPS_MAX) : 0;
+    self->lost |= skips && !(self->reliable && ((self->marker && in_rhythm) || self->skips == SKIPS_MAX));
     if (step != 0) {
         self->steps[1] = self->steps[0];
         self->steps[0] = step;
-        self->has_slice = false;
     }
     self->timestamp = timestamp;
     self->ticks += (int32_t)step;
@@ -102,7 +98,6 @@ static bool check_payload(struct rtp_receiver *self, uint8_t *payload, size_t si
     const bool h265 = self->codec == RTP_H265;
     const size_t header = h265 ? 2 : 1;
     const int type = h265 ? payload[0] >> 1 & 0x3f : payload[0] & 0x1f;
-    const int last_slice = h265 ? H265_LAST_SLICE : H264_LAST_SLICE;
     const bool fragment = type == (h265 ? H265_FU : H264_FU_A) && size > header;
     const bool starts = !fragment || (payload[header] & FRAGMENT_START) != 0;
     const bool ends = !fragment || (payload[header] & FRAGMENT_END) != 0;
@@ -111,7 +106,6 @@ static bool check_payload(struct rtp_receiver *self, uint8_t *payload, size_t si
     self->lost |= starts ? self->in_fragment && self->ends_fragments : !self->in_fragment;
     self->in_fragment = !ends;
     self->ends_fragments |= fragment && ends;
-    self->has_slice = (fragment ? payload[header] & (h265 ? 0x3f : 0x1f) : type) <= last_slice;
     if (fragment && starts) /* FFmpeg discards an H.265 fragment with both bits */
         payload[header] &= (uint8_t)~FRAGMENT_END;
     return size > header + fragment;

@@ -1,6 +1,6 @@
 /* Puts a video's RTP packets (RFC 3550) in order, and finds out where data is missing. No I/O.
  *
- * The evidence is the sequence numbers, the start and end bits of fragments (RFC 6184, RFC 7798), and the marker bit.
+ * The evidence is the sequence numbers, and the start and end bits of fragments (RFC 6184, RFC 7798).
  * Packets of another payload type may use up sequence numbers, which is no loss. */
 #ifndef VIDEO_RTSP_RTP_H
 #define VIDEO_RTSP_RTP_H
@@ -30,11 +30,11 @@ struct rtp_receiver {
     int64_t ticks;                /* the last packet's timestamp, without wrapping */
     uint16_t expected, delivered; /* sequence numbers: the camera's, and those that rtp_pop assigns */
     uint32_t timestamp, steps[2]; /* of the last frames */
-    unsigned marked_frames;       /* in a row */
+    unsigned skips;               /* packets in a row that followed missing numbers */
     unsigned strays;              /* packets in a row whose numbers lie in the past */
     bool flushing;                /* wait for no earlier packet; the caller sets it at the end */
     bool started, lost;
-    bool marker, in_fragment, has_slice; /* as of the last packet */
+    bool marker, in_fragment; /* as of the last packet */
     bool ends_fragments;
 };
 

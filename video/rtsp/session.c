@@ -41,14 +41,16 @@ static enum input_result receive(struct rtsp_session *self, struct rtsp_message 
 }
 
 /* Whether to repeat the request with new credentials. Some cameras lock an account after a few wrong passwords, so only
- * a stale nonce gets a second attempt. */
+ * a stale nonce or another algorithm gets a second attempt. */
 static bool accept_challenge(struct rtsp_session *self, const struct rtsp_message *response)
 {
     self->challenges = response->number == UNAUTHORIZED ? self->challenges + 1 : 0;
+    self->auth.takes_last |= self->challenges == CHALLENGES_MAX;
     if (self->challenges == 0 || !rtsp_auth_choose(&self->auth, response->head) || self->user == NULL)
         return false;
     const char *stale = strcasestr(self->auth.challenge, "stale=");
-    return self->challenges <= (stale != NULL && strcasestr(stale, "true") != NULL ? CHALLENGES_MAX : 1);
+    return self->challenges <=
+           (self->auth.digests > 1 || (stale != NULL && strcasestr(stale, "true") != NULL) ? CHALLENGES_MAX : 1);
 }
 
 static enum input_result request(struct rtsp_session *self, const char *method, const char *headers,

@@ -10,7 +10,8 @@
 #define MISSES_MAX       3                    /* in a row, until they count as a new layout */
 #define PAUSE_NS_MAX     INT64_C(60000000000) /* a longer one is a step of the camera's clock */
 #define PAUSE_FRAMES_MIN 4
-#define GROUP_FRAMES_MIN 10 /* assumed until a group has ended */
+#define PAUSE_WEIGHT     500 /* frames */
+#define GROUP_FRAMES_MIN 10  /* assumed until a group has ended */
 
 struct summary {
     struct unit_header first;
@@ -92,8 +93,11 @@ static bool lacks_slices(struct continuity *self, const struct summary *frame, b
 }
 
 /* The numbers wrap, and restart at key frames, so they miss a loss of just the right length. The timestamps do not. */
-static bool pause_hides_loss(struct continuity *self, const struct continuity_frame *frame, int64_t modulus)
+static bool pause_hides_loss(struct continuity *self, const struct continuity_frame *frame,
+                             const struct summary *summary)
 {
+    const int64_t modulus = summary->first.modulus;
+    self->pause_score -= self->pause_score > 0;
     const int64_t step = frame->pts - self->latest_pts, group = self->group_frames;
     if (step <= 0 && step > -PAUSE_NS_MAX && frame->order < self->latest_order && !frame->key) {
         self->reordered_frames++;
@@ -111,7 +115,11 @@ static bool pause_hides_loss(struct continuity *self, const struct continuity_fr
     if (usual == 0 || spread > usual / 2 || frame->key || modulus == 0)
         return false;
     const int64_t fewest = (self->step + usual / 2) / usual - 1, most = (self->step + usual / 2) / (usual - spread) - 1;
-    if (fewest < PAUSE_FRAMES_MIN)
+    if (fewest < PAUSE_FRAMES_MIN || frame->after_loss || summary->lacks_reference)
+        return false;
+    /* A loss seldom has just that length. If pauses keep coming, they are the camera's way of stamping. */
+    self->pause_score = MIN(self->pause_score + PAUSE_WEIGHT, 3 * PAUSE_WEIGHT);
+    if (self->pause_score > 2 * PAUSE_WEIGHT)
         return false;
     if (self->reorders || group <= self->index || most - fewest >= modulus)
         return most >= MIN(group > self->index ? group : MAX(self->index, GROUP_FRAMES_MIN), modulus);
@@ -175,7 +183,7 @@ struct continuity_verdict continuity_next(struct continuity *self, const struct 
         .key = frame->key,
     };
     self->index++;
-    if (live && pause_hides_loss(self, frame, summary.first.modulus))
+    if (live && pause_hides_loss(self, frame, &summary))
         verdict.after_loss = true;
     self->counts_group &= !verdict.after_loss;
     if (frame->key) {

@@ -23,6 +23,7 @@ struct continuity {
     int64_t latest_pts, step;    /* of the frame that is shown last */
     int64_t interval, reordered_frames;
     int latest_order;
+    int pause_score; /* rises with each pause that may be no loss, and falls with each frame */
     bool counts_group, reorders;
 
     unsigned number; /* of the last frame */
@@ -34,7 +35,7 @@ struct continuity {
         REFRESH_ENDING, /* only B-frames can still be incomplete */
     } refresh;
     bool recovered_at_zero; /* the last recovery point had that number */
-    int refresh_left;       /* in the frames' numbers */
+    int64_t refresh_left;   /* in the frames' numbers */
     int recovered_order;    /* of the first complete picture */
 };
 

@@ -115,9 +115,10 @@ static bool has_gap(struct h264_stream *self, const struct h264_sps *sps, const 
     /* Some cameras count in fewer bits than they declare. */
     const bool wraps_early = slice->number == 0 && next >= 256 && powerof2(next);
     const bool gap = step != 1 && !(step == 0 && slice->is_field) && !wraps_early;
-    /* Many cameras allow gaps and have none. A stream without its upper temporal layers has them all the time. */
+    /* Many cameras allow gaps and have none. A stream without its upper temporal layers has them all the time, and so
+     * does a camera that does not count. */
     self->gap_score = gap ? MIN(self->gap_score + GAP_WEIGHT, GAP_SCORE_MAX) : self->gap_score - (self->gap_score > 0);
-    return gap && !(sps->allows_gaps && self->gap_score > GAP_HABIT);
+    return gap && !((sps->allows_gaps || step == 0) && self->gap_score > GAP_HABIT);
 }
 
 static struct unit_header read_slice(struct h264_stream *self, struct bits *bits, bool is_idr, bool is_reference)

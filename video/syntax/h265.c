@@ -165,7 +165,9 @@ static bool apply(struct h265_stream *self, const struct h265_references *set, c
         bool found = false;
         for (unsigned i = 0; i < self->kept_count; i++)
             found |= self->kept[i] == order;
-        missing |= item->used && !found;
+        /* Some cameras use one list for all pictures, which at first reaches back beyond the key frame. */
+        const bool never_existed = slice->number == self->since_idr && (int)slice->number + item->offset < 0;
+        missing |= item->used && !found && !never_existed;
         if (found || item->used)
             kept[count++] = order;
     }
@@ -199,6 +201,7 @@ static struct unit_header read_slice(struct h265_stream *self, struct bits *bits
     slice.modulus = bits->failed ? 0 : 1U << sps->order_bits;
     if (bits->failed || slice.address != 0)
         return slice;
+    self->since_idr = is_idr ? 0 : self->since_idr + 1;
     const bool repeats = self->kept_count > 0 && self->kept[0] == slice.number, missing = apply(self, &set, &slice);
     /* A key frame of an open group lists the references of its leading frames. */
     if (is_key)

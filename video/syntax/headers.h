@@ -51,6 +51,7 @@ struct h265_stream {
         bool valid, has_dependent_slices, has_output_flag;
     } pps[64];
     unsigned kept[H265_REFERENCES_MAX + 1], kept_count; /* the pictures that a decoder has now */
+    uint64_t since_idr;                                 /* pictures */
     bool skips_leading;                                 /* their references preceded a gap */
 };
 
