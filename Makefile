@@ -181,7 +181,7 @@ $(call unit,versions): LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pi
 $(call unit,versions): LDFLAGS += -Wl,--wrap=sched_yield
 # The CLI is a program and no archive: its tests see what its commands share.
 $(call unit,cli): $(patsubst %,$(out)/cli/%.c.o,common/common lambda/draw common/show common/sse remote/layout)
-$(call unit,cli): $(out)/video/capture_clock.c.o $(out)/video/capture_delay.c.o
+$(call unit,cli): $(patsubst %,$(out)/video/%.c.o,bitstream capture_clock capture_delay) $(call objects,video/syntax)
 # So is fabric-perf.
 $(call unit,rdma): $(out)/core/rdma/main/judge.c.o
 # A card made of memory stands in for libibverbs and librdmacm, between peers like those of the other providers' tests.
