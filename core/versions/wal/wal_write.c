@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,8 +15,24 @@
 #define BUFFER_BYTES_KEPT (2 * (size_t)WAL_GATHER_BYTES) /* one that grew for a large batch is given back */
 #define SLICE_PAUSE_NS    500000
 #define PAUSED_SLICES     2u
+/* For the commit delay. A larger write takes long on any disk. */
+#define BURST_RECORDS_MIN 8u
+#define BURST_BYTES_MAX   (256u << 10)
+#define SLOW_SYNC_NS      (10 * NS_PER_MS)
+#define DELAY_NS_MAX      (10 * NS_PER_MS)
 
 struct wal__submission wal__stop, wal__nudge;
+
+/* A burst of writes reaches an idle log in several submissions, and all but the first would wait for two syncs. After
+ * a burst on a slow disk, the next one therefore gets a quarter of a sync's time to arrive. */
+static void note_sync(struct wal *self, uint32_t size, uint64_t sync_ns)
+{
+    const uint64_t usual_ns = MIN(sync_ns, self->last_sync_ns);
+    const bool burst = self->held.records >= BURST_RECORDS_MIN && size <= BURST_BYTES_MAX;
+    self->commit_delay_ns = burst && usual_ns >= SLOW_SYNC_NS ? MIN(usual_ns / 4, DELAY_NS_MAX) : 0;
+    self->last_sync_ns = sync_ns;
+    latency_add(&self->syncs, sync_ns);
+}
 
 /* The simulator runs the log without a thread, and must not read a clock. */
 static enum sluice_status write_timed(struct wal *self, const struct wal__segment *segment, const void *data,
@@ -26,7 +43,7 @@ static enum sluice_status write_timed(struct wal *self, const struct wal__segmen
     enum sluice_status status = self->device.write(self->device.context, segment->number, segment->end, data, size);
     atomic_store_explicit(&self->sync_began_ns, 0, memory_order_relaxed);
     if (self->thread)
-        latency_add(&self->syncs, clock_monotonic_ns() - began_ns);
+        note_sync(self, size, clock_monotonic_ns() - began_ns);
     return status;
 }
 
@@ -286,9 +303,12 @@ void *wal__persist_run(void *arg)
             continue;
         }
         /* No submission can be taken before the backlog moves. */
-        if (self->taken != NULL && self->backlog.count > 0 && self->backlog.items[0].record.values != NULL)
+        if (self->taken != NULL && self->backlog.count > 0 && self->backlog.items[0].record.values != NULL) {
             value_set_await(self->backlog.items[0].record.values);
-        else
-            await_submission(self, NULL);
+            continue;
+        }
+        await_submission(self, NULL);
+        if (self->commit_delay_ns != 0 && self->backlog.count == 0)
+            nanosleep(&(struct timespec){.tv_nsec = (long)self->commit_delay_ns}, NULL);
     }
 }
