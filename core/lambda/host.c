@@ -511,6 +511,7 @@ void lambda_host_destroy(struct lambda_host *self)
     lambda__checks_stop(self);
     lambda__scheduler_stop(self);
     pthread_mutex_lock(&self->lock);
+    self->closing = true;
     lambda__intake_drain(self);
     for (const struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next)
         ASSERT(feed->stop_seen);

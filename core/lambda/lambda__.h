@@ -256,6 +256,8 @@ struct lambda_host {
     uint64_t keeper_until_ns; /* sleeps, unless woken */
     bool keeper_owed;         /* whoever lets go of the lock next wakes it */
     bool keeper_stop;
+    bool closing;        /* lambda_host_destroy waits for the last cursors */
+    uint64_t closing_ns; /* the time that those have taken */
     struct lambda__check *checks;
     unsigned check_count, checks_running;
     bool checks_stopped;

@@ -11,6 +11,9 @@
 
 #define REPORT_PAUSE_FIRST_NS (100 * NS_PER_MS)
 #define REPORT_PAUSE_LAST_NS  (1 * NS_PER_S)
+/* For all the last cursors of a node that stops. Each can take seconds on a slow or failed disk, and only saves the
+ * next leader some repeated runs. */
+#define CLOSING_NS_MAX (3 * NS_PER_S)
 
 void lambda__keeper_wake(struct lambda_host *self)
 {
@@ -185,7 +188,12 @@ static bool move_cursors(struct lambda_host *self, uint64_t now, uint64_t *until
     if (next == NULL)
         return false;
     next->last_tried = next->stop_seen && next->held == 0;
-    report(self, next, next_cursor);
+    if (self->closing_ns < CLOSING_NS_MAX)
+        report(self, next, next_cursor);
+    else
+        next->report_at_ns = now + REPORT_PAUSE_LAST_NS;
+    if (self->closing)
+        self->closing_ns += clock_monotonic_ns() - now;
     return true;
 }
 

@@ -498,6 +498,30 @@ Test(dispatch, slow_commits_of_other_cursors_starve_no_cursor)
     bench_destroy(&bench);
 }
 
+static void commit_in_a_second(void *calls, uint32_t shard, uint64_t revision)
+{
+    (void)shard;
+    (void)revision;
+    atomic_fetch_add((atomic_uint *)calls, 1);
+    sleep(1);
+}
+
+Test(dispatch, a_host_that_stops_does_not_wait_for_every_slow_cursor)
+{
+    struct record record = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    atomic_uint calls = 0;
+    struct bench bench = bench_create(record_and_fail, &record, NULL);
+    bench.fake->on_cursor_arg = &calls;
+    bench.fake->on_cursor = commit_in_a_second;
+    for (uint32_t shard = 2; shard < 22; shard++) {
+        struct lambda_feed *feed = feed_of(bench.host, bench.lambda, shard, 1);
+        lambda_feed_passed(feed, 10000);
+        lambda_feed_stop(feed);
+    }
+    bench_destroy(&bench);
+    cr_assert(calls > 0 && calls < 10, "%u cursors were moved", calls);
+}
+
 Test(dispatch, the_cursor_follows_at_once_where_retention_waits_for_it)
 {
     struct record record = {.lock = PTHREAD_MUTEX_INITIALIZER};
