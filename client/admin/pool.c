@@ -189,6 +189,12 @@ static void live(struct ask *ask, const struct reply *reply)
         job__when_changed(&self->job, put_done);
 }
 
+static bool would_share(const struct pool_job *self)
+{
+    const json_t *shared = json_object_get(self->policy, SHARED_MEMBER);
+    return shared != NULL ? json_is_true(shared) : json_is_object(json_object_get(self->policy, "retention"));
+}
+
 static void aborted(struct ask *ask, const struct reply *reply)
 {
     struct pool_job *self = ask->owner;
@@ -199,8 +205,7 @@ static void aborted(struct ask *ask, const struct reply *reply)
     }
     const json_t *shared = json_object_get(self->policy, SHARED_MEMBER);
     const bool can_share = self->job.client->map->level >= SHARED_POOLS_LEVEL;
-    const bool shares =
-        shared != NULL ? json_is_true(shared) : json_is_object(json_object_get(self->policy, "retention"));
+    const bool shares = would_share(self);
     if (can_share && shares) {
         if (json_object_set_new(self->policy, SHARED_MEMBER, json_true()) == 0)
             put_go(&self->job);
@@ -268,7 +273,11 @@ static void add_scopes(struct pool_job *self, const struct map_pool *host)
             no_memory(self);
             return;
         }
-    orders_go(self, scoped);
+    /* A concurrent put that has died may have left the prefix closed. */
+    if (order(self, WIRE_COMMAND_OPEN_PREFIX, self->prefix, host))
+        orders_go(self, scoped);
+    else
+        no_memory(self);
 }
 
 static void begun_shows(struct job *job)
@@ -278,6 +287,8 @@ static void begun_shows(struct job *job)
     set_mode(self, CLOSE_PREFIX_RECOUNT);
     if (shared_of(self) != NULL) {
         add_scopes(self, around);
+    } else if (pool == NULL && would_share(self) && job->client->map->level >= SHARED_POOLS_LEVEL) {
+        put_go(job); /* another client has found the versions first, and is about to share the pool */
     } else if (pool == NULL) {
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by another client meanwhile");
     } else if (pool->state == MAP_POOL_LIVE) {

@@ -251,7 +251,7 @@ bool schedule_release(struct schedule *self, int64_t *steps)
     if (!release_table(self, steps))
         return false;
     free(self->scopes);
-    *self = (struct schedule){0};
+    memset(self, 0, sizeof(*self));
     return true;
 }
 

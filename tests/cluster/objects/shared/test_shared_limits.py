@@ -2,6 +2,7 @@
 
 import datetime
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc_stubs
 import pytest
@@ -29,6 +30,28 @@ def test_every_interface_manages_a_shared_pool_and_its_history_stays(site):
         assert json.loads(grpc_stubs.rpc.PoolsStub(channel).Put(request, timeout=60).json)["shared"]
     site.put("people/gate", b"x", If_Match=etag)
     assert numbers(site, "people/gate") == [1, 2, 3, 4, 5]
+
+
+def test_concurrent_puts_of_the_pool_all_succeed_and_fail_no_write(site):
+    write(site, "busy/k", rounds=1)
+    with ThreadPoolExecutor(4) as threads:
+        puts = [threads.submit(limit, site, "busy", age="30d") for _ in range(4)]
+        written = 1
+        while not all(each.done() for each in puts):
+            write(site, "busy/k", f"busy/{written}", rounds=1)
+            written += 1
+    assert [each.exception() for each in puts] == [None] * 4
+    assert len(numbers(site, "busy/k")) == len(site.values("busy/")) == written
+
+
+def test_an_import_is_measured_against_the_limit_of_its_own_prefix(site):
+    pool(site, "log", retention={"bytes": "100MB"})
+    write(site, "log/small/k", "log/large/k")
+    limit(site, "log/small", bytes=20000)
+    rows = "time,value\n" + "".join(f"2020-01-01T00:{second // 60:02}:{second % 60:02}Z,1\n" for second in range(200))
+    assert "limit in bytes" in site.cli("import", "-", "--key", "log/small/k", "--time-column", "time", input=rows, status=1).stderr
+    site.cli("import", "-", "--key", "log/large/k", "--time-column", "time", input=rows)
+    assert numbers(site, "log/small/k")[:4] == [1, 2, 3, 4] and len(numbers(site, "log/large/k")) >= 204
 
 
 def test_what_needs_other_shards_is_refused_by_name(site):
@@ -103,7 +126,7 @@ def test_a_looser_limit_and_a_removal_bring_nothing_back(site):
     limit(site, "loose/a", count=3)
     site.ok("PATCH", "pools/loose", {"retention": {"ttl": "100ms"}})
     write(site, *keys)
-    wait_until_trimmed(site, dict(zip(keys, (0, 3, 6))))
+    wait_until_trimmed(site, dict(zip(keys, (0, 3, 6), strict=True)))
     refused(site.ask("DELETE", "pools/loose/a"), 409, "stricter retention of the pool loose")
     site.ok("PUT", "pools/loose", {})
     site.ok("DELETE", "pools/loose/a")

@@ -50,7 +50,8 @@ class Site:
         self.counts = collections.Counter()
 
     def pool_of(self, key, pools=None):
-        return max((prefix for prefix in pools or self.pools if key.startswith(prefix + "/")), key=len, default="")
+        """The pool whose shards have the key."""
+        return max((prefix for prefix, pool in (pools or self.pools).items() if key.startswith(prefix + "/") and not pool.get("shared")), key=len, default="")
 
     def write(self):
         key = self.draw.choice(KEYS)
@@ -71,13 +72,19 @@ class Site:
         if self.pools.get(prefix, policy)["kind"] != "trigger":
             policy["retention"] = self.draw.choice(RETENTIONS)
         answer = self.store.put_pool(prefix, **policy)
-        assert answer.status in (200, 409), answer.body  # 409: the enclosing pool has versions there
+        if answer.status == 409 and "retention" in policy:  # the enclosing pool has versions there
+            answer = self.store.put_pool(prefix, retention=policy["retention"])
+        assert answer.status == 200 or (answer.status, kind) == (409, "trigger"), answer.body
         self.lossy |= bool(policy.get("retention"))
         self.pools = self.store.pools()
 
     def remove_pool(self):
         prefix = self.draw.choice(sorted(self.pools))
-        if prefix:
+        if self.pools[prefix].get("shared"):
+            answer = self.store.client.call("DELETE", f"/v1/pools/{prefix}")
+            assert answer.status == 200 or b"stricter" in answer.body, answer.body
+            self.pools = self.store.pools()
+        elif prefix and not any(pool.get("shared") and self.pool_of(inner) == prefix for inner, pool in self.pools.items()):
             assert self.store.client.call("DELETE", f"/v1/pools/{prefix}?force=true").status == 200
             self.versions = {key: history for key, history in self.versions.items() if self.pool_of(key) != prefix}
             self.broken |= self.pools.pop(prefix)["kind"] != "trigger"
