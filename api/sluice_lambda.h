@@ -378,6 +378,10 @@ struct sluice_host {
      * A run can use 64 resources. If the callback returns this call's error, the run fails with `out->error`. */
     int (*resource)(struct sluice_context *context, const struct sluice_resource *resource, const char *key,
                     struct sluice_loaded *out);
+    /* Within a callback: moves the run's deadline by the time spent on rebuilding state for later runs, such as a video
+     * decoder's. A run gets at most the node's cap of load_timeout_ms in total. SLUICE_LAMBDA_DEADLINE: that would be
+     * exceeded, or the deadline has passed. */
+    int (*extend_deadline)(struct sluice_context *context, uint64_t duration_ns);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

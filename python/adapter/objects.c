@@ -514,6 +514,19 @@ static PyObject *context_sandboxed(PyObject *context, PyObject *none)
     return python_usable(self) ? PyBool_FromLong(self->memory->keep == NULL) : NULL;
 }
 
+static PyObject *context_extend_deadline(PyObject *context, PyObject *nanoseconds)
+{
+    const struct context *self = (const struct context *)context;
+    const uint64_t duration_ns = PyLong_AsUnsignedLongLong(nanoseconds);
+    if (PyErr_Occurred() != NULL || !python_usable(self))
+        return NULL;
+    const bool granted = self->host->size > offsetof(struct sluice_host, extend_deadline) &&
+                         self->host->extend_deadline(self->raw, duration_ns) == 0;
+    if (granted)
+        python_run_resume(duration_ns);
+    return PyBool_FromLong(granted);
+}
+
 static PyObject *context_log(PyObject *object, PyObject *text_object)
 {
     const struct context *self = (const struct context *)object;
@@ -560,6 +573,7 @@ static PyMethodDef context_methods[] = {
      "trigger(key, value, content_type=None, *, labels=None): like put, for a trigger pool."},
     {"_page", python_query_page, METH_VARARGS, NULL},
     {"_sandboxed", context_sandboxed, METH_NOARGS, NULL},
+    {"_extend_deadline", context_extend_deadline, METH_O, NULL},
     {"_cut_ns", python_cut, METH_NOARGS, NULL},
     {"_timer_change", python_timer_change, METH_VARARGS, NULL},
     {"_timed_details", python_timed_details, METH_NOARGS, NULL},

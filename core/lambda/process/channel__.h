@@ -57,6 +57,7 @@ enum channel_operation {
     CHANNEL_LOADED,      /* number: the instance, and bytes: a struct channel_loaded; or 0, and why it failed */
     CHANNEL_UNLOADED,
     CHANNEL_DENIED, /* bytes: a key that it was not permitted to write */
+    CHANNEL_EXTEND, /* number: nanoseconds to add to the deadline */
 };
 #define CHANNEL_LOAD 1 /* a result of CHANNEL_RESOURCE: the answer is an object, to be loaded first */
 /* A resource that the process may use in this run without asking. */

@@ -308,6 +308,12 @@ static int child_resource(struct sluice_context *context, const struct sluice_re
     return SLUICE_LAMBDA_FORBIDDEN;
 }
 
+static int child_extend_deadline(struct sluice_context *context, uint64_t duration_ns)
+{
+    (void)context;
+    return self.codes ? SLUICE_LAMBDA_FORBIDDEN : say(CHANNEL_EXTEND, 0, duration_ns, NULL, 0);
+}
+
 /* The rest is as in a node's own process: effects and words of failure are gathered in the context. */
 static void offer(struct sluice_host *host)
 {
@@ -325,6 +331,7 @@ static void offer(struct sluice_host *host)
     host->counter = child_counter;
     host->give = child_give;
     host->resource = child_resource;
+    host->extend_deadline = child_extend_deadline;
     lambda__values_borrow_with(borrow_output);
     /* What a run is given lies where the next one's will. */
     host->keep = NULL;

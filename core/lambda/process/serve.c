@@ -289,6 +289,8 @@ static int serve(struct serving *self, const struct channel_request *request)
         return lambda__lend_output(self->process, self->context, request->number);
     case CHANNEL_DENIED:
         return lambda__permit(self->context, PERMISSION_WRITE, text, strlen(text)) ? 0 : SLUICE_LAMBDA_FORBIDDEN;
+    case CHANNEL_EXTEND:
+        return lambda__host_interface.extend_deadline(self->context, request->number);
     case CHANNEL_STATE:
         return read_state(self, text);
     case CHANNEL_RESOURCE:

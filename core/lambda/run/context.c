@@ -574,6 +574,22 @@ static void *context_keep(struct sluice_context *self)
     return self->kept;
 }
 
+static int context_extend_deadline(struct sluice_context *self, uint64_t duration_ns)
+{
+    const uint64_t limit_ns = self->host->options.caps.load_timeout_ms * NS_PER_MS;
+    ASSERT(self->extended_ns <= limit_ns);
+    pthread_mutex_lock(&self->host->lock);
+    const bool granted = duration_ns <= limit_ns - self->extended_ns && clock_monotonic_ns() < self->call.deadline_ns;
+    if (granted) {
+        /* The run's start moves too, and must not pass the present. */
+        const uint64_t spent_ns = clock_monotonic_ns() - self->run->started_ns;
+        self->extended_ns += duration_ns;
+        lambda__deadline_move(self, self->call.deadline_ns + (duration_ns < spent_ns ? duration_ns : spent_ns));
+    }
+    pthread_mutex_unlock(&self->host->lock);
+    return granted ? 0 : SLUICE_LAMBDA_DEADLINE;
+}
+
 const struct sluice_host lambda__host_interface = {
     .abi = SLUICE_LAMBDA_ABI,
     .size = sizeof(struct sluice_host),
@@ -603,6 +619,7 @@ const struct sluice_host lambda__host_interface = {
     .pin = lambda__pin,
     .unpin = lambda__unpin,
     .resource = lambda__resource,
+    .extend_deadline = context_extend_deadline,
 };
 
 void lambda__context_forget(struct sluice_context *self)

@@ -130,6 +130,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->reloads_state = event->attempts > 1 || event->conflicts > 0 || feed->guest != NULL;
     context->read_count = 0;
     context->run = run;
+    context->extended_ns = 0;
     context->resource_count = 0;
     context->call = (struct lambda_call){.lambda = feed->slot->name,
                                          .shard = feed->shard,

@@ -76,6 +76,7 @@ struct sluice_context {
     const struct lambda *lambda;
     const struct sluice_event *event;
     struct lambda_call call;
+    uint64_t extended_ns; /* by host->extend_deadline */
     struct lambda__arena arena;
     struct lambda__owned *owned;
     struct buf *event_value;                  /* borrowed */
