@@ -100,6 +100,16 @@ struct buf *parameter_sets_insert(const struct parameter_sets *self, const uint8
     return copy;
 }
 
+bool parameter_sets_include(const struct parameter_sets *self, const struct parameter_sets *others)
+{
+    for (int role = VPS; role <= PPS; role++) {
+        const struct bytes *own = &self->units[role], *other = &others->units[role];
+        if (other->size > 0 && (own->size == 0 || memmem(own->data, own->size, other->data, other->size) == NULL))
+            return false;
+    }
+    return true;
+}
+
 void parameter_sets_deinit(struct parameter_sets *self)
 {
     for (int role = VPS; role <= PPS; role++)

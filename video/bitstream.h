@@ -21,6 +21,7 @@ bool annex_b_next(struct slice *rest, struct slice *out_unit);
 bool parameter_sets_read(struct parameter_sets *self, const uint8_t *data, size_t size);
 /* A copy of the frame with the remembered sets. */
 struct buf *parameter_sets_insert(const struct parameter_sets *self, const uint8_t *data, size_t size);
+bool parameter_sets_include(const struct parameter_sets *self, const struct parameter_sets *others);
 void parameter_sets_deinit(struct parameter_sets *self);
 
 bool h264_is_idr(const uint8_t *data, size_t size);

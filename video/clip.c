@@ -4,6 +4,7 @@
 #include "core/base/clock.h"
 #include "video/commands.h"
 #include "video/mp4.h"
+#include "video/orientation.h"
 
 #define ATTEMPTS_MAX 3 /* without progress */
 
@@ -15,6 +16,7 @@ struct clip {
     int64_t version, commit_ns; /* where the stream continues */
     struct bytes group;         /* of struct frame */
     int64_t group_ns, next_index, latest_ns;
+    int64_t refreshing_ns;    /* the group at --from, if intra refresh makes it need the previous one */
     bool continues, reorders; /* of the group */
     size_t skipped, gaps;
     bool ended, failed;
@@ -29,11 +31,26 @@ static int64_t number_of(const json_t *object, const char *name)
     return number >= 0 && end != text && *end == '\0' ? number : -1;
 }
 
-static void end_group(struct clip *self, bool keep)
+/* With intra refresh, the first pictures are incomplete. `next_ns` is that of the group that follows, or INT64_MAX. */
+static int64_t first_complete_ns(const struct frame *frames, size_t count, int64_t next_ns)
+{
+    int64_t incomplete_ns = -1;
+    for (size_t i = 0; i < count; i++)
+        if (frames[i].refreshing)
+            incomplete_ns = FFMAX(incomplete_ns, frames[i].time_ns);
+    for (size_t i = 0; i < count; i++)
+        if (frames[i].time_ns > incomplete_ns)
+            next_ns = FFMIN(next_ns, frames[i].time_ns);
+    return next_ns;
+}
+
+static void end_group(struct clip *self, bool keep, int64_t next_ns)
 {
     struct frame *frames = (struct frame *)self->group.data;
     const size_t count = self->group.size / sizeof(*frames);
-    if (keep && count > 0) {
+    if (self->file.muxer == NULL)
+        self->file.first_ns = first_complete_ns(frames, count, next_ns);
+    if (keep && count > 0 && self->file.first_ns != INT64_MAX) {
         self->gaps += self->file.frames > 0 && !self->continues;
         self->failed = !mp4_write_group(&self->file, frames, count);
     }
@@ -52,8 +69,11 @@ static bool follows_group(const struct clip *self, const json_t *labels)
 
 static void begin_group(struct clip *self, struct frame *key, const json_t *labels, bool follows)
 {
-    const bool keep = self->latest_ns >= self->from_ns || (follows && key->time_ns > self->from_ns);
-    end_group(self, keep);
+    const bool keep = self->latest_ns >= self->from_ns ||
+                      (follows && (key->time_ns > self->from_ns || key->time_ns == self->refreshing_ns));
+    const int64_t orientation = number_of(labels, "video-orientation");
+    end_group(self, keep, follows ? key->time_ns : INT64_MAX);
+    key->format.orientation = orientation >= 1 && orientation <= ORIENTATION_MAX ? (int)orientation : 1;
     self->continues = follows && keep;
     self->reorders = number_of(labels, "video-reorder") > 0;
     self->group_ns = self->latest_ns = key->time_ns;
@@ -68,7 +88,8 @@ static void add_version(struct clip *self, const json_t *version)
     const char *data = json_string_value(json_object_get(version, "data"));
     const int64_t index = number_of(labels, "video-index");
     struct frame frame = {.format.codec = codec_of_content_type(cli_member(version, "content_type", scratch)),
-                          .time_ns = number_of(version, "object_time_ns")};
+                          .time_ns = number_of(version, "object_time_ns"),
+                          .refreshing = json_object_get(labels, "video-refresh") != NULL};
     self->value.size = 0;
     if (frame.format.codec == AV_CODEC_ID_NONE || frame.time_ns < 0 || data == NULL ||
         !cli_base64_decode(data, &self->value) || self->value.size == 0)
@@ -141,6 +162,9 @@ static int find_frame(struct clip *self, int64_t time_ns, int64_t *out_time_ns, 
     self->commit_ns = number_of(version, "time_ns");
     *out_time_ns = number_of(version, "object_time_ns");
     *out_group_ns = number_of(json_object_get(version, "labels"), "video-group");
+    if (self->refreshing_ns == 0 && *out_time_ns == *out_group_ns &&
+        json_object_get(json_object_get(version, "labels"), "video-refresh") != NULL)
+        self->refreshing_ns = *out_group_ns;
     if (answer.status == 404 || answer.status == 410)
         status = CLI_OK;
     http_answer_free(&answer);
@@ -154,7 +178,7 @@ static int find_start(struct clip *self)
     for (int64_t time_ns = self->from_ns, group_ns = 0; time_ns > 0;) {
         int64_t found_ns = 0;
         const int status = find_frame(self, time_ns, &found_ns, &group_ns);
-        if (status != CLI_OK || group_ns < 0 || group_ns == found_ns)
+        if (status != CLI_OK || group_ns < 0 || (group_ns == found_ns && group_ns != self->refreshing_ns))
             return status;
         time_ns = FFMIN(group_ns, FFMIN(found_ns, time_ns) - 1); /* a leading frame needs the group before its own */
     }
@@ -230,6 +254,21 @@ static int64_t time_or(const char *text, int64_t otherwise)
     return clock_parse(text, strlen(text), &ns) ? (int64_t)FFMIN(ns, INT64_MAX) : otherwise;
 }
 
+static int write_clip(struct clip *self)
+{
+    int status = find_start(self);
+    if (status == CLI_OK)
+        status = read_history(self);
+    end_group(self, status == CLI_OK && self->latest_ns >= self->from_ns, INT64_MAX);
+    if (status == CLI_OK)
+        status = self->failed ? CLI_ERROR : finish(self);
+    mp4_deinit(&self->file);
+    bytes_free(&self->group);
+    bytes_free(&self->value);
+    bytes_free(&self->line);
+    return status;
+}
+
 int video_clip(int argc, char **argv)
 {
     struct clip self = {0};
@@ -241,15 +280,8 @@ int video_clip(int argc, char **argv)
         return CLI_USAGE;
     }
     self.file = (struct mp4){.common = &self.options.common, .path = self.options.output};
-    int status = find_start(&self);
-    if (status == CLI_OK)
-        status = read_history(&self);
-    end_group(&self, status == CLI_OK && self.latest_ns >= self.from_ns);
-    if (status == CLI_OK)
-        status = self.failed ? CLI_ERROR : finish(&self);
-    mp4_deinit(&self.file);
-    bytes_free(&self.group);
-    bytes_free(&self.value);
-    bytes_free(&self.line);
-    return status;
+    struct clip again = self;
+    const int status = write_clip(&self);
+    again.file.sets_change = true;
+    return self.file.sets_change ? write_clip(&again) : status;
 }

@@ -59,6 +59,18 @@ enum input_result framer_init(struct framer *self, struct input *input)
     return stream->codec_id == AV_CODEC_ID_MJPEG ? INPUT_OK : open_parser(self, NULL, 0);
 }
 
+bool framer_continue(struct framer *self, struct framer *previous)
+{
+    if (self->format.codec != previous->format.codec || !parameter_sets_include(&previous->sets, &self->sets))
+        return false;
+    FFSWAP(AVCodecParserContext *, self->parser, previous->parser);
+    FFSWAP(AVCodecContext *, self->parser_codec, previous->parser_codec);
+    FFSWAP(struct parameter_sets, self->sets, previous->sets);
+    FFSWAP(struct continuity, self->continuity, previous->continuity);
+    self->format = previous->format;
+    return true;
+}
+
 void framer_deinit(struct framer *self)
 {
     close_parser(self);
@@ -149,7 +161,7 @@ static void check_order(struct framer *self, int64_t pts)
         ++self->misordered == MISORDERED_MAX)
         LOG_WARN(CAMERA_LOG,
                  "%s: the source stamps its B-frames in decode order, so their event times are wrong; turn B-frames "
-                 "off, or re-encode the file",
+                 "off",
                  self->input->options->key);
     self->last_position = position;
     self->last_pts = pts;
@@ -237,7 +249,7 @@ enum input_result framer_next(struct framer *self, struct frame *out, struct cap
         self->lost = !make_frame(self, bytes, out_times->pts, out);
         diagnose(self, out);
         if (!self->lost) {
-            if (self->parser != NULL)
+            if (self->parser != NULL && self->input->options->kind != SOURCE_FILE) /* files/file.c repairs the order */
                 check_order(self, out_times->pts);
             out_times->key = out->key;
             out_times->reorders = out->format.reorder > 0;

@@ -34,6 +34,8 @@ struct framer {
 
 /* Takes an open input. Call framer_deinit also after a failure. */
 enum input_result framer_init(struct framer *self, struct input *input);
+/* Before the first frame: takes over the state of a stream that this one continues. False: their formats differ. */
+bool framer_continue(struct framer *self, struct framer *previous);
 /* The next frame in decode order, still without its event time. The caller owns its data. For a file,
  * `packet` and `parser` then describe that frame. */
 enum input_result framer_next(struct framer *self, struct frame *out, struct capture_sample *out_times);

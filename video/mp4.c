@@ -5,6 +5,7 @@
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
 #include "video/bitstream.h"
+#include "video/orientation.h"
 
 #define TICKS_PER_S      90000
 #define DEFAULT_DURATION (TICKS_PER_S / 25)
@@ -40,7 +41,15 @@ static bool begin(struct mp4 *self, struct frame *first)
     stream->codecpar->codec_id = first->format.codec;
     stream->codecpar->width = first->format.width;
     stream->codecpar->height = first->format.height;
-    self->first_ns = self->origin_ns = first->time_ns;
+    self->orientation = first->format.orientation;
+    orientation_set(stream, self->orientation);
+    if (first->format.codec == AV_CODEC_ID_HEVC && !self->sets_change) {
+        stream->codecpar->codec_tag = MKTAG('h', 'v', 'c', '1');
+        self->sets.h265 = true;
+        (void)parameter_sets_read(&self->sets, first->data->data, first->data->size);
+    }
+    /* The muxer's edit list hides frames with negative timestamps. */
+    self->first_ns = self->origin_ns = FFMAX(self->first_ns, first->time_ns);
     self->last_dts = INT64_MIN;
     self->duration = DEFAULT_DURATION;
     AVDictionary *settings = NULL;
@@ -56,6 +65,10 @@ static bool resume(struct mp4 *self, const struct frame *key)
     const char *why = NULL;
     if (key->format.codec != self->muxer->streams[0]->codecpar->codec_id)
         why = "the codec changes";
+    else if (key->format.orientation != self->orientation)
+        why = "the orientation changes";
+    else if (key->gap != NULL && key->refreshing)
+        why = "intra refresh, which players garble after a gap, resumes the recording";
     else if (key->gap != NULL && key->format.codec == AV_CODEC_ID_H264 &&
              !h264_is_idr(key->data->data, key->data->size))
         why = "an open group of H.264, which players garble after a gap, resumes the recording";
@@ -83,10 +96,24 @@ static int compare_times(const void *left, const void *right)
     return FFDIFFSIGN(*(const int64_t *)left, *(const int64_t *)right);
 }
 
+static bool has_other_sets(const struct mp4 *self, const struct frame *frame)
+{
+    struct parameter_sets own = {.h265 = true};
+    (void)parameter_sets_read(&own, frame->data->data, frame->data->size);
+    const bool other = !parameter_sets_include(&self->sets, &own);
+    parameter_sets_deinit(&own);
+    return other;
+}
+
 bool mp4_write_group(struct mp4 *self, struct frame *frames, size_t count)
 {
     if (!(self->muxer == NULL ? begin(self, frames) : resume(self, frames)))
         return false;
+    for (size_t i = 0; self->sets.h265 && i < count; i++) {
+        self->sets_change = has_other_sets(self, &frames[i]);
+        if (self->sets_change)
+            return false;
+    }
     /* Decode times are not stored. They are the sorted event times, moved so that none is after its frame's own. */
     int64_t *sorted = cli_must(calloc(count, sizeof(*sorted)));
     for (size_t i = 0; i < count; i++)
@@ -101,14 +128,15 @@ bool mp4_write_group(struct mp4 *self, struct frame *frames, size_t count)
     for (size_t i = 0; written && i < count; i++) {
         packet->data = frames[i].data->data;
         packet->size = (int)frames[i].data->size;
-        packet->flags = frames[i].key ? AV_PKT_FLAG_KEY : 0;
+        /* A player that starts at a recovery point of intra refresh shows incomplete pictures. */
+        packet->flags = frames[i].key && (!frames[i].refreshing || self->last_dts == INT64_MIN) ? AV_PKT_FLAG_KEY : 0;
         packet->dts = self->last_dts = FFMAX(ticks(self, sorted[i]) - self->lead, self->last_dts + 1);
         packet->pts = FFMAX(ticks(self, frames[i].time_ns), packet->dts);
         packet->duration = self->duration;
+        self->frames += packet->pts >= 0;
         written = check(self, av_interleaved_write_frame(self->muxer, packet));
     }
     self->last_ns = sorted[count - 1];
-    self->frames += count;
     av_packet_free(&packet);
     free(sorted);
     return written;
@@ -127,6 +155,7 @@ void mp4_deinit(struct mp4 *self)
         (void)unlink(cli_text(&self->temporary));
     }
     avformat_free_context(self->muxer);
+    parameter_sets_deinit(&self->sets);
     partial_guard(NULL);
     bytes_free(&self->temporary);
 }

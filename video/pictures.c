@@ -1,6 +1,7 @@
 /* The thread of --pictures. It has its own backlog, so a slow decoder costs pictures but no recorded frame. */
 #include <libswscale/swscale.h>
 
+#include "video/orientation.h"
 #include "video/store.h"
 
 #define JPEG_QUANTIZER 3         /* from 2, the best, to 31 */
@@ -12,17 +13,28 @@ struct pictures {
     AVCodecContext *decoder;
     struct SwsContext *scaler;
     struct scaler_input {
-        int width, height, format, colorspace, full_range;
+        int width, height, format, colorspace, full_range, orientation;
     } scaler_input;
     int64_t due_ns;
+    int64_t key_ns;        /* the last key frame */
+    bool refreshes;        /* its picture needs the frames before it */
+    int orientation;       /* which changes only after a gap */
+    uint64_t groups;       /* that the decoder has begun */
+    int64_t incomplete_ns; /* with intra refresh, the last picture that lacks the group before the first */
 };
 
 static bool scale(struct pictures *self, const AVFrame *picture, AVFrame *out)
 {
-    const struct scaler_input input = {picture->width, picture->height, picture->format, (int)picture->colorspace,
-                                       picture->color_range == AVCOL_RANGE_JPEG};
-    out->width = FFMIN(input.width, (int)self->camera->options->picture_width);
-    out->height = FFMAX(1, (int)av_rescale(input.height, out->width, input.width));
+    const struct scaler_input input = {picture->width,
+                                       picture->height,
+                                       picture->format,
+                                       (int)picture->colorspace,
+                                       picture->color_range == AVCOL_RANGE_JPEG,
+                                       self->orientation};
+    const int shown_width = orientation_swaps_sides(self->orientation) ? input.height : input.width;
+    const int width = FFMIN(shown_width, (int)self->camera->options->picture_width);
+    out->width = FFMAX(1, (int)av_rescale(input.width, width, shown_width));
+    out->height = FFMAX(1, (int)av_rescale(input.height, width, shown_width));
     out->format = AV_PIX_FMT_YUVJ420P;
     if (memcmp(&input, &self->scaler_input, sizeof(input)) != 0) {
         self->scaler_input = input;
@@ -62,9 +74,11 @@ static void store_picture(struct pictures *self, const AVFrame *picture)
 {
     struct camera *camera = self->camera;
     AVFrame *scaled = cli_must(av_frame_alloc());
-    const struct frame jpeg = {.data = scale(self, picture, scaled) ? encode(scaled) : NULL,
-                               .format.codec = AV_CODEC_ID_MJPEG,
-                               .time_ns = picture->pts};
+    const bool is_scaled = scale(self, picture, scaled);
+    if (is_scaled)
+        orientation_apply(&scaled, self->orientation);
+    const struct frame jpeg = {
+        .data = is_scaled ? encode(scaled) : NULL, .format.codec = AV_CODEC_ID_MJPEG, .time_ns = picture->pts};
     if (jpeg.data != NULL)
         (void)store_put_picture(camera, &jpeg);
     else
@@ -85,7 +99,8 @@ static void receive(struct pictures *self)
     const int64_t period_ns = rate > 0 ? (int64_t)(NS_PER_S / rate) : 0;
     AVFrame *picture = cli_must(av_frame_alloc());
     while (avcodec_receive_frame(self->decoder, picture) >= 0) {
-        if (!is_due(self, picture->pts) || picture->decode_error_flags != 0 || self->camera->standing_by)
+        const bool wanted = picture->pts > self->incomplete_ns && (rate > 0 || picture->pts == self->key_ns);
+        if (!wanted || !is_due(self, picture->pts) || picture->decode_error_flags != 0 || self->camera->standing_by)
             continue;
         self->due_ns = (picture->pts - self->due_ns < period_ns ? self->due_ns : picture->pts) + period_ns;
         store_picture(self, picture);
@@ -102,11 +117,19 @@ static void drain(struct pictures *self)
 
 static void decode(struct pictures *self, const struct frame *frame)
 {
-    const bool only_keys = self->camera->options->picture_rate == 0;
     if (frame->gap != NULL) {
         drain(self);
-        self->due_ns = 0;
+        self->due_ns = self->incomplete_ns = 0;
     }
+    if (frame->key) {
+        self->groups = self->decoder != NULL ? self->groups + 1 : 1;
+        self->key_ns = frame->time_ns;
+        self->refreshes = frame->refreshing;
+        self->orientation = frame->format.orientation;
+    }
+    if (frame->refreshing && self->groups == 1)
+        self->incomplete_ns = FFMAX(self->incomplete_ns, frame->time_ns);
+    const bool only_keys = self->camera->options->picture_rate == 0 && !self->refreshes;
     if ((only_keys && !frame->key) || (frame->format.codec == AV_CODEC_ID_MJPEG && !is_due(self, frame->time_ns)))
         return;
     if (self->decoder == NULL)

@@ -2,6 +2,7 @@
 
 import pathlib
 import re
+import struct
 import subprocess
 
 import numpy
@@ -14,7 +15,12 @@ ENCODERS = {
     "h265": "libx265 -preset ultrafast -x265-params log-level=error:pools=none:frame-threads=1:scenecut=0:bframes=3:b-adapt=0:info=0",
     "mjpeg": "mjpeg -pix_fmt yuvj420p",
 }
+ENCODERS |= {
+    "h264-refresh": ENCODERS["h264"] + " -intra-refresh 1",
+    "h264-b-refresh": ENCODERS["h264-b"] + " -intra-refresh 1",
+}
 KINDS = ["h264", "h264-b", "h265"]
+MATRICES = {2: (-1, 0, 0, 1), 3: (-1, 0, 0, -1), 4: (1, 0, 0, -1), 5: (0, 1, 1, 0), 6: (0, 1, -1, 0), 7: (0, -1, -1, 0), 8: (0, -1, 1, 0)}
 
 
 def ffmpeg(*arguments):
@@ -32,6 +38,14 @@ def encode(path, kind="h264", frames=30, size=(160, 120), rate=25, group=10, opt
     return path
 
 
+def turn(path, orientation):
+    """Gives an MP4 file the display matrix of an Exif orientation, as a phone does."""
+    data, (a, b, c, d) = bytearray(path.read_bytes()), (each << 16 for each in MATRICES[orientation])
+    struct.pack_into(">5i", data, data.rindex(b"tkhd") + 44, a, b, 0, c, d)
+    path.write_bytes(data)
+    return path
+
+
 def reference(path):
     """The frames in display order, as RGB arrays."""
     data = ffmpeg("-threads", 1, "-i", path, "-fps_mode", "passthrough", "-vf", "setpts=N/TB", "-c:v", "ppm", "-f", "image2pipe", "-")
@@ -43,7 +57,7 @@ def reference(path):
 
 def record(cluster, source, key, *options, **more):
     """Runs the bridge to its end."""
-    return cluster.cli("bridge", "camera", source, key, *options, **more)
+    return cluster.cli("bridge", "camera", source, key, *map(str, options), **more)
 
 
 class Camera:

@@ -1,112 +1,182 @@
-/* The thread that reads a file, gives its frames their event times, and queues them. */
-#include "video/framer.h"
+/* The thread that places a file, or a folder's files, after the key's frames, and queues them. */
+#include <sys/stat.h>
+
+#include "video/files/file.h"
+#include "video/files/folder.h"
 #include "video/store.h"
+
+#define SECOND ((int64_t)NS_PER_S)
 
 struct import {
     struct camera *camera;
-    int64_t latest_ns, origin_ns;
-    uint64_t key_frames;
+    bool paced, is_folder;
+    int64_t stored_ns;         /* the key's last frame before the import */
+    int64_t latest_ns, end_ns; /* the last frame that was read, and when the next one is due; 0: none yet */
+    struct file files[2];      /* in turns */
+    struct file *previous;     /* NULL unless it was read to its end */
+    uint64_t overlapping;      /* frames that are not after `stored_ns` */
+    size_t failures;
 };
 
-static int64_t input_duration_us(const struct input *self)
+static void queue(const struct import *self, const struct frame *frame)
 {
-    const AVRational rate = av_guess_frame_rate(self->format, self->stream, NULL);
-    if (self->format->duration > 0 || rate.num <= 0 || self->format->pb == NULL || !self->format->pb->seekable)
-        return FFMAX(self->format->duration, 0);
-    struct input again = {.options = self->options, .stopping = self->stopping};
-    AVPacket *packet = cli_must(av_packet_alloc());
-    int64_t frames = 0;
-    if (input_open(&again) == INPUT_OK)
-        while (input_read(&again, packet) == INPUT_OK)
-            frames++;
-    input_close(&again);
-    av_packet_free(&packet);
-    return av_rescale_q(frames, av_inv_q(rate), AV_TIME_BASE_Q);
+    struct camera *camera = self->camera;
+    const int64_t early_ns = frame->time_ns - (int64_t)clock_realtime_ns();
+    camera->connected = true;
+    if (self->paced && early_ns > 0)
+        (void)camera_sleep(&camera->stopping, (uint64_t)early_ns);
+    (void)backlog_push(&camera->frames, frame, true);
+    if (camera->options->pictures != NULL)
+        (void)backlog_push(&camera->pictures, frame, true);
 }
 
-static enum input_result begin_file(struct import *self, struct input *input)
+/* A start is usually rounded down, so it can seem to be before the previous file's end. */
+static void place_at(const struct import *self, struct file *file, const struct name_time *start)
+{
+    const int64_t limit_ns = start->ns + start->resolution_ns;
+    int64_t end_ns = self->end_ns;
+    if (self->stored_ns < limit_ns && self->stored_ns > self->latest_ns) {
+        file->latest_ns = self->stored_ns;
+        end_ns = self->stored_ns + file->interval_ns;
+    }
+    file->start_ns = av_clip64(end_ns, start->ns, limit_ns);
+    if (self->previous != NULL && llabs(file->start_ns - self->end_ns) < SECOND)
+        file_continue(file, self->previous);
+    if (self->latest_ns > file->start_ns + SECOND / 4)
+        LOG_WARN(CAMERA_LOG,
+                 "%s: %s overlaps the previous file by %.1f s; those frames get the time of that file's end",
+                 file->options.key, file->options.source, (double)(self->end_ns - file->start_ns) / NS_PER_S);
+}
+
+static enum input_result place_first(const struct import *self, struct file *file)
 {
     const char *given = self->camera->bridge->start;
-    const AVRational rate = av_guess_frame_rate(input->format, input->stream, NULL);
-    const int64_t interval = rate.num > 0 && rate.den > 0 ? av_rescale(NS_PER_S, rate.den, rate.num) : 1;
-    const int64_t latest = self->latest_ns, now = (int64_t)clock_realtime_ns();
-    const bool paced = input->options->realtime || input->options->loop;
-    const int64_t duration = paced || *given != '\0' ? 0 : av_clip64(input_duration_us(input), 0, now / 1000) * 1000;
-    uint64_t start = (uint64_t)FFMAX(now - duration, latest + interval);
     char end[CLOCK_TEXT_BYTES];
-    clock_format_rfc3339((uint64_t)latest, end);
-    if (*given != '\0' && (!clock_parse(given, strlen(given), &start) || start == 0 || start > INT64_MAX / 2))
-        return input_refuse(input, "--start: expected a time after the start of 1970 and before 2116");
-    if ((int64_t)start <= latest)
-        return input_refuse(input, "the key has frames until %s; choose a later --start, or another key", end);
-    if (*given == '\0' && (int64_t)start == latest + interval && self->key_frames == 0)
-        LOG_WARN(CAMERA_LOG, "%s: the key has frames until %s, so the file starts then", input->options->key, end);
-    self->origin_ns = (int64_t)start;
+    clock_format_rfc3339((uint64_t)self->stored_ns, end);
+    if (*given == '\0') {
+        const int64_t wanted_ns = (int64_t)clock_realtime_ns() - (self->paced ? 0 : file_duration_ns(file));
+        file->latest_ns = self->stored_ns;
+        file->start_ns = FFMAX(wanted_ns, self->stored_ns + file->interval_ns);
+        if (file->start_ns > wanted_ns)
+            LOG_WARN(CAMERA_LOG, "%s: the key has frames until %s, so the file starts then", file->options.key, end);
+        return INPUT_OK;
+    }
+    uint64_t ns = 0;
+    if (!clock_parse(given, strlen(given), &ns) || ns == 0 || ns > INT64_MAX / 2)
+        return input_refuse(&file->input, "--start: expected a time after the start of 1970 and before 2116");
+    const bool rounded = ns % NS_PER_S == 0 && (int64_t)ns <= self->stored_ns;
+    const struct name_time start = {.ns = (int64_t)ns, .resolution_ns = rounded ? SECOND : 0};
+    if (start.ns + start.resolution_ns <= self->stored_ns)
+        return input_refuse(&file->input, "the key has frames until %s; choose a later --start, or another key", end);
+    place_at(self, file, &start);
     return INPUT_OK;
 }
 
-static enum input_result read_frames(struct import *self, struct input *input)
+static enum input_result place(const struct import *self, struct file *file, const struct name_time *start)
 {
-    struct camera *camera = self->camera;
-    struct framer framer;
-    struct frame frame;
-    struct capture_sample times;
-    const AVRational rate = av_guess_frame_rate(input->format, input->stream, NULL);
-    enum input_result result = framer_init(&framer, input);
-    if (result == INPUT_OK)
-        result = begin_file(self, input);
-    for (int64_t count = 0; result == INPUT_OK && (result = framer_next(&framer, &frame, &times)) == INPUT_OK;
-         count++) {
-        if (times.pts == CAPTURE_UNKNOWN && frame.format.reorder > 0) {
-            buf_unref(frame.data);
-            result = input_refuse(
-                input, "the file has no presentation times; convert it: ffmpeg -i FILE -c:v libx264 new.mp4");
-            break;
-        }
-        if (times.pts == CAPTURE_UNKNOWN)
-            times.pts = av_rescale_q(count, av_inv_q(rate), (AVRational){1, (int)NS_PER_S});
-        if (count == 0) {
-            self->origin_ns -= times.pts;
-            frame.gap = "start";
-        }
-        frame.time_ns = self->origin_ns + times.pts;
-        self->latest_ns = FFMAX(self->latest_ns, frame.time_ns);
-        self->key_frames += frame.key;
-        camera->connected = true;
-        const int64_t early_ns = frame.time_ns - (int64_t)clock_realtime_ns();
-        if ((camera->options->realtime || camera->options->loop) && early_ns > 0)
-            (void)camera_sleep(&camera->stopping, (uint64_t)early_ns);
-        (void)backlog_push(&camera->frames, &frame, true);
-        if (camera->options->pictures != NULL)
-            (void)backlog_push(&camera->pictures, &frame, true);
-        buf_unref(frame.data);
+    file->latest_ns = self->latest_ns;
+    if (start->ns != 0 && self->latest_ns - start->ns - start->resolution_ns > FOLDER_OVERLAP_NS_MAX)
+        return input_refuse(&file->input, "it overlaps the previous file, which is longer than its header says");
+    if (start->ns != 0)
+        place_at(self, file, start);
+    else if (self->is_folder && !self->paced && *self->camera->bridge->start == '\0')
+        return input_refuse(&file->input, "it was not readable when the import began");
+    else if (self->end_ns != 0)
+        file->start_ns = FFMAX(self->end_ns, self->paced ? (int64_t)clock_realtime_ns() : 0);
+    else
+        return place_first(self, file);
+    return INPUT_OK;
+}
+
+static enum input_result read_frames(struct import *self, struct file *file)
+{
+    enum input_result result;
+    bool decodable = file->continues, begins = !file->continues;
+    for (struct frame frame; (result = file_next(file, &frame)) == INPUT_OK; buf_unref(frame.data)) {
+        decodable |= frame.key;
+        frame.gap = begins ? "start" : frame.gap;
+        begins = false;
+        if (frame.time_ns > self->stored_ns)
+            queue(self, &frame);
+        else
+            self->overlapping++;
+        self->latest_ns = file->latest_ns;
+        self->end_ns = file->latest_ns + file->interval_ns;
     }
-    if (result == INPUT_END && self->key_frames == 0)
-        result = input_refuse(input, "the file has no valid key frame");
-    else if (result == INPUT_END && framer.lost)
-        result = input_refuse(input, "the file's end is truncated or corrupt");
-    framer_deinit(&framer);
+    if (result == INPUT_END && !decodable)
+        return input_refuse(&file->input, "the file has no valid key frame");
+    if (result == INPUT_END && file->framer.lost)
+        return input_refuse(&file->input, "the file's end is truncated or corrupt");
     return result;
 }
 
-void *import_run(void *arg)
+/* False: a signal or an error has stopped the import. */
+static bool read_file(struct import *self, const char *path, const struct name_time *start)
 {
-    struct camera *camera = arg;
-    const struct camera_options *options = camera->options;
-    struct import self = {.camera = camera, .latest_ns = store_latest_time(camera)};
-    do {
-        struct input input = {.options = options, .stopping = &camera->stopping};
-        enum input_result result = input_open(&input);
-        if (result == INPUT_OK)
-            result = read_frames(&self, &input);
-        input_close(&input);
-        if (result != INPUT_END && !camera->stopping)
-            camera_refused(camera, false, options->key, input.error);
-        else if (result != INPUT_END && !camera->failed && !options->realtime && !options->loop)
-            camera_refused(camera, false, options->key, "stopped before the end of the file");
-    } while (options->loop && !camera->stopping);
-    camera->connected = false;
-    backlog_close(&camera->frames);
-    backlog_close(&camera->pictures);
+    struct camera *camera = self->camera;
+    struct file *file = &self->files[self->previous == self->files];
+    enum input_result result = file_open(file, camera, path);
+    bool fatal = !self->is_folder;
+    if (result == INPUT_OK && (result = place(self, file, start)) != INPUT_OK)
+        fatal |= *camera->bridge->start != '\0';
+    if (result == INPUT_OK)
+        result = read_frames(self, file);
+    if (self->previous != NULL)
+        file_close(self->previous);
+    self->previous = result == INPUT_END ? file : NULL;
+    if (result == INPUT_END)
+        return true;
+    self->failures += !camera->stopping;
+    if (camera->stopping && !camera->failed && !self->paced)
+        camera_refused(camera, false, file->options.key, "stopped before the end of the file");
+    else if (!camera->stopping && fatal)
+        camera_refused(camera, false, file->options.key, file->input.error);
+    else if (!camera->stopping)
+        LOG_ERROR(CAMERA_LOG, "%s: %s: %s", file->options.key, path, file->input.error);
+    file_close(file);
+    return !camera->stopping;
+}
+
+/* One bad file does not keep the others out, but the command fails. */
+static bool read_folder(struct import *self)
+{
+    struct camera *camera = self->camera;
+    struct folder folder;
+    bool goes_on = folder_init(&folder, camera, !self->paced && *camera->bridge->start == '\0');
+    const bool listed = goes_on;
+    for (size_t i = 0; goes_on && i < folder.count; i++)
+        goes_on = read_file(self, folder.recordings[i].path, &folder.recordings[i].start);
+    if (goes_on && self->failures > 0)
+        LOG_ERROR(CAMERA_LOG, "%s: %zu of %zu files are not stored completely", camera->options->key, self->failures,
+                  folder.count);
+    char end[CLOCK_TEXT_BYTES];
+    clock_format_rfc3339((uint64_t)self->stored_ns, end);
+    if (self->overlapping > 0)
+        LOG_ERROR(CAMERA_LOG,
+                  "%s: the key already had frames until %s, so the folder's %" PRIu64
+                  " frames until then are left out; "
+                  "unless an earlier import stored them, choose another key",
+                  camera->options->key, end, self->overlapping);
+    if (!listed || self->failures > 0 || self->overlapping > 0)
+        camera->failed = true;
+    folder_deinit(&folder);
+    return goes_on && !camera->failed;
+}
+
+void *import_run(void *camera)
+{
+    const struct camera_options *options = ((struct camera *)camera)->options;
+    struct stat source;
+    struct import self = {.camera = camera,
+                          .paced = options->realtime || options->loop,
+                          .is_folder = stat(options->source, &source) == 0 && S_ISDIR(source.st_mode),
+                          .stored_ns = store_latest_time(camera)};
+    for (bool again = true; again; again &= options->loop)
+        again = self.is_folder ? read_folder(&self) : read_file(&self, options->source, &(const struct name_time){0});
+    if (self.previous != NULL)
+        file_close(self.previous);
+    self.camera->connected = false;
+    backlog_close(&self.camera->frames);
+    backlog_close(&self.camera->pictures);
     return NULL;
 }

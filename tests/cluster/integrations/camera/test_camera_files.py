@@ -55,9 +55,8 @@ def test_bad_files_get_an_error_that_names_the_cause(store, key, tmp_path):
     whole = encode(tmp_path / "whole.mp4", options=["-movflags", "faststart"])
     (tmp_path / "cut.mp4").write_bytes(whole.read_bytes()[:-3000])
     (tmp_path / "empty.mp4").touch()
-    encode(tmp_path / "raw.h264", "h264-b")
     causes = {"old.avi": "the codec is mpeg4", "a.wav": "no video", "none.mp4": "No such file", "empty.mp4": "Invalid data",
-              "raw.h264": "no presentation times", "cut.mp4": "truncated"}
+              "cut.mp4": "truncated"}
     for name, cause in causes.items():
         assert store.http().get(key).status == 404
         assert cause in record(store, tmp_path / name, key, status=1).stderr
@@ -65,14 +64,17 @@ def test_bad_files_get_an_error_that_names_the_cause(store, key, tmp_path):
 
 
 @pytest.mark.long
-def test_a_badly_muxed_file_is_stored_whole_with_a_warning(store, key, tmp_path):
+def test_a_badly_muxed_file_is_stored_whole_and_in_order(store, key, tmp_path):
     """It has an invalid slice before its first key frame, and its timestamps are in decode order."""
     sample = pathlib.Path("/usr/share/doc/opencv-doc/opencv4/html/box.mp4.gz")
     if not sample.exists():
         pytest.skip("opencv-doc is not installed")
     (tmp_path / "box.mp4").write_bytes(gzip.decompress(sample.read_bytes()))
     log = record(store, tmp_path / "box.mp4", key).stderr
-    assert "frames=456 dropped=0" in log and "stamps its B-frames in decode order" in log
+    assert "frames=456 dropped=0" in log
+    versions = history(store, key)
+    times = [time for time, _ in decode_versions(versions)]
+    assert times == sorted(map(time_of, versions))
 
 
 @pytest.mark.deep
