@@ -9,7 +9,9 @@
     "_objects "                                                                                                        \
     "_pickle _proxy _query _register _remote _resample _rows _source _tensor _time _timeline _values _watch _writes"
 
-#define VIDEO_MODULES "video/__init__ video/_clip video/_decoder video/_groups video/_hevc video/_lambdas video/_reader"
+#define VIDEO_MODULES                                                                                                  \
+    "video/__init__ video/_clip video/_decoder video/_groups video/_hevc video/_lambdas "                              \
+    "video/_mp4 video/_orientation video/_reader"
 
 /* Pairs of a module's name and its source, each NUL-terminated. An empty name ends them. */
 __asm__(".section .rodata\n.global python_package\n.hidden python_package\npython_package:\n"

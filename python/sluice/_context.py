@@ -60,6 +60,10 @@ class ContextSource(Source):
         except (ValueError, AttributeError):  # the second in the runtime of an earlier release
             raise Unsuited from None
 
+    def extend_deadline(self, nanoseconds: int) -> None:
+        if hasattr(self._context, "_extend_deadline"):  # a node of an earlier release lacks it
+            self._context._extend_deadline(nanoseconds)
+
     def listing(self, prefix: str, clock: Clock, time: int) -> Iterator[Object]:
         if clock == "event":
             return map(_metadata, self._context.list(prefix, event_time=time))

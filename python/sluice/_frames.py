@@ -149,10 +149,11 @@ class Frames:
         cached, missing = self.split(versions)
         return cached, {identity(each): each for each in self.timeline.source.load(missing)}
 
-    def each(self, versions: Sequence[Object]) -> Iterator[Any]:
-        """The frames in order. They are decoded one at a time, because images grow a lot."""
+    def each(self, versions: Sequence[Object], by_number: dict[int, Object]) -> Iterator[Any]:
+        """The frames in order. They are decoded one at a time, because images grow a lot.
+
+        The calls of one iteration share `by_number`, which starts empty, and so keep their decoder."""
         parts = list(portions(versions, PREFETCH_BYTES, PREFETCH_COUNT))
-        by_number: dict[int, Object] = {}
         for part, (cached, loaded) in zip(parts, self._ahead(parts), strict=True):
             by_number.clear()
             by_number.update((each.version, each) for each in loaded.values())

@@ -67,6 +67,9 @@ class Source(abc.ABC):
         """The data of each page."""
         raise Unsuited
 
+    def extend_deadline(self, nanoseconds: int) -> None:  # noqa: B027 - only a lambda has a deadline
+        """Does not count this much time toward the run's deadline."""
+
     def fetch(self, objects: Sequence[Object], at: int) -> Iterable[Object]:
         """Objects of a listing with their values. Most of them were the latest versions at `at`."""
         return [loaded for each in objects for loaded in self.load([each])]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import itertools
 import operator
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, overload
@@ -17,7 +18,7 @@ from ._pickle import Portable
 from ._resample import Resampler
 from ._rows import History, Packed, Rows
 from ._source import Cut, Scan, Source, Unsuited
-from ._timeline import Span, Timeline, check_slice, cut_down
+from ._timeline import Selection, Span, Timeline, check_slice, cut_down
 from ._values import need
 
 if TYPE_CHECKING:
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 CACHE_BYTES = 256 << 20
 ITERATION_ROWS = 16384  # of numbers that are read at once
+PAGE_ROWS = 4096  # of other values, whose metadata an iteration holds at a time
 
 
 def create(source: Source, key: str, *, clock: str = "commit", at: _time.Time | None = None, dtype: Any = None,
@@ -67,14 +69,16 @@ class Tensor(Portable):
         view._axis, view._cut, view._known = axis, cut or self._own_cut(), None
         return view
 
+    def _plan(self) -> Callable[[Cut], Rows]:
+        if isinstance(self._axis, Span):
+            return Selection(self._timeline, self._axis)
+        return self._axis
+
     def _rows(self, cut: Cut | None = None) -> Rows:
         cut = cut or self._own_cut()
         if cut is self._cut and self._known is not None:
             return self._known
-        if isinstance(self._axis, Span):
-            rows = self._timeline.versions(*self._axis.bounds(self._timeline.clock, cut), cut())
-        else:
-            rows = self._axis(cut)
+        rows = self._plan()(cut)
         if cut is self._cut:
             self._known = rows
         return rows
@@ -96,14 +100,7 @@ class Tensor(Portable):
         if not isinstance(axis, Span):
             return self._view(lambda cut: cut_down(self._rows(cut), *Span().within(index).bounds(timeline.clock, cut), step_ns, stride))
         span = axis.within(index)
-
-        def plan(cut: Cut) -> Rows:
-            start, end = span.bounds(timeline.clock, cut)
-            if step_ns is None:
-                return cut_down(timeline.versions(start, end, cut()), None, None, None, stride)
-            return timeline.on_grid(timeline.instants(start, end, step_ns, cut()), cut(), from_oldest=start is None)
-
-        return self._view(span if (step_ns, stride) == (None, 1) else plan)
+        return self._view(span if (step_ns, stride) == (None, 1) else Selection(timeline, span, step_ns, stride))
 
     @overload
     def __getitem__(self, index: slice) -> Tensor: ...
@@ -208,7 +205,7 @@ class Tensor(Portable):
             raise NotFound(f"{self.key} has no value at {_time.to_text(rows.times[position])}")
         return own_copy(self._finish(self._frames.single(version), version))
 
-    def _iterate(self, rows: Rows) -> Iterator[Any]:
+    def _iterate(self, rows: Rows, iteration: dict[int, Object]) -> Iterator[Any]:
         positions = range(len(rows.times))
         with contextlib.suppress(Unsuited):
             while positions and isinstance(rows, Packed):
@@ -218,15 +215,23 @@ class Tensor(Portable):
                 absent = part.present() & (table.columns[None].kinds == _columns.MISSING)
                 yield from (ABSENT if lacks else None if void else frame for frame, void, lacks in zip(array, empty, absent, strict=True))
                 positions = positions[ITERATION_ROWS:]
-        yield from self._decode_each(rows.pick(positions) if positions.start else rows)
+        yield from self._decode_each(rows.pick(positions) if positions.start else rows, iteration)
 
-    def _decode_each(self, rows: Rows) -> Iterator[Any]:
-        frames = self._frames.each([each for each in rows.versions if each is not None])
+    def _decode_each(self, rows: Rows, iteration: dict[int, Object]) -> Iterator[Any]:
+        frames = self._frames.each([each for each in rows.versions if each is not None], iteration)
         for version in rows.versions:
             yield None if version is None else own_copy(self._finish(next(frames), version))
 
     def __iter__(self) -> Iterator[Any]:
-        return self._iterate(self._rows())
+        plan = self._plan()
+        if self._known is not None or not isinstance(plan, Selection):
+            return self._iterate(self._rows(), {})
+        pages = plan.pages(self._own_cut(), PAGE_ROWS)
+        first = next(pages)
+        if self._cut is not None and len(first.times) != PAGE_ROWS:  # it is the only page
+            self._known = first
+        iteration: dict[int, Object] = {}
+        return (frame for rows in itertools.chain([first], pages) for frame in self._iterate(rows, iteration))
 
     @property
     def shape(self) -> tuple[int, ...]:
@@ -277,7 +282,7 @@ class Tensor(Portable):
             return self._table().pandas(self.key, self._dtype)
         pandas, rows = need("pandas"), self._rows()
         index = pandas.DatetimeIndex(_datetimes(rows), name="time").tz_localize("UTC")
-        frames = [each[()] if getattr(each, "ndim", None) == 0 else None if each is ABSENT else each for each in self._decode_each(rows)]
+        frames = [each[()] if getattr(each, "ndim", None) == 0 else None if each is ABSENT else each for each in self._decode_each(rows, {})]
         given = [each for each in frames if each is not None]
         if given and all(isinstance(each, dict) for each in given):
             return pandas.DataFrame([each or {} for each in frames], index)

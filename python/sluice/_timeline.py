@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-from collections.abc import Sequence
+import itertools
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from . import _time
@@ -77,12 +78,11 @@ class Timeline:
     def _rows(self, versions: Sequence[Object]) -> Rows:
         return Rows([time_of(each, self.clock) for each in versions], [None if each.deleted else each for each in versions])
 
-    def _changes(self, start: int | None, end: int | None, cut: int) -> list[Object]:
+    def _changes(self, start: int | None, end: int | None, cut: int) -> Iterator[Object]:
         if self.clock == "commit":
             end = cut if end is None else min(end, cut)
-        if end is not None and end < (start or 1):
-            return []
-        return [each for each in self.source.history(self.key, self.clock, start or None, end) if each.time_ns <= cut]
+        if end is None or end >= (start or 1):
+            yield from (each for each in self.source.history(self.key, self.clock, start or None, end) if each.time_ns <= cut)
 
     def edge(self, end: int | None, cut: int, *, last: bool) -> Object | None:
         """The first or last version up to `end`, which may be a deletion."""
@@ -101,10 +101,20 @@ class Timeline:
         if small and (first := self.edge(None, _time.LATEST, last=False)) and first.object_time_ns >= _time.COMMIT_MIN:
             raise _time.not_a_time(small[0])
 
-    def versions(self, start: int | None, end: int | None, cut: int) -> Rows:
-        with contextlib.suppress(Unsuited):
-            return packed(self.source, Scan(self.key, self.clock, start, end, cut), deletions=False)
-        return self._rows(_groups.displayed([each for each in self._changes(start, end, cut) if not each.deleted], from_oldest=start is None))
+    def versions(self, start: int | None, end: int | None, cut: int, stride: int, page_rows: int | None) -> Iterator[Rows]:
+        """At least one page. Numbers come in one, because their rows are small."""
+        try:
+            rows = packed(self.source, Scan(self.key, self.clock, start, end, cut), deletions=False)
+        except Unsuited:
+            pass
+        else:
+            yield rows if stride == 1 else rows.pick(range(0, len(rows.times), stride))
+            return
+        shown = _groups.displayed((each for each in self._changes(start, end, cut) if not each.deleted), from_oldest=start is None)
+        chosen = itertools.islice(shown, 0, None, stride)
+        yield self._rows(list(itertools.islice(chosen, page_rows)))
+        while page := list(itertools.islice(chosen, page_rows)):
+            yield self._rows(page)
 
     def _check_kept(self, time: int, cut: int) -> None:
         """Fails if retention has removed the version of that time, which would otherwise look like no value or an older one."""
@@ -134,7 +144,7 @@ class Timeline:
         except LookupError:
             if not from_oldest:
                 raise
-            return self._rows(self._changes(None, instants[-1], cut)).as_of(instants)
+            return self._rows(list(self._changes(None, instants[-1], cut))).as_of(instants)
         found = self.source.sample(self.key, self.clock, instants)
         # By event time, a version that arrived after the cut can hide the one that the cut shows.
         return self.at(instants, cut) if any(each.time_ns > cut for each in found) else self._rows(found).as_of(instants)
@@ -143,10 +153,34 @@ class Timeline:
         """Without bounds, a grid runs from the first version to the cut, or to the last event time."""
         if start is None and (first := self.edge(end, cut, last=False)):
             if _groups.is_frame(first):
-                first = next(_groups.from_key_frame(self.source.history(self.key, self.clock, None, None)), first)
+                first = next(_groups.displayed(self.source.history(self.key, self.clock, None, None), from_oldest=True), first)
             start = time_of(first, self.clock)
         if self.clock == "commit":
             end = cut if end is None else min(end, cut)
         elif end is None and (last := self.edge(None, cut, last=True)):
             end = last.object_time_ns
         return grid(start, end, step_ns)
+
+
+@dataclasses.dataclass(frozen=True)
+class Selection:
+    """A slice of a timeline. Calling it gives all rows."""
+
+    timeline: Timeline
+    span: Span
+    step_ns: int | None = None
+    stride: int = 1
+
+    def __call__(self, cut: Cut) -> Rows:
+        return next(self.pages(cut, None))
+
+    def pages(self, cut: Cut, page_rows: int | None) -> Iterator[Rows]:
+        """At least one."""
+        timeline = self.timeline
+        start, end = self.span.bounds(timeline.clock, cut)
+        if self.step_ns is None:
+            yield from timeline.versions(start, end, cut(), self.stride, page_rows)
+            return
+        instants = timeline.instants(start, end, self.step_ns, cut())
+        for first in range(0, len(instants) or 1, page_rows or ROWS_MAX):
+            yield timeline.on_grid(instants[first:][:page_rows], cut(), from_oldest=start is None)

@@ -5,17 +5,24 @@ from __future__ import annotations
 import functools
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from fractions import Fraction
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._objects import Object
 from .._source import Source
 from .._values import content, need
-from . import _groups, _hevc
+from . import _groups, _hevc, _orientation
 
 H264_END_OF_SEQUENCE = b"\0\0\0\1\x0a\x80"
 CONVERTERS_MAX = 8
+COLOR_PROPERTIES = ("colorspace", "color_range", "color_primaries", "color_trc")
+
+
+class Picture(NamedTuple):
+    planes: Any
+    """PyAV's frame."""
+    orientation: _orientation.Matrix
 
 
 def library(source: Source) -> Any:
@@ -39,9 +46,19 @@ class Decoder:
         self._codec.thread_count = 0 if source.remote else 1
         # The labels tell which frames are complete. FFmpeg's own guess relies on display order.
         self._codec.options = {"flags2": "+showall"}
+        self._orientation: _orientation.Matrix = _orientation.UPRIGHT
 
-    def decode(self, frame: Object) -> Any:
+    def decode(self, frame: Object) -> Picture:
         """After a ValueError, the decoder is unusable."""
+        pictures = self.feed(frame)
+        if [each.pts for each in pictures] != [frame.version] or pictures[0].is_corrupt:
+            raise ValueError(f"the frame in version {frame.version} is corrupt, or is not one whole picture")
+        return Picture(pictures[0], self._orientation)
+
+    def feed(self, frame: Object) -> list[Any]:
+        """Also takes a frame whose picture is incomplete, but which later frames refer to."""
+        if _groups.is_key(frame):
+            self._orientation = _orientation.of(frame)
         data = bytes(content(frame))
         try:
             pictures = self._send(_hevc.in_decode_order(data) if self._name == "hevc" else data, frame.version)
@@ -49,9 +66,7 @@ class Decoder:
                 pictures = self._send(H264_END_OF_SEQUENCE, None)
         except self._av.FFmpegError as error:
             raise ValueError(f"the frame in version {frame.version} is corrupt: {error.strerror}") from error
-        if [each.pts for each in pictures] != [frame.version] or pictures[0].is_corrupt:
-            raise ValueError(f"the frame in version {frame.version} is corrupt, or is not one whole picture")
-        return pictures[0]
+        return pictures
 
     def _send(self, data: bytes, tag: int | None) -> list[Any]:
         packet = self._av.Packet(len(data))  # FFmpeg needs the padding of a buffer of its own
@@ -63,7 +78,7 @@ class Decoder:
 class _Converter:
     """A filter graph obeys the stream's color matrix and range, which `to_ndarray` of PyAV 10 does not."""
 
-    def __init__(self, width: int, height: int, pixel_format: str, _owner: str | None) -> None:
+    def __init__(self, width: int, height: int, pixel_format: str, _colors: Hashable) -> None:
         self._lock = threading.Lock()
         graph = self._graph = need("av.filter").Graph()
         self._input = self._output = graph.add_buffer(width=width, height=height, format=pixel_format, time_base=Fraction(1))
@@ -79,14 +94,21 @@ class _Converter:
 
 
 @functools.cache
-def _converters(process: int) -> Callable[[int, int, str, str | None], _Converter]:
+def _converters(process: int) -> Callable[[int, int, str, Hashable], _Converter]:
     """A forked process must neither use nor free its parent's graphs, because it lacks their threads."""
     return functools.lru_cache(CONVERTERS_MAX)(_Converter)
 
 
-def to_rgb(picture: Any, key: str) -> Any:
-    """A new array of uint8 with the shape (height, width, 3)."""
-    # A converter keeps the last color range for pictures that declare none. Only these formats imply their range.
-    owner = None if picture.format.name in ("yuv420p", "yuvj420p") else key
-    converter = _converters(os.getpid())(picture.width, picture.height, picture.format.name, owner)
-    return need("numpy").ascontiguousarray(converter.convert(picture))
+def _colors(planes: Any, key: str) -> Hashable:
+    """Which pictures may share a converter, which applies its last colors to a picture that declares none."""
+    if hasattr(planes, "color_range"):
+        return tuple(getattr(planes, name, None) for name in COLOR_PROPERTIES)
+    # An older PyAV hides them, but its FFmpeg keeps only the range, which these formats imply.
+    return None if planes.format.name in ("yuv420p", "yuvj420p") else key
+
+
+def to_rgb(picture: Picture, key: str) -> Any:
+    """A new, upright array of uint8 with the shape (height, width, 3)."""
+    planes = picture.planes
+    converter = _converters(os.getpid())(planes.width, planes.height, planes.format.name, _colors(planes, key))
+    return need("numpy").ascontiguousarray(_orientation.apply(picture.orientation, converter.convert(planes)))

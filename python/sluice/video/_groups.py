@@ -45,6 +45,15 @@ def is_leading(frame: Object) -> bool:
     return frame.object_time_ns < place(frame).group
 
 
+def is_refreshing(frame: Object) -> bool:
+    """With intra refresh, the first pictures of a group are complete only after the previous group."""
+    return "video-refresh" in frame.labels
+
+
+def needs_previous(frame: Object) -> bool:
+    return is_refreshing(frame) or is_leading(frame)
+
+
 def follows(frame: Object, previous: Object | None) -> bool:
     """Whether the camera sent the frame directly after the other one."""
     if previous is None or previous.content_type != frame.content_type:
@@ -80,20 +89,24 @@ class Position:
         self._has_previous_group = False
 
     def advance(self, frame: Object) -> bool:
-        """Moves on to the frame, and returns whether it can be decoded."""
+        """Moves on to the frame, and returns whether its picture can be decoded."""
         joins = follows(frame, self.last)
         if is_key(frame):
             self._has_previous_group = joins
         elif not joins:
             return False
         self.last = frame
-        return self._has_previous_group or not is_leading(frame)
+        return self._has_previous_group or not needs_previous(frame)
+
+    def feed(self, frames: Iterable[Object]) -> list[tuple[Object, bool]]:
+        """Moves past the frames. Returns those that a decoder must get, and whether their pictures will be complete."""
+        return [(each, complete) for each in frames if (complete := self.advance(each)) or (self.last is each and is_refreshing(each))]
 
     def _should_finish_group(self, frame: Object) -> bool:
         """Leading frames may follow a key frame. After a jump to it, they would decode the current group again."""
         if self.last is None or is_key(self.last) or frame.labels.get("video-reorder", "0") == "0":
             return False
-        return is_key(frame) and frame.labels.get("video-follows", "").startswith(f"{place(self.last).group}:")
+        return is_key(frame) and not is_refreshing(frame) and frame.labels.get("video-follows", "").startswith(f"{place(self.last).group}:")
 
     def path(self, source: Source, frame: Object, known: Mapping[int, Object]) -> tuple[list[Object], bool]:
         """The frames to decode, ending with this one, and whether they continue from here instead of starting anew.
@@ -105,7 +118,7 @@ class Position:
         frames, finishes_group = [frame], self._should_finish_group(frame)
         while True:
             first = frames[-1]
-            needs_previous_group = (finishes_group or is_leading(frame)) and place(first).group == group
+            needs_previous_group = (finishes_group or needs_previous(frame)) and place(first).group == group
             adjacent = last is not None and last.version == first.version - 1 and follows(first, last)
             if adjacent and (not needs_previous_group or is_key(first) or self._has_previous_group):
                 return frames[::-1], True
@@ -120,16 +133,18 @@ class Position:
             frames.append(previous)
 
 
-def from_key_frame(versions: Iterable[Object]) -> Iterator[Object]:
-    """Skips the oldest frames if retention has removed their key frame."""
-    return itertools.dropwhile(lambda each: is_frame(each) and not is_key(each), versions)
+def displayed(versions: Iterable[Object], *, from_oldest: bool) -> Iterator[Object]:
+    """The rows of a tensor: video frames in display order, and other versions as they are. It holds one group at a time.
 
-
-def displayed(versions: list[Object], *, from_oldest: bool) -> list[Object]:
-    """The rows of a tensor: video frames in display order, and other versions as they are."""
-    if not any(map(is_frame, versions)):
-        return versions
-    ordered: list[Object] = []
-    for _, members in itertools.groupby(versions, lambda each: each.labels.get("video-group")):
-        ordered += sorted(members, key=lambda each: each.object_time_ns if is_frame(each) else 0)
-    return list(from_key_frame(ordered)) if from_oldest else ordered
+    Frames that never had a complete picture are left out, and with `from_oldest` those that retention has left without one."""
+    for group, members in itertools.groupby(versions, lambda each: each.labels.get("video-group") if is_frame(each) else None):
+        if group is None:
+            from_oldest = False
+            yield from members
+            continue
+        frames = sorted(members, key=lambda each: each.object_time_ns)
+        if from_oldest:
+            frames = list(itertools.dropwhile(lambda each: not is_key(each), frames))
+        begins = from_oldest or any("video-gap" in each.labels for each in frames)
+        from_oldest = from_oldest and not frames
+        yield from frames[max((i for i, each in enumerate(frames, 1) if is_refreshing(each)), default=0) if begins else 0:]

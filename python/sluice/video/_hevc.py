@@ -1,9 +1,11 @@
-"""Two edits of H.265 headers for which FFmpeg has no option. Neither changes a picture."""
+"""A check and two edits of H.265 headers for which FFmpeg has no option. None changes a picture."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
+_PARAMETER_SET = re.compile(b"\0\0\1([\x40\x42\x44].*?)(?=\0\0[\0\1]|\\Z)", re.DOTALL)
 _SEQUENCE_PARAMETERS = re.compile(b"\0\0\1\x42\1(.{1,4096}?)(?=\0\0[\0\1])", re.DOTALL)
 _PROFILE_BITS, _LEVEL_BITS = 88, 8
 
@@ -64,3 +66,16 @@ def in_decode_order(frame: bytes) -> bytes:
 def after_gap(key_frame: bytes) -> bytes:
     """Marks the key frame of an open group (CRA) as a broken link (BLA), at which a player forgets earlier pictures."""
     return key_frame.replace(b"\0\0\1\x2a\1", b"\0\0\1\x20\1")
+
+
+class SetsChanged(Exception):
+    """A frame has a parameter set that the first frame lacks."""
+
+
+def with_constant_sets(frames: Iterator[bytes]) -> Iterator[bytes]:
+    first: set[bytes] = set()
+    for frame in frames:
+        sets = set(_PARAMETER_SET.findall(frame))
+        if not sets <= (first := first or sets):
+            raise SetsChanged
+        yield frame

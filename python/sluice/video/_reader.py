@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
+import time
 from collections.abc import Hashable, Mapping
 from typing import Any
 
@@ -30,19 +31,24 @@ class _Stream:
 
         wanted = self._name(frame)
         if wanted not in self._ahead:
+            began = time.monotonic_ns()
             path, continues = self._position.path(source, frame, known)
             if not continues:
                 self._position, self._decoder, self._ahead = _groups.Position(), _decoder.Decoder(source, frame.content_type), {}
             self._ahead = {name: self._ahead[name] for name in sorted(self._ahead)[-AHEAD_MAX:] if name > wanted}
-            path = [each for each in path if self._position.advance(each)]
-            loaded = source.load([each for each in path if each.value is None])
-            for each in path:
-                picture = self._decoder.decode(next(loaded) if each.value is None else each)
-                if each is frame or (self._name(each) > wanted and len(self._ahead) < AHEAD_MAX):
+            needed = self._position.feed(path)
+            loaded = source.load([each for each, _ in needed if each.value is None])
+            for each, complete in needed:
+                picture = (self._decoder.decode if complete else self._decoder.feed)(next(loaded) if each.value is None else each)
+                if complete and (each is frame or (self._name(each) > wanted and len(self._ahead) < AHEAD_MAX)):
                     self._ahead[self._name(each)] = picture
+                if each is not frame:  # a deadline that suits one frame must not depend on the key frame interval
+                    now = time.monotonic_ns()
+                    source.extend_deadline(now - began)
+                    began = now
             next(loaded, None)  # ends the request, so that its connection can be reused
         picture = self._ahead[wanted]
-        self.pixels = picture.width * picture.height
+        self.pixels = picture.planes.width * picture.planes.height
         return _decoder.to_rgb(picture, frame.key)
 
     @staticmethod
