@@ -127,7 +127,7 @@ export class Decoder {
   async picture(frame, { moving, slack }, signal) {
     const { rank } = frame;
     const best = () => this.#sequence.displayed.slice(Math.max(rank - NEAR, 0), rank + 1)
-      .findLast((each) => this.#pictures.has(each.rank) && (each === frame || frame.time - each.time < slack));
+      .findLast((each) => each.complete && this.#pictures.has(each.rank) && (each === frame || frame.time - each.time < slack));
     this.#wanted = rank;
     for (const [each, picture] of this.#pictures) if (Math.abs(each - rank) > NEAR && this.#pictures.delete(each)) picture.close();
     await this.#feed(signal);

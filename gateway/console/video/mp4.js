@@ -4,7 +4,7 @@ import { join } from '../base/api.js';
 
 export const TICKS_PER_SECOND = 25; // a sample lasts one tick
 export const IDR = 5;
-export const SEI = 6;
+const SEI = 6;
 const SPS = 7;
 const PPS = 8;
 const SYNC_SAMPLE = 0x02000000;
@@ -27,6 +27,15 @@ export function nalUnits(bytes) {
     const unit = bytes.subarray(start, index + 1 < starts.length ? starts[index + 1] - 3 : bytes.length);
     return unit.subarray(0, unit.findLastIndex((byte) => byte !== 0) + 1);
   }).filter((unit) => unit.length > 0);
+}
+
+// The units that make the picture. Browsers refuse a whole stream over a vendor's malformed note, so the others are left
+// out. A `sync` sample without an IDR slice needs a recovery point message, which says that decoding can start there.
+export function pictureUnits(units, sync) {
+  const sets = units.filter((unit) => [SPS, PPS].includes(typeOf(unit)));
+  const slices = units.filter((unit) => typeOf(unit) >= 1 && typeOf(unit) <= IDR);
+  const recovers = sync && !slices.some((unit) => typeOf(unit) === IDR);
+  return [...sets, ...recovers ? [Uint8Array.of(SEI, 6, 1, 0xc4, 0x80)] : [], ...slices];
 }
 
 // The media type and the initialization segment for a key frame's units, or null if they lack parameter sets.

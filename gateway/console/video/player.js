@@ -3,6 +3,7 @@ import { orError } from '../base/api.js';
 import { element } from '../base/dom.js';
 import { MS } from '../time/time.js';
 import { Decoder, supports } from './decoder.js';
+import { drawUpright, uprightSize } from './orientation.js';
 import { reduce } from './reduce.js';
 import { NoPicture, Sequence, placeOf } from './sequence.js';
 
@@ -53,7 +54,7 @@ class Player {
       // Commit order is decode order, in which B-frames would jump back and forth.
       const rank = clock === 'object' ? frame.rank : frames.lastIndexOf(frame) - reorder;
       const earlier = displayed[Math.max(Math.min(rank, newest), 0)];
-      if (frame.time - earlier.time <= LAG_MAX) frame = earlier;
+      if (earlier.complete && frame.time - earlier.time <= LAG_MAX) frame = earlier;
     }
     this.#sequence.ended ||= frame.rank > newest;
     return frame;
@@ -65,13 +66,13 @@ class Player {
       const wanted = this.#choose(await this.#load(place, extraGroups, signal), motion);
       const slack = motion.moving && !motion.exact ? SLACK : 0n;
       const { frame: { version }, picture } = await this.#decoder.picture(wanted, { ...motion, slack }, signal);
-      const { width, height } = this.#sequence.format;
+      const { width, height, orientation } = this.#sequence.format;
       const small = slack > 0n ? await reduce(picture, PICTURE_HEIGHT * innerHeight * devicePixelRatio) : null;
       const size = small ? { width: small.displayWidth, height: small.displayHeight } : { width, height };
-      const image = element('canvas', { ...size, role: 'img', 'aria-label': `Version ${version.version} of ${version.key}` });
-      image.getContext('2d', { alpha: false }).drawImage(small ?? picture, 0, 0, size.width, size.height);
+      const image = element('canvas', { ...uprightSize(size, orientation), role: 'img', 'aria-label': `Version ${version.version} of ${version.key}` });
+      drawUpright(image, small ?? picture, size, orientation);
       small?.close();
-      return { kind: 'video', version, image, width, height, reduced: small !== null };
+      return { kind: 'video', version, image, ...uprightSize({ width, height }, orientation), reduced: small !== null };
     } catch (error) {
       // Chromium fails to start at some open groups, which it decodes if it comes from an earlier one.
       const again = this.#decoder !== null && this.#decoder.failed && this.#sequence.hasOpenGroups && extraGroups < EXTRA_GROUPS_MAX;

@@ -4,10 +4,11 @@ import { fromBase64, path, readLines, request } from '../base/api.js';
 import { count, size } from '../base/format.js';
 import { history } from '../objects/reads.js';
 import { timeOf } from '../time/time.js';
-import { IDR, SEI, initSegment, nalUnits, typeOf } from './mp4.js';
+import { IDR, initSegment, nalUnits, pictureUnits, typeOf } from './mp4.js';
 
 const FRAMES_MAX = 10_000;
 const SKIPPED_MAX = 25; // reading this many unwanted frames costs less than a new decoder
+const REFRESHES_MAX = 8; // with intra refresh, a seek decodes the sequence from its start
 const BYTES_MAX = 64 * 1024 * 1024; // below the size at which browsers evict frames from a source buffer
 
 // Its message tells the user why a frame has no picture.
@@ -21,13 +22,13 @@ export function placeOf(version) {
   const { 'video-group': group, 'video-index': index, 'video-follows': follows } = version.labels ?? {};
   if (!/^\d+$/.test(group) || !/^\d+$/.test(index)) return null;
   const time = timeOf(version, 'object');
-  return { version, time, group, follows, index: Number(index), leading: time < BigInt(group) };
+  return { version, time, group, follows, index: Number(index), leading: time < BigInt(group), refreshing: 'video-refresh' in version.labels };
 }
 
 function formatOf({ labels }, units) {
   const [width, height] = /^([1-9]\d{0,3})x([1-9]\d{0,3})$/.exec(labels['video-size'])?.slice(1).map(Number) ?? [];
   const init = width && initSegment(units, width, height);
-  return init && { ...init, width, height, reorder: /^\d\d?$/.test(labels['video-reorder']) ? Number(labels['video-reorder']) : 0 };
+  return init && { ...init, width, height, orientation: labels['video-orientation'], reorder: /^\d\d?$/.test(labels['video-reorder']) ? Number(labels['video-reorder']) : 0 };
 }
 
 // The version number of the key frame that is `groups` before a frame's own, or less than 1 if there is none.
@@ -48,6 +49,7 @@ export class Sequence {
   hasOpenGroups = false;
   #last = null;
   #bytes = 0;
+  #refreshes = 0;
   #next;
   #early;
 
@@ -59,14 +61,14 @@ export class Sequence {
 
   // With `extraGroups`, it starts earlier than the frame needs, and the decoder cannot start at its later open groups.
   static async before(place, extraGroups, signal) {
-    const start = await startOf(place, Number(place.leading) + extraGroups, signal);
+    const start = await startOf(place, Number(place.leading || place.refreshing) + extraGroups, signal);
     if (start < 1) throw gone();
     if (place.version.version - start >= FRAMES_MAX) throw tooFar();
     return new Sequence(place.version.key, start, extraGroups > 0);
   }
 
   find({ version }) {
-    return this.frames.findLast((each) => each.version.version === version.version && each.version.time_ns === version.time_ns);
+    return this.frames.findLast((each) => each.complete && each.version.version === version.version && each.version.time_ns === version.time_ns);
   }
 
   // Whether it has the frame, or has come near the frame's group.
@@ -98,13 +100,18 @@ export class Sequence {
       if (last && (frame.follows !== `${last.group}:${last.index + 1}` || String(format?.bytes) !== String(this.format.bytes))) return false;
       if (!format) throw new NoPicture('The key frame lacks its parameter sets or a valid label video-size.');
       this.format = format;
+      this.#refreshes = frame.refreshing ? this.#refreshes + 1 : 0;
+      if (this.#refreshes > REFRESHES_MAX) return false;
       const open = !frame.units.some((unit) => typeOf(unit) === IDR);
       this.hasOpenGroups ||= open;
-      frame.sync = !(open && last && this.#early);
-      if (!frame.sync) frame.units = frame.units.filter((unit) => typeOf(unit) !== SEI); // it would mark a recovery point
+      frame.sync = !(open && last && (this.#early || frame.refreshing));
     }
-    // The first group's leading frames refer to an earlier group. No other frame needs them.
-    if (!frame.leading || frame.group !== this.frames[0]?.group) {
+    frame.units = pictureUnits(frame.units, frame.sync);
+    // The first group's leading frames refer to an earlier group, and no other frame needs them. Its refreshing frames
+    // are needed, but their own pictures are incomplete.
+    const inFirstGroup = frame.group === (this.frames[0] ?? frame).group;
+    frame.complete = !(frame.refreshing && inFirstGroup);
+    if (!(frame.leading && inFirstGroup)) {
       const rank = this.displayed.findLastIndex(({ time }) => time <= frame.time) + 1;
       if (this.displayed.slice(rank).some(({ units }) => units === null)) return false; // the decoder has their ranks
       this.frames.push(frame);

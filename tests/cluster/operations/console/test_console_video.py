@@ -10,6 +10,7 @@ from console_tools import put, see_cut
 from footage import FRAMES, GROUP, NUMBER, RATE, copy_frames, gray, see_frame, time_of
 from harness import Cluster
 from ledger import make_pool
+from video import record, reference, turn
 from waiting import wait_for
 
 SEED = int(os.environ.get("SLUICE_SEED", "5"))
@@ -71,8 +72,8 @@ def test_the_slider_moves_video_and_sensors_together(page, lan, footage):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("encoding", ["h264", "h264-b", "h264-open"])
-@pytest.mark.long_variants("h264", "h264-open")
+@pytest.mark.parametrize("encoding", ["h264", "h264-b", "h264-open", "h264-refresh", "h264-b-refresh"])
+@pytest.mark.long_variants("h264", "h264-open", "h264-refresh", "h264-b-refresh")
 def test_every_frame_in_any_order_equals_ffmpegs(page, lan, footage, encoding):
     source, numbers = footage(encoding), random.Random(SEED).sample(range(FRAMES), FRAMES)
     assert_equal_to_ffmpeg(decode(page, lan, source.key, numbers), numbers, source)
@@ -154,6 +155,34 @@ def test_a_frame_without_its_key_frame_or_a_predecessor_is_gone(page, lan, foota
     results = decode(page, lan, f"holes/{encoding}")
     assert len(results) == len(kept)
     assert_equal_to_ffmpeg([each for each in results if GONE not in (each.get("why") or "")], sorted(intact), source)
+
+
+@pytest.mark.long
+def test_intra_refresh_shows_no_incomplete_picture(page, lan, footage):
+    source = footage("h264-refresh")
+    kept = source.versions[GROUP:3 * GROUP]
+    copy_frames(lan.http(), "refresh/camera", kept)
+    complete = [each["number"] for each in kept if each["number"] >= 2 * GROUP or "video-refresh" not in each["labels"]]
+    assert_equal_to_ffmpeg([each for each in decode(page, lan, "refresh/camera") if GONE not in (each.get("why") or "")], complete, source)
+    assert {each["number"] for each in decode(page, lan, "refresh/camera", moving=True)} - {None} <= set(complete)
+
+
+@pytest.mark.deep
+def test_a_vendors_malformed_units_do_not_matter(page, lan, footage):
+    source, notes = footage("h264-b"), b"\0\0\1\6\5\x24" + b"n" * 32 + b"\x80\0\0\1\x1fprivate"
+    copy_frames(lan.http(), "vendor/camera", [each | {"data": base64.b64encode(notes + base64.b64decode(each["data"]) + notes)} for each in source.versions[:GROUP]])
+    assert_equal_to_ffmpeg(decode(page, lan, "vendor/camera", [0, 7]), [0, 7], source)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("orientation", [6, 3, 7])
+@pytest.mark.long_variants("3", "7")
+def test_a_turned_video_is_upright(page, lan, footage, tmp_path, orientation):
+    path = tmp_path / "phone.mp4"
+    path.write_bytes(footage("h264-b").file.read_bytes())
+    record(lan, turn(path, orientation), f"turned/{orientation}")
+    (result,) = decode(page, lan, f"turned/{orientation}", [5])
+    assert abs(gray(result["url"]) - reference(path)[5][:, :, 1]).max() <= 2
 
 
 @pytest.mark.deep
