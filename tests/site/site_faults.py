@@ -146,6 +146,24 @@ def full_disk(site):
         time.sleep(site.random.uniform(2, 6))
 
 
+def slow_disk(site):
+    """Syncs pause, and then stay slow until a write has reached a listing, a lambda and the mirror's target."""
+    disks = [site.syncs[node] for node in one_or_all(site)]
+    key = f"farm/evidence/k{next(site.numbers)}"
+    with contextlib.ExitStack() as slow:
+        for disk in disks:
+            disk.set(site.random.choice((150, 300, 1000)))
+            slow.callback(disk.set, 0)
+        with contextlib.ExitStack() as paused:
+            for disk in disks:
+                paused.enter_context(disk.paused())
+            time.sleep(site.random.uniform(0, 10))
+        site.write(site.store, key, site.random.randbytes(FRAME_BYTES))
+        assert key in [each["key"] for each in site.store.document(f"objects?prefix={key}")["objects"]]
+        wait_for(lambda: key in site.store.texts("seen"), PATIENCE_S, "a lambda is stuck on slow disks", interval=0.5)
+        wait_for(lambda: site.target.http().get(key).status == 200, PATIENCE_S, "the mirror is stuck on slow disks", interval=0.5)
+
+
 def flood(site):
     """A pool fills the disks while a lambda lags. Its new TTL, or its removal, must free them while the ballast stays."""
     large = site.random.random() < 0.3
@@ -175,4 +193,4 @@ def long_run(site):
         kill(site)
 
 
-FAULTS = {fault.__name__: fault for fault in (kill, power_cut, network, outage, backlog, flipped_bit, full_disk, flood, long_run)}
+FAULTS = {fault.__name__: fault for fault in (kill, power_cut, network, outage, backlog, flipped_bit, full_disk, slow_disk, flood, long_run)}

@@ -13,6 +13,7 @@ from harness import BUILD, Empty, Process
 from lab import PORT, At, Lab, Place
 from site_plan import Version, draw_pools
 from site_store import Store, digest
+from slow_disk import slow_disk
 from sluice_cli import run_cli
 from token_tools import secured
 from waiting import wait_for
@@ -31,6 +32,7 @@ class Site(Lab):
         self.level_5 = LEVEL_5_OPTIONS[0] in subprocess.run([BUILD / "sluiced", "--help"], capture_output=True, text=True, check=True).stdout
         self.node_options = NODE_OPTIONS + (LEVEL_5_OPTIONS if self.level_5 else ())
         super().__init__(self.random.choice((1, 3)), directory, sluiced_options=self.node_options)
+        self.syncs = {node: slow_disk(self, node) for node in self.nodes}
         self.pools = {pool.prefix: pool for pool in draw_pools(self.random)}
         self.written = collections.defaultdict(list)  # acknowledged versions by pool, in commit order
         self.lost = set()  # keys whose value is corrupt on every replica
@@ -89,7 +91,9 @@ class Site(Lab):
         self.mount_small(self.disk(node))
         command = place.command(self.program, "--id", node, "--data", self.disk(node) / "data", "--listen", self.addresses[node], "--allow-inprocess", "yes",
                                 "--segment-bytes", 16 << 20, "--join", self.addresses[through], *self.node_options)
-        self.nodes[node] = Process(f"node{node}", command, self.directory / f"node{node}.log").start()
+        self.nodes[node] = Process(f"node{node}", command, self.directory / f"node{node}.log")
+        self.syncs[node] = slow_disk(self, node)
+        self.nodes[node].start()
         return node
 
     def lose_node(self, node):
