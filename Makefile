@@ -379,7 +379,7 @@ fuzzers: $(addprefix $(out)/,$(fuzzers))
 $(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remote/layout)
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
-$(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show cli/video/address $(addprefix video/,bitstream rtsp/auth rtsp/message rtsp/rtp)) $(call objects,video/syntax)
+$(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show cli/video/address $(addprefix video/,bitstream files/name_time rtsp/auth rtsp/message rtsp/rtp)) $(call objects,video/syntax)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
 $(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell convert date read_csv read_lines survey table write_csv))
 $(out)/sluice $(out)/fuzz_table: LDLIBS += -lcsv

@@ -7,6 +7,7 @@
 #include "cli/video/address.h"
 #include "core/base/options/option.h"
 #include "video/bitstream.h"
+#include "video/files/name_time.h"
 #include "video/rtsp/auth.h"
 #include "video/rtsp/rtp.h"
 #include "video/syntax/continuity.h"
@@ -29,6 +30,15 @@ static void check_address(const uint8_t *data, size_t size)
     }
     bytes_free(&url);
     bytes_free(&source);
+}
+
+static void check_file_name(const uint8_t *data, size_t size)
+{
+    char *path = cli_must(strndup(size > 0 ? (const char *)data : "", size));
+    struct name_time start;
+    if (name_time_read(path, 0, &start))
+        ASSERT(start.ns > 0 && start.ns < INT64_MAX / 2 && start.resolution_ns > 0);
+    free(path);
 }
 
 static void check_frame(const uint8_t *data, size_t size, bool h265)
@@ -113,6 +123,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char error[OPTION_ERROR_BYTES];
     (void)option_read_ini(&reader, "fuzz.conf", (const char *)data, size, error);
     check_address(data, size);
+    check_file_name(data, size);
     check_frame(data, size, false);
     check_frame(data, size, true);
     check_continuity(data, size, false);
