@@ -164,8 +164,9 @@ static void orders_go(struct pool_job *self, void (*ordered)(struct pool_job *se
 static void send_change(struct pool_job *self, const char *name,
                         void (*done)(struct ask *ask, const struct reply *reply))
 {
-    json_t *document = json_pack("{s:s, s:s, s:b, s:o*}", "change", name, "prefix", self->prefix, "force", self->force,
-                                 "over_purged", self->mode == CLOSE_PREFIX_OVER_PURGED ? json_true() : NULL);
+    json_t *document = json_pack("{s:s, s:s, s:o*, s:o*}", "change", name, "prefix", self->prefix, "force",
+                                 self->force ? json_true() : NULL, "over_purged",
+                                 self->mode == CLOSE_PREFIX_OVER_PURGED ? json_true() : NULL);
     if (!change__send(&self->change, &self->job, document, done))
         no_memory(self);
 }

@@ -126,9 +126,10 @@ Test(pool, a_new_one_goes_live_once_every_shard_around_it_is_closed)
     cr_assert_str_eq(got.json,
                      "{\"prefix\":\"farm\",\"kind\":\"volatile\",\"state\":\"live\",\"shards\":2,\"replicas\":"
                      "2,\"affinity\":null,\"retention\":{},\"lateness\":\"7\"}");
-    cr_assert_str_eq(steps[0],
-                     "change {\"change\":\"pool_begin\",\"prefix\":\"farm\",\"policy\":{\"kind\":\"volatile\","
-                     "\"shards\":2}}");
+    cr_assert_str_eq(
+        steps[0],
+        "change {\"change\":\"pool_begin\",\"knows_shared\":true,\"prefix\":\"farm\",\"policy\":{\"kind\":\"volatile\","
+        "\"shards\":2}}");
     cr_assert_eq(count_steps("close"), 4, "each shard of the root");
     cr_assert_eq(step_at("change {\"change\":\"pool_live\""), 5);
     cr_assert_eq(step_count, 6);
