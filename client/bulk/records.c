@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/bulk/bulk__.h"
+#include "protocol/map/shared_pools.h"
 
 static const char too_many_ties[] =
     "a bulk write gives a key at most 1024 versions with the same event time; use more precise times, or more keys";
@@ -127,8 +128,8 @@ static bool find_lane(struct bulk *self, struct bulk_record *record)
     if (i == self->lane_count)
         self->lanes[self->lane_count++] = (struct bulk_lane){.bulk = self, .shard = route->id};
     record->key->lane = &self->lanes[i];
-    record->key->count_limit = pool->retention_count;
-    self->must_count = self->has_count_limit |= pool->retention_count != 0;
+    record->key->count_limit = map_key_limits(pool, record->put->key, record->put->key_size).count;
+    self->must_count = self->has_count_limit |= record->key->count_limit != 0;
     return true;
 }
 

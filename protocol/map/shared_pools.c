@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "core/base/text.h"
 #include "protocol/map/map__.h"
 
 static const char *const limit_names[] = {"count", "age", "bytes", "ttl", "max_bytes"};
@@ -49,6 +50,16 @@ const struct map_shared_pool *map_shared_around(const struct map_pool *host, con
         if (!host->shared[i].removed && encloses(host->shared[i].prefix, prefix))
             return &host->shared[i];
     return NULL;
+}
+
+struct map_limits map_key_limits(const struct map_pool *host, const char *key, size_t size)
+{
+    for (size_t i = host->shared_count; i-- > 0;) {
+        const struct map_shared_pool *shared = &host->shared[i];
+        if (!shared->removed && text_prefix_holds(shared->prefix, strlen(shared->prefix), key, size))
+            return shared->limits;
+    }
+    return map_pool_limits(host);
 }
 
 /* ---- The document ---- */

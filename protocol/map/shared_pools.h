@@ -37,6 +37,8 @@ struct map_shared_pool *map_shared_entry(const struct map_pool *host, const char
 /* These two ignore removed pools: the one with this prefix, and the innermost one that encloses it. */
 struct map_shared_pool *map_shared_find(const struct map *self, const char *prefix);
 const struct map_shared_pool *map_shared_around(const struct map_pool *host, const char *prefix);
+/* The limits that apply to a key of the host. */
+struct map_limits map_key_limits(const struct map_pool *host, const char *key, size_t size);
 /* As in the map's document: {"prefix", "retention", "removed"}. NULL: no memory. */
 struct json_t *map_shared_json(const struct map_shared_pool *self);
 

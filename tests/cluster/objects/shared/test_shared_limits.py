@@ -54,6 +54,18 @@ def test_an_import_is_measured_against_the_limit_of_its_own_prefix(site):
     assert numbers(site, "log/small/k")[:4] == [1, 2, 3, 4] and len(numbers(site, "log/large/k")) >= 204
 
 
+@pytest.mark.parametrize("outer, inner, full, roomy", [({}, {"count": 6}, "in/k", "in"), ({"count": 6}, {}, "inner/k", "in/k")])
+def test_an_import_is_counted_against_the_limit_of_its_own_prefix(site, outer, inner, full, roomy):
+    host = f"counted{len(outer)}"
+    pool(site, host, retention=outer)
+    write(site, f"{host}/{full}", f"{host}/{roomy}")
+    limit(site, f"{host}/in", **inner)
+    rows = "time,value\n" + "".join(f"2020-01-01T00:00:{second:02}Z,1\n" for second in range(20))
+    assert "keeps 6 versions" in site.cli("import", "-", "--key", f"{host}/{full}", "--time-column", "time", input=rows, status=1).stderr
+    site.cli("import", "-", "--key", f"{host}/{roomy}", "--time-column", "time", input=rows)
+    assert numbers(site, f"{host}/{full}") == [1, 2, 3, 4] and len(numbers(site, f"{host}/{roomy}")) >= 24
+
+
 def test_what_needs_other_shards_is_refused_by_name(site):
     pool(site, "no")
     write(site, "no/a/b/k", rounds=1)
