@@ -239,6 +239,14 @@ static bool leave_to_faster(struct leading *leading, const struct host_group_sta
     return true;
 }
 
+/* A transfer holds writes up for three commits, which on slow disks outlast their timeouts. */
+static bool worth_rebalancing(const struct participant *self, uint16_t to)
+{
+    return sync_times_of(self->host, to) < SLOW_SYNC_NS &&
+           sync_times_of(self->host, self->options.node) < SLOW_SYNC_NS &&
+           !sync_times_lags(self->host, to, self->options.node);
+}
+
 /* The map prefers another leader, who is a member, has room and has been there for a while. */
 static void offer_lead(void *arg, const struct host_group_status *status)
 {
@@ -271,7 +279,7 @@ static void offer_lead(void *arg, const struct host_group_status *status)
         return;
     peer->lead_offers++;
     sync_times_refresh(self->host);
-    if (sound && sync_times_lags(self->host, preferred, self->options.node))
+    if (sound && !worth_rebalancing(self, preferred))
         return; /* counts as a failed offer, so that the measurements become rare */
     LOG_DEBUG("cluster", "group=%u node %u may lead it again", status->group, preferred);
     host_group_transfer(self->host, status->group, preferred);

@@ -150,7 +150,7 @@ def test_a_new_node_joins_and_is_filled():
         disk.set(1000)
         command = [BUILD / "sluiced", "--id", 2, "--data", cluster.directory / "node2", "--listen", f"tcp:127.0.0.1:{free_ports(1)[0]}", "--join", cluster.addresses[1]]
         cluster.nodes[2] = Process("node2", command, cluster.directory / "node2.log", disk.env).start()
-        wait_for(lambda: 2 in leaders(cluster), 180, "node 2 leads nothing", interval=1, show=cluster.status)
+        wait_for(lambda: all([each["member"] for each in shard["replicas"]] == [True, True] for shard in cluster.status()["shards"]), 180, "node 2 does not vote", interval=1, show=cluster.status)
         put_all(cluster, "field/")
         assert "is installed" in cluster.nodes[2].log.read_text()
         disk.set(0)
