@@ -141,7 +141,7 @@ static void advance(struct capture_clock *self, const struct capture_sample *sam
     int64_t time = self->latest.time + step;
     time += (int64_t)((double)(target_time(self, sample) - time) * (double)MIN(step, SETTLING) / SETTLING);
     const int64_t allowed = MAX(tolerance, self->uses_rtcp ? LATENCY_MAX : 0) + MARGIN;
-    time = clamp(time, sample->arrival - allowed, sample->arrival - LATENCY_MIN);
+    time = clamp(time, sample->arrival - allowed, sample->arrival + CAPTURE_JITTER);
     const int64_t least_step = MAX(MIN(step, sample->arrival - self->last_arrival) / 2, INTERVAL_MIN);
     self->previous = self->latest;
     self->latest = (struct capture_point){sample->pts, MAX(time, self->latest.time + least_step)};

@@ -50,6 +50,24 @@ static int64_t stamped_interval(const struct capture_sample *samples, int count)
     return MIN(interval, INTERVAL_MAX);
 }
 
+/* Moves the frames before the quickest one onto its line, as far as jitter and B-frames explain. Returns its index. */
+static int align_with_quickest(struct capture_sample *samples, int count, int64_t interval)
+{
+    int quickest = 0, highest = 0, longest_run = 0;
+    for (int i = 1; i < count; i++) {
+        if (samples[i].arrival - samples[quickest].arrival < samples[i].pts - samples[quickest].pts)
+            quickest = i;
+        highest = samples[i].pts >= samples[highest].pts ? i : highest;
+        longest_run = MAX(longest_run, i - highest);
+    }
+    for (int i = 0; i < quickest; i++) {
+        samples[i].arrival = MAX(samples[quickest].arrival - (samples[quickest].pts - samples[i].pts),
+                                 samples[i].arrival - CAPTURE_JITTER - longest_run * interval);
+        samples[i].reported = CAPTURE_UNKNOWN; /* the two corrections must not add up */
+    }
+    return quickest;
+}
+
 /* A camera may start with a burst of old frames. If that seems not to end, its timestamps run fast instead. */
 static int release_first(struct capture_clock *self, struct capture_sample *samples, int count, bool force)
 {
@@ -71,7 +89,8 @@ static int release_first(struct capture_clock *self, struct capture_sample *samp
     for (int i = last - 1; i >= 0; i--)
         samples[i].arrival = MIN(samples[i].arrival, samples[i + 1].arrival - interval);
     self->interval = interval;
-    return last + 1;
+    const int quickest = !fast && stamped > 0 ? align_with_quickest(samples, count, interval) : 0;
+    return MAX(last, quickest) + 1;
 }
 
 /* How far a frame is behind the rhythm of the earlier arrivals. */
@@ -119,7 +138,7 @@ static int release_burst(const struct capture_clock *self, struct capture_sample
         for (int i = 0; i < last && bursts; i++)
             if (samples[i].pts > self->latest.pts)
                 samples[i].arrival -= MAX(capture_clock__lateness(self, &samples[i]), 0);
-        if (bursts || peak < 2 * CAPTURE_JITTER)
+        if (bursts || (peak < 2 * CAPTURE_JITTER && samples[last].arrival - samples[0].arrival > STALL))
             return last;
     }
     return 0;

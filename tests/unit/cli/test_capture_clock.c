@@ -129,9 +129,11 @@ Test(capture_clock, frames_that_a_stall_delays_keep_their_times)
 {
     struct world world = make_world();
     expect_to_settle(&world, LATENCY);
-    world.arrival += 6 * SECOND;
-    run(&world, 30, LATENCY);
-    cr_assert(world.worst_error < 20 * MS);
+    for (int64_t stall = 100 * MS; stall < 8 * SECOND; stall += stall / 4) {
+        world.arrival += stall;
+        run(&world, 30, LATENCY);
+        cr_assert(world.worst_error < 20 * MS, "%ld ns after %ld ms", world.worst_error, stall / MS);
+    }
 }
 
 Test(capture_clock, frames_on_a_congested_link_keep_their_times)
@@ -226,6 +228,20 @@ Test(capture_clock, a_first_burst_of_old_frames_lies_in_the_past)
     for (int i = 0; i < 50; i++)
         cr_assert(capture_clock_next(&world.clock, &burst[i], &world.time) &&
                   world.time == START - (49 - i) * INTERVAL);
+}
+
+Test(capture_clock, the_first_b_frames_keep_their_spacing)
+{
+    struct world world = make_world();
+    for (int i = 0; i <= 100; i++) {
+        const int shown = i == 0 ? 0 : i + (int[]){-1, 3, 0, -2}[i % 4];
+        world.samples[i] =
+            (struct capture_sample){shown * INTERVAL, START + i * INTERVAL, CAPTURE_UNKNOWN, true, .key = i == 0};
+    }
+    cr_assert(capture_clock_release(&world.clock, world.samples, 11, false) > 0);
+    for (int i = 0; i <= 100; i++)
+        cr_assert(capture_clock_next(&world.clock, &world.samples[i], &world.time) &&
+                  world.time == START - 3 * INTERVAL + world.samples[i].pts);
 }
 
 Test(capture_clock, corrections_keep_b_frames_in_display_order)
