@@ -1,5 +1,7 @@
 #include "protocol/backdated.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #define CLOCK_ERROR_NS UINT64_C(60000000000)
@@ -49,6 +51,16 @@ const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labe
             (void)sluice_labels_add(scratch, &label);
     *size = scratch->size;
     return scratch->text;
+}
+
+bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out)
+{
+    char digits[24];
+    struct sluice_labels scratch;
+    const size_t length = value == 0 ? 0 : (size_t)snprintf(digits, sizeof(digits), "%" PRIu64, value);
+    const char *others = labels_unmarked(labels, &size, &scratch);
+    return sluice_labels_read(others, size, out) == NULL &&
+           sluice_labels_add(out, &(struct sluice_label){name, strlen(name), digits, length}) == NULL;
 }
 
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time)

@@ -55,6 +55,16 @@ static void check_current(struct versions *versions, const struct version *lates
         sim_fail("bulk: version %llu of %s counts twice", (unsigned long long)latest->version, keys[key]);
 }
 
+static void check_retained(struct versions *versions, uint64_t latest, unsigned key)
+{
+    struct version current;
+    if (versions_current(versions, (struct slice){keys[key], strlen(keys[key])}, latest, false, &current) != SLUICE_OK)
+        return;
+    if (version_is_backdated(&current))
+        sim_fail("bulk: retention has removed the current value of %s", keys[key]);
+    version_release(&current);
+}
+
 void sim_bulk_take(struct versions *versions, const struct entry *entry)
 {
     const struct wire_command *command = watch__command(entry);
@@ -70,6 +80,7 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry)
             series.origin = 0;
         if (series.origin != 0 && !series.drops)
             check_current(versions, &version, key);
+        check_retained(versions, version.version, key);
         if ((!version_is_restated(&version) && row != series.logged[key]++ && !series.drops) ||
             (version.flags & VERSION_LATE) != 0)
             sim_fail("bulk: version %llu of %s is row %u, or late", (unsigned long long)version.version, keys[key],
@@ -150,6 +161,7 @@ void sim_bulk_check_end(void)
             if (agreed != UINT64_MAX && latest.version != agreed)
                 sim_fail("bulk: node %u has applied other puts to %s than its peers", id, keys[i]);
             agreed = latest.version;
+            check_retained(host_group_versions(sim.nodes[id].host, group), agreed, i);
         }
     }
 }

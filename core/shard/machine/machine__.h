@@ -86,7 +86,7 @@ struct machine {
     struct clock_fact clock;
     bool tracks_ahead; /* the shard has that fact */
     bool tracks_order; /* see machine_order.h */
-    bool backdates;    /* the log has had a bulk put of BACKDATED_LEVEL */
+    uint8_t imports;   /* enum machine_imports */
     struct versions_ahead ahead;
     struct idempotency_clock dedup;
     struct machine_lateness lateness;

@@ -37,7 +37,7 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
     return status;
 }
 
-static bool is_backdated(const struct wire_operation_view *view)
+bool machine_is_backdated(const struct wire_operation_view *view)
 {
     const struct stored_type type = stored_type_read(view->content_type, view->operation->content_type_size);
     return labels_backdated(type.labels, type.labels_size);
@@ -49,7 +49,7 @@ static enum sluice_status check_current(const struct machine *self, const struct
     const struct wire_operation *put = view->operation;
     const struct bulk_condition condition = bulk_condition_of(put);
     const struct slice key = {view->key, put->key_size};
-    const bool backdated = !condition.restates && is_backdated(view);
+    const bool backdated = !condition.restates && machine_is_backdated(view);
     struct version current;
     *holds = !backdated && !condition.restates;
     enum sluice_status status = versions_peek(self->versions, key, &current);
@@ -74,7 +74,7 @@ void machine__bulk_look_ahead(const struct machine *self, const struct wire_oper
     bool unused = false;
     if (!condition.restates)
         (void)check_time_taken(self, view, &unused);
-    if (condition.guarded && !is_backdated(view))
+    if (condition.guarded && !machine_is_backdated(view))
         (void)check_current(self, view, &unused);
 }
 
@@ -82,7 +82,8 @@ enum sluice_status machine__current_number(const struct machine *self, struct sl
 {
     struct version current;
     *out = 0;
-    enum sluice_status status = self->backdates ? versions_peek(self->versions, key, &current) : SLUICE_NOT_FOUND;
+    enum sluice_status status =
+        self->imports != IMPORTS_NONE ? versions_peek(self->versions, key, &current) : SLUICE_NOT_FOUND;
     if (status == SLUICE_OK)
         status = versions_to_current(self->versions, key, false, &current);
     if (status != SLUICE_OK)
@@ -92,10 +93,28 @@ enum sluice_status machine__current_number(const struct machine *self, struct sl
     return SLUICE_OK;
 }
 
-bool machine__bulk_load(struct machine *self, struct slice name)
+enum machine_imports machine_imports(const struct machine *self)
+{
+    return (enum machine_imports)self->imports;
+}
+
+static void note_import(struct machine *self, const struct wire_operation_view *view, struct facts *facts)
+{
+    const uint8_t kind = machine_is_backdated(view) ? IMPORTS_BACKDATED : IMPORTS_GUARDED;
+    if (kind <= self->imports)
+        return;
+    self->imports = kind;
+    for (uint32_t i = 0; i < facts->count; i++)
+        if (facts->items[i].value.data == &self->imports)
+            return;
+    facts__add(facts, BACKDATES_FACT, 1, &self->imports, sizeof(self->imports));
+}
+
+bool machine__bulk_load(struct machine *self, struct slice name, struct slice value)
 {
     const bool is_own = name.size == 1 && memcmp(name.data, BACKDATES_FACT, 1) == 0;
-    self->backdates |= is_own;
+    if (is_own && value.size == sizeof(self->imports))
+        memcpy(&self->imports, value.data, value.size);
     return is_own;
 }
 
@@ -117,10 +136,8 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
                    ? SLUICE_OK
                    : refuse(outcome, BULK_OUT_OF_TURN, number);
     const struct bulk_condition condition = bulk_condition_of(view->operation);
-    if (condition.guarded && !self->backdates) {
-        self->backdates = true;
-        facts__add(facts, BACKDATES_FACT, 1, "\1", 1);
-    }
+    if (condition.guarded && self->imports != IMPORTS_BACKDATED)
+        note_import(self, view, facts);
     if (!condition.restates && !is_in_turn(self, command, condition.follows, entry->time))
         return refuse(outcome, BULK_OUT_OF_TURN, number);
     bool taken = false, holds = true;

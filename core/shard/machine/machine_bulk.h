@@ -7,6 +7,11 @@
 
 struct facts;
 
+/* The furthest kind of bulk put that the log has had, refused ones included. Frozen. */
+enum machine_imports { IMPORTS_NONE, IMPORTS_GUARDED, IMPORTS_BACKDATED };
+enum machine_imports machine_imports(const struct machine *self);
+bool machine_is_backdated(const struct wire_operation_view *view);
+
 /* Checks one put. If a condition fails, `outcome` says which. */
 enum sluice_status machine__bulk_check(struct machine *self, const struct entry *entry,
                                        const struct wire_command *command, const struct wire_operation_view *view,
@@ -16,6 +21,6 @@ void machine__bulk_look_ahead(const struct machine *self, const struct wire_oper
 /* The number of the key's current value, which a condition may name instead of the latest version's; 0: none. */
 enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out);
 /* Is it this file's fact? */
-bool machine__bulk_load(struct machine *self, struct slice name);
+bool machine__bulk_load(struct machine *self, struct slice name, struct slice value);
 
 #endif

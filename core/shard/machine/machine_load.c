@@ -76,7 +76,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         return;
     if (machine__load_retention(loading->self, name, value, &loading->status) ||
         scopes__load(loading->self, name, value, &loading->status) ||
-        machine__clock_load(loading->self, name, value, &loading->status) || machine__bulk_load(loading->self, name) ||
+        machine__clock_load(loading->self, name, value, &loading->status) ||
+        machine__bulk_load(loading->self, name, value) ||
         machine__purge_load(loading->self, name, value, &loading->status) ||
         ledger__load(&loading->self->ledgers, name, value, &loading->status) ||
         runs__load(&loading->self->runs, name, value, &loading->status))

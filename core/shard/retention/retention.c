@@ -11,6 +11,7 @@
 #include "core/shard/retention/expiry.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
+#include "core/shard/retention/restate.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/retention/scoped.h"
 #include "core/versions/floors.h"
@@ -61,6 +62,7 @@ struct host__retain {
     struct expiry expiry;
     struct scoped scoped; /* if the shard has several scopes, this replaces the limits above */
     struct pins pins;
+    struct restate restate;
     struct backfills backfills;
     /* The map that last changed its limits. The log names it, so that a leader which has restarted with an older map
      * does not delete objects by limits that were lifted. */
@@ -162,6 +164,7 @@ void retain__deinit(struct replica *self)
     if (self->retain != NULL) {
         expiry__deinit(&self->retain->expiry);
         scoped__deinit(&self->retain->scoped);
+        restate__deinit(&self->retain->restate);
         backfills__deinit(&self->retain->backfills);
         versions_fetch_release(self->retain->fetch);
         free(self->retain->mirrors);
@@ -301,6 +304,7 @@ void retain__applied(struct replica *self, const struct entry *entry)
         expiry__applied(&self->retain->expiry, self, entry);
     else
         scoped__applied(&self->retain->scoped, self, entry);
+    restate__applied(&self->retain->restate, self, entry);
     pins__applied(&self->retain->pins, entry, self);
     take_sample(self, entry->time);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
@@ -611,11 +615,14 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
     if (!passes(state, all, 1) && (limits.count == 0 || !passes(state, limit, limits.count)))
         return 0;
     const uint64_t lambdas = time_of_feeds(self, now), mirrors = time_of_mirrors(self);
-    const uint64_t feeds = lower(lower(lambdas, mirrors), time_of_backups(self));
+    const uint64_t wanted = limits.count > 0 ? higher(all, limit) : all;
+    const uint64_t imports = restate__cutoff(&retain->restate, self, wanted, memory != 0);
+    const uint64_t feeds = lower(lower(lambdas, mirrors), lower(imports, time_of_backups(self)));
     retain->held_at = feeds;
-    if (feeds < (limits.count > 0 ? higher(all, limit) : all))
+    if (feeds < wanted)
         retain->held_by = feeds == lambdas   ? "a lambda to handle older events"
                           : feeds == mirrors ? "a mirror to send older versions"
+                          : feeds == imports ? "an import to restate current values"
                                              : "a backup to read older versions";
     all = lower(all, feeds);
     limit = lower(limit, feeds);
@@ -821,6 +828,7 @@ void retain__turn(struct replica *self, uint64_t now)
             decide(self);
         idempotency__lead(self);
     }
+    restate__turn(&retain->restate, self, now);
     const bool current = retain->map_epoch >= machine_retention_epoch(self->machine);
     if (retain->scoped.count == 0 && !retain->scoped.incomplete)
         expiry__turn(&retain->expiry, self, current, now);

@@ -1,0 +1,301 @@
+/* Retention keeps a key's latest version, which in the middle of an import is not its current value. So the leader:
+ *
+ * 1. notes the keys of backdated puts, and scans for those of its predecessors;
+ * 2. holds the cutoff before the oldest of those puts;
+ * 3. restates a value itself if retention waits for it, with the same conditional put as the client;
+ * 4. forgets a key once it has applied an ordinary version of it. */
+#include "core/shard/retention/restate.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/shard/machine/machine_bulk.h"
+#include "core/shard/read/read__.h"
+#include "core/shard/replication/repair.h"
+#include "core/shard/replication/replication__.h"
+#include "core/versions/backdated.h"
+#include "core/versions/step.h"
+
+#define PATIENCE_NS  (5 * NS_PER_S)   /* for the importer while retention waits, and between two attempts */
+#define ABANDONED_NS (600 * NS_PER_S) /* for the importer otherwise */
+#define STEP_NS      (2 * NS_PER_MS)
+#define IDLE_NS      NS_PER_S
+#define STEP_KEYS    256U
+#define STEP_BYTES   (1U << 20) /* of the restatements in flight */
+
+struct restate_key {
+    UT_hash_handle hh;
+    uint64_t since;              /* the commit timestamp of its first backdated put; 0: unknown */
+    uint64_t noted_ns, retry_ns; /* monotonic */
+    size_t proposed_bytes;
+    char name[];
+};
+
+/* --- The keys --- */
+
+static struct restate_key *find(const struct restate *self, struct slice name)
+{
+    struct restate_key *key = NULL;
+    HASH_FIND(hh, self->keys, name.data, (unsigned)name.size, key);
+    return key;
+}
+
+static void note(struct restate *self, struct slice name, uint64_t since, uint64_t now)
+{
+    struct restate_key *key = find(self, name);
+    if (key != NULL && since == 0 && key->since != 0) {
+        key->since = 0;
+        self->inherited++;
+    }
+    if (key != NULL)
+        return;
+    key = malloc(sizeof(*key) + name.size);
+    if (key == NULL) {
+        self->ballot = 0; /* another scan finds it */
+        return;
+    }
+    *key = (struct restate_key){.since = since, .noted_ns = now};
+    memcpy(key->name, name.data, name.size);
+    HASH_ADD_KEYPTR(hh, self->keys, key->name, (unsigned)name.size, key);
+    self->inherited += since == 0;
+}
+
+static void forget(struct restate *self, struct restate_key *key)
+{
+    ASSERT(self->keys != NULL && (key->since != 0 || self->inherited > 0));
+    self->inherited -= key->since == 0;
+    HASH_DEL(self->keys, key);
+    free(key);
+}
+
+void restate__deinit(struct restate *self)
+{
+    struct restate_key *key = self->keys;
+    HASH_CLEAR(hh, self->keys);
+    while (key != NULL) {
+        struct restate_key *next = key->hh.next;
+        free(key);
+        key = next;
+    }
+    versions_fetch_release(self->fetch);
+    *self = (struct restate){0};
+}
+
+/* False: this replica has nothing to do. */
+static bool follow_ballot(struct restate *self, const struct replica *replica)
+{
+    const uint64_t ballot = replica->leading ? replica->paxos.ballot : 0;
+    const bool active = replica->leading && machine_imports(replica->machine) == IMPORTS_BACKDATED;
+    if (self->ballot != ballot) {
+        restate__deinit(self);
+        self->ballot = ballot;
+        self->scanning = active;
+    }
+    return active;
+}
+
+/* The number of the key's latest version. NOT_FOUND: that is not backdated. */
+static enum sluice_status find_backdated(struct replica *replica, struct slice name, uint64_t *out)
+{
+    struct version latest;
+    enum sluice_status status = versions_latest(replica->versions, name, false, &latest);
+    if (status != SLUICE_OK)
+        return status;
+    *out = latest.version;
+    status = version_is_backdated(&latest) ? SLUICE_OK : SLUICE_NOT_FOUND;
+    version_release(&latest);
+    return status;
+}
+
+void restate__applied(struct restate *self, struct replica *replica, const struct entry *entry)
+{
+    const struct wire_command *command = follow_ballot(self, replica) ? watch__command(entry) : NULL;
+    struct wire_operation_view view;
+    for (size_t offset = 0; command != NULL && wire_operation_next(command, &offset, &view);) {
+        const struct slice name = {view.key, view.operation->key_size};
+        if (wire_is_bulk(view.operation) && machine_is_backdated(&view)) {
+            note(self, name, entry->time, host__turn(replica->host));
+            continue;
+        }
+        struct restate_key *key = find(self, name);
+        uint64_t number = 0;
+        if (key != NULL && find_backdated(replica, name, &number) == SLUICE_NOT_FOUND)
+            forget(self, key);
+    }
+}
+
+uint64_t restate__cutoff(struct restate *self, struct replica *replica, uint64_t wanted, bool urgent)
+{
+    uint64_t cutoff = UINT64_MAX, applied_time = 0;
+    /* On a slow disk, an entry in flight can be older than the cutoff. */
+    if (machine_imports(replica->machine) != IMPORTS_NONE &&
+        versions_applied(replica->versions, &applied_time) < replica->paxos.last)
+        cutoff = applied_time;
+    if (!follow_ballot(self, replica) || (!self->scanning && self->keys == NULL))
+        return cutoff;
+    self->wanted = MAX(self->wanted, wanted);
+    self->urgent = urgent;
+    self->due_ns = 0;
+    return self->scanning || self->inherited > 0 ? 0 : MIN(cutoff, self->keys->since - 1);
+}
+
+/* --- The scan --- */
+
+struct scan {
+    struct restate *restate;
+    uint64_t now;
+    uint32_t left;
+};
+
+static bool pass_key(void *arg, struct slice name)
+{
+    struct scan *self = arg;
+    memcpy(self->restate->after, name.data, name.size);
+    self->restate->after_size = name.size;
+    return --self->left > 0;
+}
+
+/* A mirrored key gets the restatement of its source. */
+static bool visit_key(void *arg, const struct version *latest)
+{
+    struct scan *self = arg;
+    struct sluice_label label;
+    const struct slice name = {latest->key, latest->key_size};
+    const struct stored_type type = stored_type_read(latest->content_type, latest->content_type_size);
+    if (version_is_backdated(latest) &&
+        !sluice_labels_find(type.labels, type.labels_size, SLUICE_SOURCE_TIME_LABEL, &label))
+        note(self->restate, name, 0, self->now);
+    return pass_key(self, name);
+}
+
+/* This and restate_due return AGAIN if there is more to do. */
+static enum sluice_status scan_keys(struct restate *self, struct replica *replica, uint64_t now)
+{
+    char after[WIRE_KEY_BYTES_MAX];
+    memcpy(after, self->after, self->after_size);
+    const struct versions_range range = {.after = {after, self->after_size}, .at = UINT64_MAX, .skipped = pass_key};
+    struct scan scan = {self, now, STEP_KEYS};
+    const enum sluice_status status = versions_list(replica->versions, &range, visit_key, &scan);
+    self->scanning = status != SLUICE_OK || scan.left == 0;
+    return status == SLUICE_OK ? SLUICE_AGAIN : status;
+}
+
+/* --- Restating --- */
+
+/* UNPROCESSABLE: a live writer has stored a value that cannot be restated. */
+static enum sluice_status propose(struct replica *replica, const struct version *current)
+{
+    struct sluice_labels labels;
+    struct stored_type type = stored_type_read(current->content_type, current->content_type_size);
+    if (type.large != NULL ||
+        !labels_mark(type.labels, type.labels_size, RESTATED_LABEL, current->object_time, &labels))
+        return SLUICE_UNPROCESSABLE;
+    type.labels = labels.text;
+    type.labels_size = labels.size;
+    const size_t type_size = stored_type_size(&type);
+    const struct bulk_condition condition = {.guarded = true,
+                                             .restates = true,
+                                             .follows = current->version,
+                                             .backfill = (current->flags & VERSION_LATE) == 0};
+    const struct wire_operation put = {
+        .kind = WIRE_PUT,
+        .flags = WIRE_BULK | WIRE_OBJECT_TIME,
+        .key_size = (uint16_t)current->key_size,
+        .content_type_size = (uint16_t)type_size,
+        .value_size = current->value_size,
+        .size = (uint32_t)wire_operation_bytes(current->key_size, type_size, current->value_size),
+        .if_version = bulk_condition_pack(condition),
+        .object_time = current->object_time};
+    const struct wire_command head = {
+        .version = 1, .kind = WIRE_COMMAND_WRITE, .operation_count = 1, .size = (uint32_t)sizeof(head) + put.size};
+    uint8_t *command = calloc(1, head.size);
+    if (command == NULL)
+        return SLUICE_MEMORY;
+    uint8_t *at = command + sizeof(head);
+    memcpy(command, &head, sizeof(head));
+    memcpy(at, &put, sizeof(put));
+    memcpy(at + sizeof(put), current->key, put.key_size);
+    stored_type_put(&type, at + sizeof(put) + put.key_size);
+    if (put.value_size > 0)
+        memcpy(at + wire_operation_value_offset(put.key_size, type_size), current->value, put.value_size);
+    const bool queued = replica__queue_own(replica, command, head.size, ENTRY_COMMAND);
+    free(command);
+    replica->host->next_tick_ns = 0;
+    return queued ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+/* NOT_FOUND: the key needs no restatement, or can never get one. */
+static enum sluice_status restate_key(struct replica *replica, struct restate_key *key)
+{
+    const struct slice name = {key->name, key->hh.keylen};
+    struct version current;
+    uint64_t latest = 0;
+    enum sluice_status status = find_backdated(replica, name, &latest);
+    if (status == SLUICE_OK)
+        status = versions_current(replica->versions, name, latest, false, &current);
+    if (status != SLUICE_OK)
+        return status;
+    const uint64_t number = current.version, revision = current.revision;
+    key->proposed_bytes = current.value_size;
+    version_release(&current);
+    status = number == latest ? SLUICE_NOT_FOUND : versions_by_version(replica->versions, name, number, true, &current);
+    if (status == SLUICE_OK) {
+        status = propose(replica, &current);
+        version_release(&current);
+    }
+    const uint64_t corrupt = status == SLUICE_CORRUPT ? versions_damaged(replica->versions) : 0;
+    if (status != SLUICE_UNPROCESSABLE &&
+        (status != SLUICE_CORRUPT || !repair__lost(replica, corrupt != 0 ? corrupt : revision)))
+        return status;
+    LOG_WARN("shard", "group=%u cannot restate %.*s after an import: its value %s; write it again", replica->group,
+             (int)name.size, key->name, status == SLUICE_CORRUPT ? "is lost" : "is too large or has too many labels");
+    return SLUICE_NOT_FOUND;
+}
+
+static bool is_due(const struct restate *self, const struct restate_key *key, uint64_t now)
+{
+    const bool awaited = self->wanted != 0 && (self->inherited > 0 || key->since <= self->wanted);
+    return (awaited && self->urgent) || now >= key->noted_ns + (awaited ? PATIENCE_NS : ABANDONED_NS);
+}
+
+static enum sluice_status restate_due(struct restate *self, struct replica *replica, uint64_t now)
+{
+    const uint64_t until_ns = host__now(replica->host) + HOST__PAGE_NS;
+    size_t count = 0, bytes = 0;
+    for (struct restate_key *key = self->keys, *next = NULL; key != NULL && is_due(self, key, now); key = next) {
+        if (count++ == STEP_KEYS || bytes >= STEP_BYTES || !replica__takes_writes(replica))
+            break;
+        next = key->hh.next;
+        const bool in_flight = now < key->retry_ns;
+        const enum sluice_status status = in_flight ? SLUICE_OK : restate_key(replica, key);
+        bytes += key->proposed_bytes;
+        if (status == SLUICE_NOT_FOUND)
+            forget(self, key);
+        else if (status != SLUICE_OK)
+            return status;
+        else if (!in_flight)
+            key->retry_ns = now + PATIENCE_NS;
+        if (host__now(replica->host) >= until_ns)
+            break;
+    }
+    return count > 0 ? SLUICE_AGAIN : SLUICE_OK;
+}
+
+void restate__turn(struct restate *self, struct replica *replica, uint64_t now)
+{
+    if (!follow_ballot(self, replica) || (!self->scanning && self->keys == NULL))
+        return;
+    if (now >= self->due_ns) {
+        enum sluice_status status = SLUICE_AGAIN;
+        if (versions_step_begin(replica->versions, self->fetch)) {
+            status = self->scanning ? scan_keys(self, replica, now) : restate_due(self, replica, now);
+            (void)versions_step_end(replica->versions, &self->fetch);
+        }
+        if (status != SLUICE_OK && status != SLUICE_AGAIN)
+            LOG_WARN("shard", "group=%u retention waits for the current values of an import: %s", replica->group,
+                     sluice_status_text(status));
+        self->due_ns = now + (status == SLUICE_AGAIN ? STEP_NS : IDLE_NS);
+    }
+    host__due(replica->host, self->due_ns);
+}
