@@ -5,6 +5,7 @@
 
 #include "core/base/random.h"
 #include "gateway/http/labels.h"
+#include "gateway/http/old_export.h"
 #include "gateway/http/stream.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/sample.h"
@@ -120,6 +121,8 @@ struct history_state {
     char *cursor;
     struct sluice_history history; /* of one key, as it was requested */
     struct sample sample;
+    bool renumbers; /* see old_export.h */
+    json_t *renumbered;
     char boundary[BOUNDARY_BYTES]; /* drawn by lot: no value can hold it on purpose */
 };
 
@@ -306,6 +309,7 @@ static void ask_page(struct history_state *self);
 
 static void free_history(struct history_state *self)
 {
+    json_decref(self->renumbered);
     free(self->cursor);
     free(self);
 }
@@ -363,7 +367,12 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     }
     for (size_t i = 0; i < count && self->left > 0; i++) {
         struct emit text = {0};
-        emit_version(&text, &answer->objects[i], self, answer->at_ns);
+        struct sluice_object version = answer->objects[i];
+        if (self->renumbers && !old_export__renumber(&self->renumbered, &version)) {
+            stream__push(&self->stream, NULL);
+            return;
+        }
+        emit_version(&text, &version, self, answer->at_ns);
         stream__push_text(&self->stream, &text);
         self->left -= self->left != UINT64_MAX;
     }
@@ -441,6 +450,7 @@ static void stream_history(struct request *request, enum format format, const st
     self->request = request;
     self->format = format;
     self->many = sample == NULL;
+    self->renumbers = self->many && old_export__sent(request);
     if (sample != NULL) {
         self->history = *history;
         self->sample = *sample;

@@ -1,6 +1,7 @@
 /* Opens and closes the ends of mirrors, and serves those that another cluster runs. */
 #include "core/base/random.h"
 #include "gateway/mirror/mirror__.h"
+#include "protocol/backdated.h"
 
 #define REQUEST_BYTES_MAX (64u << 10)
 
@@ -184,15 +185,20 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
     page.to = page.from;
     /* Copies of a cluster share this end, and one must not change what another receives. Level 4 sends no options. */
     json_t *options = json_object_get(request, "options");
-    bool good =
-        settings__read(store, options != NULL ? options : json_object_get(end->document, "options"), &settings) &&
-        source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
+    bool good = settings__read(store, options != NULL ? options : json_object_get(end->document, "options"), &settings);
+    settings.hides_restated = member_flag(request, "hides_restated");
+    good = good && source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
     page.read_ms = (clock_monotonic_ns() - began_ns) / NS_PER_MS;
     if (good)
         page_write(&page, &task->output);
     emit_free(&records);
     settings__free(&settings);
     return good;
+}
+
+bool ends__hides_restated(const struct local_store *store)
+{
+    return sluice__map(store->client)->level >= BACKDATED_LEVEL;
 }
 
 static bool serve_page(struct local_store *store, struct mirror_task *task, const struct map_mirror *end)
@@ -203,6 +209,8 @@ static bool serve_page(struct local_store *store, struct mirror_task *task, cons
     json_t *state = target__store(store, end, task->body);
     if (state != NULL) /* lets the sender tell a slow disk from a slow link */
         (void)member_set_number(state, "store_ms", (clock_monotonic_ns() - began_ns) / NS_PER_MS);
+    if (state != NULL)
+        (void)json_object_set_new(state, "hides_restated", json_boolean(ends__hides_restated(store)));
     return state != NULL && respond(task, state);
 }
 

@@ -23,6 +23,7 @@ struct settings {
     uint64_t every_ns, one_in, bandwidth; /* 0: not set */
     uint64_t heartbeat_ns, hold_ns, hold_bytes;
     bool no_history;
+    bool hides_restated; /* no option: the target says that it counts no restatement as a reading */
 };
 /* After success, call settings__free. */
 bool settings__read(struct local_store *store, json_t *options, struct settings *out);
@@ -90,6 +91,8 @@ bool ends__open(struct local_store *store, const char *name, const char *prefix,
 bool ends__linked(const struct local_store *store, const char *prefix, bool target);
 /* May this cluster lack keys that it never deleted, after a restore or a forced recovery? */
 bool ends__restored(const struct local_store *store);
+/* What this cluster, as a target, tells its source: see struct settings. */
+bool ends__hides_restated(const struct local_store *store);
 bool ends__is_foreign_name(const char *name);
 bool ends__refuse_cycle(struct local_store *store);
 bool ends__close(struct local_store *store, const struct map_mirror *end);

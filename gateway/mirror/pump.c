@@ -165,6 +165,7 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
 {
     struct page page = {.from = self->sent, .to = sender__unstamped(self->scanned)};
     struct emit records = {0};
+    self->settings.hides_restated = member_flag(self->state, "hides_restated");
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
     bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
     good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
@@ -184,9 +185,10 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
 
 static void prepare_pull(struct pump *self, struct transfer *transfer)
 {
-    json_auto_t *request = json_pack(
-        "{s:o, s:I, s:O, s:O*}", "from", position_json(&self->sent), "budget", (json_int_t)budget_of(self), "options",
-        json_object_get(self->end->document, "options"), "state", acknowledgement_due(self) ? self->state : NULL);
+    json_auto_t *request =
+        json_pack("{s:o, s:I, s:O, s:O*, s:b}", "from", position_json(&self->sent), "budget",
+                  (json_int_t)budget_of(self), "options", json_object_get(self->end->document, "options"), "state",
+                  acknowledgement_due(self) ? self->state : NULL, "hides_restated", ends__hides_restated(self->store));
     emit_json(&transfer->exchange.request, request);
     self->more = false;
 }

@@ -9,6 +9,7 @@
 #include "core/base/log/log.h"
 #include "core/base/text.h"
 #include "gateway/mirror/mirror__.h"
+#include "protocol/backdated.h"
 
 #define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
 #define SCAN_FIRST      16u
@@ -235,6 +236,41 @@ static bool subsample(struct reader *self, const struct sluice_object *objects, 
     return good;
 }
 
+/* `before` was the key's current value just before its restatement. */
+static bool was_sent(const struct reader *self, const struct sluice_object *before,
+                     const struct sluice_object *restated)
+{
+    const uint64_t every = MAX(self->settings->every_ns, 1);
+    return before->object_time_ns == restated->object_time_ns && settings__select(self->settings, before) &&
+           (before->time_ns - 1) / every < (restated->time_ns - 1) / every;
+}
+
+/* An earlier release would count a restatement as another reading, so it gets one only in place of the original. */
+static bool skip_repetitions(struct reader *self, const struct sluice_object *objects, size_t count,
+                             enum choice *choices)
+{
+    struct sluice_answer *answers[LOCAL_BATCH];
+    bool asked[LOCAL_BATCH], good = true;
+    for (size_t i = 0; i < count; i++) {
+        const struct sluice_object *object = &objects[i];
+        asked[i] = choices[i] == SEND && labels_restated(object->labels, object->labels_size, object->object_time_ns);
+        if (asked[i])
+            local__get(self->store, object, (struct sluice_get){.at_ns = object->time_ns - 1, .head = true},
+                       &answers[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (!asked[i])
+            continue;
+        sluice_await(self->store->client, &answers[i]);
+        if (answers[i]->status == SLUICE_OK && was_sent(self, answers[i]->objects, &objects[i]))
+            choices[i] = SKIP;
+        else if (answers[i]->status != SLUICE_DELETED && !is_removed(answers[i]->status))
+            good = local__await(self->store, &answers[i]) && good;
+        sluice_answer_free(answers[i]);
+    }
+    return good;
+}
+
 static bool choose(struct reader *self, const struct sluice_object *objects, size_t count, enum choice *choices)
 {
     bool listing = self->at->cut != 0;
@@ -246,6 +282,8 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
             settings__has_key(self->settings, &objects[i]))
             choices[i] = NAME_ONLY;
     }
+    if (!listing && !self->settings->hides_restated && !skip_repetitions(self, objects, count, choices))
+        return false;
     return listing || self->settings->every_ns == 0 || subsample(self, objects, count, choices);
 }
 
