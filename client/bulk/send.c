@@ -48,6 +48,26 @@ static bool joins_batch(const struct bulk *self, const struct bulk_record *first
 }
 
 /* self->labels has space for a whole batch, and so does not move. */
+static bool set_labels(struct bulk *self, const struct bulk_record *record, const struct sluice_labels *labels,
+                       struct sluice_operation *put)
+{
+    if (self->labels.size == 0 && bytes_reserve(&self->labels, BATCH_BYTES) != SLUICE_OK)
+        return bulk__fail(self, record, SLUICE_MEMORY, "no memory for the records");
+    ASSERT(self->labels.size + labels->size <= BATCH_BYTES);
+    put->labels = memcpy(self->labels.data + self->labels.size, labels->text, labels->size);
+    put->labels_size = labels->size;
+    self->labels.size += labels->size;
+    return true;
+}
+
+/* A program that copies a history passes on marks which say nothing about this key. */
+static bool drop_marks(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
+{
+    struct sluice_labels others;
+    size_t size = put->labels_size;
+    return labels_unmarked(put->labels, &size, &others) == put->labels || set_labels(self, record, &others, put);
+}
+
 static bool mark_backdated(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
 {
     struct bulk_key *key = record->key;
@@ -59,15 +79,9 @@ static bool mark_backdated(struct bulk *self, const struct bulk_record *record, 
     self->mark_until = put->labels_size == 0 ? until : UINT64_MAX;
     if (why != NULL)
         return bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
-    if (self->labels.size == 0 && bytes_reserve(&self->labels, BATCH_BYTES) != SLUICE_OK)
-        return bulk__fail(self, record, SLUICE_MEMORY, "no memory for the records");
-    ASSERT(self->labels.size + self->mark.size <= BATCH_BYTES);
-    put->labels = memcpy(self->labels.data + self->labels.size, self->mark.text, self->mark.size);
-    put->labels_size = self->mark.size;
-    self->labels.size += self->mark.size;
     key->backdated = MAX(key->backdated, 1);
     self->must_restate = true;
-    return true;
+    return set_labels(self, record, &self->mark, put);
 }
 
 static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
@@ -87,7 +101,7 @@ static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
                                                                       .backfill = self->request.backfill,
                                                                       .guarded = record->guarded,
                                                                       .room = record->guarded ? room : BULK_ROOM_FREE});
-        if (record->backdated && !mark_backdated(self, record, put))
+        if (!(record->backdated ? mark_backdated(self, record, put) : drop_marks(self, record, put)))
             return false;
         first->sent_bytes += (uint32_t)record_bytes(record);
         first->sent_cost += record->time < record->key->sent_time ? FALL_COST : 1;

@@ -44,6 +44,22 @@ enum sluice_status versions_to_current(struct versions *self, struct slice key, 
     return versions_current(self, key, number, with_value, version);
 }
 
+enum sluice_status versions_check_current(struct versions *self, struct version *current)
+{
+    const struct slice key = {current->key, current->key_size};
+    struct version other;
+    if (!version_is_backdated(current))
+        return SLUICE_OK;
+    enum sluice_status status = versions_latest(self, key, false, &other);
+    /* The present stays readable, and so does a key of which a mirror's filter has passed only backdated versions. */
+    if (status == SLUICE_OK && other.version != current->version) {
+        version_release(&other);
+        status = versions_by_version(self, key, 1, false, &other);
+    }
+    version_release(status == SLUICE_OK ? &other : current);
+    return status;
+}
+
 /* --- Repetitions --- */
 
 /* Retention removes a key's oldest versions, so the reading is retained if any earlier ordinary version is. */

@@ -38,6 +38,9 @@ enum sluice_status versions_current(struct versions *self, struct slice key, uin
 /* Replaces a version that has been read by that current value. On failure, `version` is released. */
 enum sluice_status versions_to_current(struct versions *self, struct slice key, bool with_value,
                                        struct version *version) SLUICE_MUST_CHECK;
+/* Takes the result of either, for a read of the past. GONE: it only stands in for a value that retention has removed.
+ * On failure, `current` is released. */
+enum sluice_status versions_check_current(struct versions *self, struct version *current) SLUICE_MUST_CHECK;
 /* Of a restated version: does the key's history have the reading before it too? */
 enum sluice_status versions_repeats(struct versions *self, const struct version *restated, bool *out) SLUICE_MUST_CHECK;
 /* As versions_count_ties, without such repetitions. */

@@ -163,6 +163,8 @@ static bool current_visit(void *arg, const struct version *latest)
         return page->visit(page, latest);
     page->status = versions_current(page->replica->versions, (struct slice){latest->key, latest->key_size},
                                     latest->version, with_value, &current);
+    if (page->status == SLUICE_OK && !backs_up)
+        page->status = versions_check_current(page->replica->versions, &current);
     if (page->status != SLUICE_OK)
         return false;
     /* The next incremental backup continues from the latest version's number. */
