@@ -1,6 +1,4 @@
 /* Groups the records of a bulk write by key, shard and event time. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -37,10 +35,7 @@ static bool read_unmarked(struct slice labels, struct sluice_labels *out)
 
 const char *bulk__mark(struct slice labels, const char *name, uint64_t value, struct sluice_labels *out)
 {
-    char digits[24];
-    const size_t size = value == 0 ? 0 : (size_t)snprintf(digits, sizeof(digits), "%" PRIu64, value);
-    if (read_unmarked(labels, out) &&
-        sluice_labels_add(out, &(struct sluice_label){name, strlen(name), digits, size}) == NULL)
+    if (labels_mark(labels.data, labels.size, name, value, out))
         return NULL;
     return "a record that is older than the key's current value, and that value, may each have at most 31 labels with "
            "986 bytes";
