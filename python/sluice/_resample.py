@@ -187,7 +187,7 @@ class _Computed(Frames):
     def single(self, version: Object) -> Any:
         return version.decode()
 
-    def each(self, versions: Sequence[Object]) -> Iterator[Any]:
+    def each(self, versions: Sequence[Object], by_number: dict[int, Object]) -> Iterator[Any]:
         return map(self.single, versions)
 
     def split(self, versions: Iterable[Object | None]) -> tuple[dict[Identity, Any], list[Object]]:
