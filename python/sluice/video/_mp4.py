@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 import itertools
 from collections.abc import Callable, Iterator
@@ -81,18 +82,17 @@ class _Output:
 
 def _refresh_packet(av: Any, packet: Any, frame: Object, *, first: bool) -> Any:
     """A player that starts at a recovery point of intra refresh shows incomplete pictures, so only the first is a key frame."""
-    if not first:
-        plain = av.Packet(packet.size)
-        plain.update(bytes(packet))
-        plain.time_base = packet.time_base
-        return plain
-    try:
-        if not packet.is_keyframe:
-            packet.is_keyframe = True
-    except AttributeError:
-        raise ValueError(f"{frame.key} has intra refresh, of which PyAV {av.__version__} cannot make this clip; "
-                         "upgrade it, or use `sluice clip`") from None
-    return packet
+    if packet.is_keyframe != first:
+        with contextlib.suppress(AttributeError):  # PyAV 10 cannot change it
+            packet.is_keyframe = first
+    if packet.is_keyframe == first:
+        return packet
+    if first:
+        raise ValueError(f"{frame.key} has intra refresh, of which PyAV {av.__version__} cannot make this clip; upgrade it, or use `sluice clip`")
+    plain = av.Packet(packet.size)
+    plain.update(bytes(packet))
+    plain.time_base = packet.time_base
+    return plain
 
 
 def _remux(av: Any, raw: _RawStream, frames: list[Object], start_ns: int, file: _Output, tag: str | None) -> None:
@@ -100,12 +100,13 @@ def _remux(av: Any, raw: _RawStream, frames: list[Object], start_ns: int, file: 
           av.open(file, "w", format="mp4", options={"video_track_timescale": str(TICKS)}) as output):
         template = demuxer.streams.video[0]
         stream = output.add_stream_from_template(template) if hasattr(output, "add_stream_from_template") else output.add_stream(template=template)
+        last = max(frames, key=lambda each: each.object_time_ns)  # a copy of its packet would lose the duration, and be cut off
         if tag is not None:
             stream.codec_context.codec_tag = tag
         for packet, frame, times in itertools.zip_longest((each for each in demuxer.demux() if each.size), frames, _timestamps(frames, start_ns)):
             if packet is None or frame is None or times is None:
                 raise ValueError(f"cannot make a clip of {frames[0].key}: a version is corrupt, or is not one whole picture")
-            if _groups.is_refreshing(frame):
+            if _groups.is_refreshing(frame) and frame is not last:
                 packet = _refresh_packet(av, packet, frame, first=frame is frames[0])
             packet.pts, packet.dts = (round(Fraction(each, TICKS) / packet.time_base) for each in times)
             packet.stream = stream

@@ -7,7 +7,7 @@ from video import encode, ffmpeg, record
 START = 1_700_000_000 * 10**9
 CONTAINERS = {"h264": "mp4 mov mkv ts m2ts flv avi asf nut mpg vob 3gp h264", "h264-b": "mp4 mkv ts flv avi asf nut mpg h264",
               "h264-open": "avi mpg h264", "h265": "mp4 mkv ts nut mpg hevc", "mjpeg": "mov mkv avi asf nut"}
-IN_CI = {("h264-b", "avi"), ("h264-b", "mpg"), ("h265", "hevc")}
+IN_CI = {("h264-b", "mpg")}
 
 
 def seconds(store, key):
@@ -40,7 +40,7 @@ def test_the_user_can_give_the_rate_of_a_raw_stream(store, key, tmp_path, kind, 
     assert seconds(store, key) == pytest.approx([number / 4 for number in range(30)])
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_timestamps_may_start_again(store, key, footage, tmp_path):
     ffmpeg("-i", footage("h264-b").path, "-c", "copy", "-mpegts_flags", "initial_discontinuity", tmp_path / "a.ts")
     (tmp_path / "twice.ts").write_bytes((tmp_path / "a.ts").read_bytes() * 2)

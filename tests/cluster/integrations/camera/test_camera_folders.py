@@ -74,7 +74,7 @@ def test_starts_come_from_names_or_metadata(store, key, footage, tmp_path):
     assert seconds(store, key) == sorted([*names.values(), 120])
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_folder_without_usable_starts_needs_one(store, key, footage, tmp_path):
     source = footage("h265", rate=4)
     assert "no file with one of the extensions" in record(store, tmp_path, key, status=1).stderr

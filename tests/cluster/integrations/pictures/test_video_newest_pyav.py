@@ -9,7 +9,7 @@ import av
 import pytest
 from harness import BUILD
 
-QUICK = "colors or hvc1 or (upright and h265) or (any_order and h264-b) or (gradual and h265)"
+QUICK = "colors or (upright and h265) or (gradual and h264-b)"
 
 
 @pytest.fixture(scope="module")
@@ -19,7 +19,7 @@ def environment():
                            "--target", folder, "av"], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         pytest.skip(f"cannot install PyAV: {done.stderr.splitlines()[-1]}")
-    variables = os.environ | {"PYTHONPATH": str(folder)}
+    variables = os.environ | {"PYTHONPATH": str(folder), "TEST_TIMES": ""}
     version = subprocess.check_output([sys.executable, "-c", "import av; print(av.__version__)"], env=variables, text=True).strip()
     print(f"PyAV {version}")
     assert version != av.__version__
