@@ -498,7 +498,8 @@ void store__ask_space_back(struct store *self, uint64_t bytes)
     store__reclaim(self);
 }
 
-void store__run_sweep(struct store *self, const struct store_item *item)
+/* True: there is more. */
+static bool run_piece(struct store *self, const struct store_item *item, uint64_t *dropped)
 {
     struct store_group *group = item->group;
     struct item_sweep asked;
@@ -520,7 +521,21 @@ void store__run_sweep(struct store *self, const struct store_item *item)
         store__progress_encode(self, group, 'R', MIN(item->upto, store__indexed(group)));
     if (store__write_upkeep(self, "dropping history"))
         store__ask_space_back(self, sweep.drop.bytes);
-    atomic_store(asked.floor != 0 ? &group->floor_sweep : &group->sweep, more ? SWEEP_MORE : SWEEP_DONE);
+    *dropped = sweep.drop.count;
+    return more;
+}
+
+/* The next request waits behind all queued entries. With a single piece for each request, a busy thread would store
+ * versions faster than it drops them. */
+void store__run_sweep(struct store *self, const struct store_item *item)
+{
+    const struct item_sweep *asked = (const struct item_sweep *)(const void *)item->made;
+    uint64_t pieces = 1 + 2 * atomic_load(&self->behind_entries) / SWEEP_VERSIONS, dropped = 0;
+    bool more = false;
+    do
+        more = run_piece(self, item, &dropped);
+    while (more && dropped > 0 && --pieces > 0 && !store__failed(self));
+    atomic_store(asked->floor != 0 ? &item->group->floor_sweep : &item->group->sweep, more ? SWEEP_MORE : SWEEP_DONE);
 }
 
 /* ---- What a snapshot shows to be stale: see survivors.h ---- */
