@@ -9,6 +9,7 @@
 #include "client/objects/reads.h"
 #include "client/watch/watch__.h"
 #include "core/base/text.h"
+#include "protocol/map/shared_pools.h"
 #include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
@@ -303,6 +304,16 @@ static enum scan_loss on_lost(struct scan *scan, uint32_t shard, enum sluice_sta
     return self->untimed ? SCAN_READ_PRESENT : SCAN_SKIP_SHARD;
 }
 
+static bool on_shared_lost(struct scan *scan, struct slice pool)
+{
+    struct list_job *self = LIST__OF(scan, struct list_job, scan);
+    char *prefix = text__dup(pool.data, pool.size);
+    const struct sluice_gap gap = {.pool = prefix, .until_ns = self->known, .cause = SLUICE_GAP_RETENTION};
+    const bool noted = prefix != NULL && (has_passed(self, prefix) || gaps__merge(&self->gaps, &gap));
+    free(prefix);
+    return noted;
+}
+
 static void read_on(struct list_job *self)
 {
     const struct slice prefix = {self->prefix, self->prefix_size}, after = {self->after, self->after_size};
@@ -318,6 +329,9 @@ static void read_on(struct list_job *self)
     self->scan.ready = merge;
     self->scan.failed = scan_failed;
     self->scan.lost = on_lost;
+    self->scan.shared_lost = on_shared_lost;
+    if (self->with_gaps && !self->present && self->job.client->map->level >= SHARED_POOLS_LEVEL)
+        self->scan.shared_mode = self->untimed ? SHARED_LIST_PRESENT : SHARED_LIST_SKIP;
     if (!scan__start(&self->scan, &self->job, self->shards, self->shard_count, &prefix, &after, self->at))
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
 }

@@ -111,6 +111,9 @@ struct scan {
     void (*failed)(struct scan *self, const struct reply *reply);
     /* The shard has lost that past. May be NULL, which fails the scan. */
     enum scan_loss (*lost)(struct scan *self, uint32_t shard, enum sluice_status status);
+    /* Not 0: SHARED_LIST_SKIP or _PRESENT, and the scan goes on past a shared pool's loss. False: no memory. */
+    uint16_t shared_mode;
+    bool (*shared_lost)(struct scan *self, struct slice pool);
 };
 /* Reads begin after `after` (empty: at the first). False: no memory. */
 bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, size_t count, const struct slice *prefix,

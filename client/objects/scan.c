@@ -45,6 +45,22 @@ static bool read_record(struct scan_shard *shard)
     return last >= 0;
 }
 
+/* False: the response does not name a shared pool that has lost the scan's time. */
+static bool pass_shared_loss(struct scan_shard *shard, const struct reply *reply)
+{
+    struct scan *self = shard->scan;
+    if (self->shared_mode == 0 || reply->status != SLUICE_GONE || reply->header == NULL ||
+        (reply->header->after & ~shard->query->from) == 0)
+        return false;
+    shard->query->from |= reply->header->after;
+    shard->fetching = true;
+    if (self->shared_lost(self, (struct slice){reply->body, reply->body_size}))
+        ask__start(&shard->ask);
+    else
+        fail(self, SLUICE_MEMORY, "no memory for the response");
+    return true;
+}
+
 static void page_came(struct ask *ask, const struct reply *reply)
 {
     struct scan_shard *shard = ask->owner;
@@ -52,6 +68,8 @@ static void page_came(struct ask *ask, const struct reply *reply)
     shard->fetching = false;
     shard->has = shard->more = false;
     page_drop(shard);
+    if (pass_shared_loss(shard, reply))
+        return;
     bool lost = reply->status == SLUICE_GONE || reply->status == SLUICE_EPOCH_LOST;
     const enum scan_loss loss = lost && self->lost != NULL ? self->lost(self, ask->shard, reply->status) : SCAN_FAIL;
     if (loss == SCAN_READ_PRESENT && (shard->query->flags & WIRE_QUERY_AT) != 0) {
@@ -171,6 +189,7 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
                                          (self->tombstones ? WIRE_QUERY_TOMBSTONES : 0u));
         shard->query->flags |= job__purged_flag(job);
         shard->query->at = at;
+        shard->query->operation = self->shared_mode;
         shard->query->time_from = self->written_from;
         shard->query->object_version = self->replaced_by;
         if (self->known != 0) {

@@ -350,13 +350,29 @@ static enum sluice_status list_pick(struct merge *merge, const struct versions_r
     return cold_before(self->cold, self->group, merge->cold_key, range->at, newest, newest_time, range->values, out);
 }
 
+/* The key lacks the listing's time. */
+static enum sluice_status pick_despite(struct versions *self, struct slice key, bool with_value,
+                                       struct scope_losses *losses, struct version *out)
+{
+    losses->scope = versions_scope_of(self, key);
+    if ((losses->accepted & scope_bit(losses->scope)) == 0)
+        return SLUICE_GONE;
+    return losses->reads_present ? versions_latest(self, key, with_value, out) : SLUICE_NOT_FOUND;
+}
+
 enum sluice_status versions_list(struct versions *self, const struct versions_range *range, versions_visit visit,
                                  void *arg)
+{
+    return versions_list_despite(self, range, &(struct scope_losses){0}, visit, arg);
+}
+
+enum sluice_status versions_list_despite(struct versions *self, const struct versions_range *range,
+                                         struct scope_losses *losses, versions_visit visit, void *arg)
 {
     struct merge merge;
     struct seer seer = {self, visit, arg, SLUICE_OK};
     bool in_hot, in_cold, more = true, old = !range->by_object_time && versions__old(self, range->at);
-    enum sluice_status status = versions__list_check(self, range);
+    enum sluice_status status = versions__list_check(self, range, losses);
     if (status == SLUICE_OK)
         status = merge_begin(&merge, self, range->prefix, range->after);
     if (status != SLUICE_OK)
@@ -373,6 +389,8 @@ enum sluice_status versions_list(struct versions *self, const struct versions_ra
             status = versions_by_time(self, key, range->at, range->values, &version);
         else
             status = list_pick(&merge, range, in_hot, in_cold, &version, &owned);
+        if (status == SLUICE_GONE)
+            status = pick_despite(self, key, range->values, losses, &version);
         if (status == SLUICE_OK) {
             visited = !(version.flags & VERSION_TOMBSTONE) || (range->tombstones && !versions__purged(self, &version));
             if (visited)

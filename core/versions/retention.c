@@ -375,16 +375,19 @@ static bool list_is_gone(const struct versions_retention *retention, const struc
 }
 
 /* A nested scope may be a small part of the list, so its keys decide one by one as long as none has vanished. */
-enum sluice_status versions__list_check(const struct versions *self, const struct versions_range *range)
+enum sluice_status versions__list_check(const struct versions *self, const struct versions_range *range,
+                                        struct scope_losses *losses)
 {
-    for (uint64_t rest = versions_scopes_under(self, range->prefix); rest != 0; rest &= rest - 1) {
+    for (uint64_t rest = versions_scopes_under(self, range->prefix) & ~losses->accepted; rest != 0; rest &= rest - 1) {
         const struct slice folder = versions_scope_folder(self, scope_first(rest));
         const bool nested = folder.size > range->prefix.size;
         const size_t common = range->after.size < folder.size ? range->after.size : folder.size;
         if (nested && common > 0 && memcmp(range->after.data, folder.data, common) > 0)
             continue;
-        if (list_is_gone(versions_scope_rules(self, scope_first(rest)), range, nested))
+        if (list_is_gone(versions_scope_rules(self, scope_first(rest)), range, nested)) {
+            losses->scope = scope_first(rest);
             return SLUICE_GONE;
+        }
     }
     return SLUICE_OK;
 }

@@ -58,4 +58,14 @@ struct scope_cutoffs {
 };
 struct scope_cutoffs versions_cutoffs(const struct versions *self, uint64_t scopes);
 
+struct scope_losses {
+    uint64_t accepted;  /* in these scopes, a key that lacks the listing's time is left out */
+    bool reads_present; /* or is visited with its latest version */
+    uint32_t scope;     /* out, with GONE: the scope that lacks the time */
+};
+/* As versions_list. */
+enum sluice_status versions_list_despite(struct versions *self, const struct versions_range *range,
+                                         struct scope_losses *losses, versions_visit visit,
+                                         void *arg) SLUICE_MUST_CHECK;
+
 #endif

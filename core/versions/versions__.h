@@ -134,8 +134,8 @@ enum sluice_status versions__history(struct versions *self, struct slice key, co
 enum sluice_status versions__count(struct versions *self, struct slice prefix, uint64_t limit,
                                    uint64_t *out) SLUICE_MUST_CHECK;
 /* retention.c. A list at this time: GONE: it can't be whole any more. */
-enum sluice_status versions__list_check(const struct versions *self,
-                                        const struct versions_range *range) SLUICE_MUST_CHECK;
+enum sluice_status versions__list_check(const struct versions *self, const struct versions_range *range,
+                                        struct scope_losses *losses) SLUICE_MUST_CHECK;
 /* The lowest number that the rules keep of the key, and the latest object time that any before it can have had. 1 and
  * 0: nothing has gone. */
 enum sluice_status versions__kept_from(struct versions *self, struct slice key, uint64_t until, uint64_t *first,

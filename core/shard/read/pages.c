@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/read/list_scopes.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/series.h"
@@ -289,14 +290,14 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
         .provisional = object_time__reply_flags(self, header, query) == 0,
     };
     versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status =
-        read__before_restored(self, query) ? SLUICE_GONE : versions_list(self->versions, &range, current_visit, &page);
+    uint32_t lost_scope = 0;
+    enum sluice_status status = list_scopes__walk(self, query, &range, current_visit, &page, &lost_scope);
     if ((status == SLUICE_CORRUPT || page.status == SLUICE_CORRUPT) && range.values) {
         page_restart(&page);
         range.values = false;
         page.status = SLUICE_OK;
         page.visit = sparse_visit;
-        status = versions_list(self->versions, &range, current_visit, &page);
+        status = list_scopes__walk(self, query, &range, current_visit, &page, &lost_scope);
     }
     if (status == SLUICE_OK)
         status = page.status;
@@ -309,6 +310,9 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
     if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL) {
         bytes_free(&page.body);
         read__yield(self, link, header, page.rest, status, tries);
+    } else if (lost_scope != 0) {
+        bytes_free(&page.body);
+        list_scopes__reply_lost(self, link, header, lost_scope);
     } else {
         reply_page(&page, link, header, query, status, tries);
     }

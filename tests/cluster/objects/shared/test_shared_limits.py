@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc_stubs
 import pytest
 import sluice
-from history_kit import pool, restart, wait_until_forgotten, wait_until_trimmed, watched
+from history_kit import hasty, pool, restart, wait_until_forgotten, wait_until_trimmed, watched
 from shared_kit import limit, numbers, refused, write
 from waiting import wait_for
 
@@ -147,6 +147,39 @@ def test_a_looser_limit_and_a_removal_bring_nothing_back(site):
     assert numbers(site, "loose/a/k") == [6, 7, 8, 9]
     site.ok("PUT", "pools/loose", {"retention": {"count": 1}})
     wait_until_trimmed(site, {"loose/a/k": 1, "loose/a/b/k": 6})
+
+
+@pytest.fixture
+def empty_site():
+    with hasty("--root-shards", "1") as running:
+        yield running
+
+
+def test_a_listing_and_a_backup_of_the_past_lose_only_keys_of_the_shared_pools(empty_site, tmp_path):
+    site = empty_site
+
+    def listed(query):
+        page = site.ok("GET", f"objects?prefix=past/&gaps=true&{query}")
+        return {each["key"]: each["version"] for each in page["objects"]}, sorted(gap["pool"] for gap in page["gaps"])
+
+    pool(site, "past", shards=2)
+    at, = write(site, "past/a", "past/count/k", "past/kept/k", "past/ttl/k", "past/z", rounds=1)
+    cursor = site.ok("GET", "objects?prefix=past/&limit=1")["cursor"]
+    write(site, "past/count/k", "past/z", rounds=1)
+    limit(site, "past/kept", age="30d")
+    limit(site, "past/count", count=1)
+    limit(site, "past/ttl", ttl="100ms")
+    wait_until_forgotten(site, "past/ttl/k")
+    wait_until_trimmed(site, {"past/count/k": 1})
+    lost = ["past/count", "past/ttl"]
+    assert listed(f"at={at}") == ({"past/a": 1, "past/kept/k": 1, "past/z": 1}, lost)
+    assert listed(f"cursor={cursor}") == ({"past/count/k": 2, "past/kept/k": 1, "past/z": 1}, lost)
+    for query in ("prefix=past/", "prefix=past/ttl/&gaps=true"):
+        refused(site.ask("GET", f"objects?at={at}&{query}"), 410, "no longer kept")
+    assert "may lack" in site.cli("backup", "--at", at, tmp_path, status=3).stderr
+    with hasty("--root-shards", "1") as target:
+        target.cli("restore", tmp_path, status=3)
+        assert sorted(target.values("past/")) == ["a", "kept/k", "z"]
 
 
 def test_a_hold_keeps_its_time_and_a_passed_time_cannot_be_held(site):
