@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "core/base/text.h"
 #include "protocol/map/map__.h"
 
 static const char *const limit_names[] = {"count", "age", "bytes", "ttl", "max_bytes"};
@@ -56,7 +55,8 @@ struct map_limits map_key_limits(const struct map_pool *host, const char *key, s
 {
     for (size_t i = host->shared_count; i-- > 0;) {
         const struct map_shared_pool *shared = &host->shared[i];
-        if (!shared->removed && text_prefix_holds(shared->prefix, strlen(shared->prefix), key, size))
+        const size_t end = strlen(shared->prefix);
+        if (!shared->removed && size > end && key[end] == '/' && memcmp(key, shared->prefix, end) == 0)
             return shared->limits;
     }
     return map_pool_limits(host);
