@@ -151,7 +151,7 @@ def test_mirrors_work_with_an_earlier_release_at_either_end(two_sites, release):
     old.nodes[1].command[0], old.gateway.command[0] = str(release.build / "sluiced"), str(release.build / "sluice-gateway")
     with old:
         for number, ends in enumerate([(old, new, "to"), (old, new, "from"), (new, old, "to"), (new, old, "from")]):
-            with Mirror(f"mixed{number}", *ends) as mirror:
+            with Mirror(f"mixed{release.level}{number}", *ends) as mirror:
                 for heartbeat in ("100ms", "110ms"):
                     mirror.add(heartbeat=heartbeat)
                     mirror.put("k")
