@@ -64,6 +64,7 @@ static void note(struct restate *self, struct slice name, uint64_t since, uint64
 static void forget(struct restate *self, struct restate_key *key)
 {
     ASSERT(self->keys != NULL && (key->since != 0 || self->inherited > 0));
+    ASSERT((key == self->keys) == (key->hh.prev == NULL));
     self->inherited -= key->since == 0;
     HASH_DEL(self->keys, key);
     free(key);
