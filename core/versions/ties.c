@@ -11,6 +11,8 @@
 #define TIMES_MAX    64U
 #define RISES_MIN    4U    /* in a row, before a range is read */
 #define CATCH_UP_MAX 1024U /* versions */
+/* With 0, all keys under 8 bytes would have the same hash. */
+#define SEED UINT64_C(0xd6e8feb86659fd93)
 
 struct ties_range {
     uint64_t hash, used; /* of the key; the revision at the last use */
@@ -111,7 +113,7 @@ static const struct ties_range *range_at(struct versions *self, struct slice key
         self->ties = memory__allocate_zeroed(SLOTS, sizeof(*self->ties));
     if (self->ties == NULL)
         return NULL;
-    const uint64_t hash = hash_key(0, key);
+    const uint64_t hash = hash_key(SEED, key);
     struct ties_range *range = slot_of(self, hash);
     if (range->hash != hash)
         *range = (struct ties_range){.hash = hash};
@@ -146,7 +148,7 @@ bool ties__has_later(struct versions *self, struct slice key, uint64_t latest, u
 {
     if (self->ties == NULL)
         return false;
-    const uint64_t hash = hash_key(0, key);
+    const uint64_t hash = hash_key(SEED, key);
     struct ties_range *range = slot_of(self, hash);
     return range->hash == hash && range->read > 0 && range->times[range->read - 1] > time &&
            catch_up(self, range, key, latest, time);

@@ -124,3 +124,21 @@ Test(ties, replicas_agree_whatever_they_have_cached_or_swept)
     for (size_t i = 0; i < REPLICAS; i++)
         twin_close(&shard.replicas[i]);
 }
+
+Test(ties, short_keys_do_not_share_one_cached_range)
+{
+    static const char *const keys[] = {"a", "b"};
+    struct twin twin;
+    uint32_t count = 0;
+    twin_open(&twin, TWIN_EVICTED);
+    for (size_t i = 0; i < 2; i++) {
+        const struct twin_put put = {
+            .key = keys[i], .value = "", .version = 1, .object_time = TIMES, .flags = VERSION_OBJECT_TIME};
+        cr_assert_eq(twin_apply(&twin, TIMES + i, &put, 1, NULL, 0), SLUICE_OK);
+    }
+    for (uint64_t time = 1; time <= 16; time++)
+        cr_assert_eq(versions_count_ties(twin.versions, slice_of(keys[time % 2]), time, 1, &count), SLUICE_OK);
+    for (size_t i = 0; i < 2; i++)
+        cr_assert(ties__has_later(twin.versions, slice_of(keys[i]), 1, 17));
+    twin_close(&twin);
+}
