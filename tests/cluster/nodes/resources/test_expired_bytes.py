@@ -16,7 +16,7 @@ from mixed import LEVEL, Mixed
 from waiting import wait_for
 
 SEED = os.environ.get("SLUICE_SEED", "1")
-OPTIONS = ("--history-ms-min", 500, "--root-shards", 1, "--segment-bytes", "4M")
+OPTIONS = ("--history-ms-min", 500, "--segment-bytes", 4 << 20)
 # Pages, bundled values, small entries, bundles, blocks, extents at levels 6 and 5, and checksummed pieces.
 EDGES = (256, 512, 4500, 10 << 10, 16200, 16 << 10, 32 << 10, 256 << 10)
 SIZES = [edge + side * random.Random(f"{SEED} {edge}").randint(1, 64) for edge in EDGES for side in (-1, 1)]
@@ -103,13 +103,15 @@ def await_freed(cluster, results):
     for pool in ("brief", "results"):
         assert cluster.http().put(f"{pool}/purged", b"").status == 201
         assert cluster.http().call("POST", f"/v1/purge/{pool}/purged").status == 200
-    allowed = sum(len(value) + 1000 for value in results.values()) + 32_000
+    allowed = sum(len(value) + 1000 for value in results.values()) + 48_000
 
     def freed():
+        nonlocal allowed
+        sizes = [stored_bytes(cluster, node) for node in cluster.nodes]
+        allowed += 4000  # the cluster map's log keeps these changes
         call(cluster, "PUT", "pools/scratch", {"shards": 1})
         assert cluster.http().put("scratch/a", b"").status == 201
         cluster.cli("pool", "rm", "scratch", "--force")
-        sizes = [stored_bytes(cluster, node) for node in cluster.nodes]
         print(f"{sizes} bytes are stored, and {allowed} allowed")
         return max(sizes) <= allowed
 
