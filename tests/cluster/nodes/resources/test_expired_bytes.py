@@ -234,6 +234,7 @@ def test_a_batch_of_frames_is_written_once_and_a_cold_get_reads_one_of_them(size
     values = {f"frames/{number}": noise(number, size) for number in range(200)}
     with Mixed(nodes=1, sluiced_options=OPTIONS) as cluster:
         cluster.wait_level(LEVEL)
+        call(cluster, "PUT", "pools/frames", {"shards": 1})
         put_batch(cluster, values)
         restart(cluster)
         files = [path for path in cluster.data(1).rglob("*") if path.is_file() and values["frames/7"] in path.read_bytes()]
