@@ -133,7 +133,7 @@ uint64_t restate__cutoff(struct restate *self, struct replica *replica, uint64_t
     if (machine_imports(replica->machine) != IMPORTS_NONE &&
         versions_applied(replica->versions, &applied_time) < replica->paxos.last)
         cutoff = applied_time;
-    if (!follow_ballot(self, replica) || (!self->scanning && self->keys == NULL))
+    if (!follow_ballot(self, replica) || !restate__has_work(self))
         return cutoff;
     self->wanted = MAX(self->wanted, wanted);
     self->urgent = urgent;
@@ -285,7 +285,7 @@ static enum sluice_status restate_due(struct restate *self, struct replica *repl
 
 void restate__turn(struct restate *self, struct replica *replica, uint64_t now)
 {
-    if (!follow_ballot(self, replica) || (!self->scanning && self->keys == NULL))
+    if (!follow_ballot(self, replica) || !restate__has_work(self))
         return;
     if (now >= self->due_ns) {
         enum sluice_status status = SLUICE_AGAIN;

@@ -20,6 +20,11 @@ struct restate {
     struct versions_fetch *fetch;
 };
 
+static inline bool restate__has_work(const struct restate *self)
+{
+    return self->scanning || self->keys != NULL;
+}
+
 void restate__deinit(struct restate *self);
 void restate__applied(struct restate *self, struct replica *replica, const struct entry *entry);
 /* The latest safe cutoff, or UINT64_MAX. If that is before `wanted`, the next turns work to advance it. */

@@ -817,7 +817,8 @@ void retain__turn(struct replica *self, uint64_t now)
     if (retain == NULL || self->machine == NULL)
         return;
     follow_scopes(self);
-    if (now >= retain->due_ns) {
+    const bool due = now >= retain->due_ns;
+    if (due) {
         retain->due_ns = now + every_ns(self) / (self->memory_only ? 8 : 1);
         if (self->memory_only)
             look_at_budget(self);
@@ -828,7 +829,8 @@ void retain__turn(struct replica *self, uint64_t now)
             decide(self);
         idempotency__lead(self);
     }
-    restate__turn(&retain->restate, self, now);
+    if (due || restate__has_work(&retain->restate))
+        restate__turn(&retain->restate, self, now);
     const bool current = retain->map_epoch >= machine_retention_epoch(self->machine);
     if (retain->scoped.count == 0 && !retain->scoped.incomplete)
         expiry__turn(&retain->expiry, self, current, now);
