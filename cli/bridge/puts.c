@@ -13,6 +13,7 @@
 #define RATE_PAUSE_MS      100
 #define PIPELINE_PUTS_MAX  256U
 #define PIPELINE_BYTES_MAX 1000000U /* below the limits of the gateway and of nginx */
+#define VALUE_BYTES_MAX    8192U    /* beyond it, JSON costs more time than a fast commit */
 #define PUT_JSON_BYTES     1024U    /* at most, besides the key and the value */
 
 static size_t json_bytes(const struct put *self)
@@ -29,7 +30,7 @@ void put_init(struct put *self, const char *key, struct slice value, const char 
         cli_must_status(bytes_append(&self->value, value.data, value.size));
     (void)snprintf(self->idempotency_key, sizeof(self->idempotency_key), "%016" PRIx64 "%016" PRIx64, random_os(),
                    random_os());
-    self->state = json_bytes(self) > PIPELINE_BYTES_MAX / 2 ? PUT_ALONE : PUT_PENDING;
+    self->state = value.size > VALUE_BYTES_MAX ? PUT_ALONE : PUT_PENDING;
 }
 
 void put_deinit(struct put *self)
