@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "client/objects/gaps__.h"
+#include "protocol/map/shared_pools.h"
 
 #define NAME_BYTES_SHOWN 64U
 
@@ -55,6 +56,36 @@ bool gaps__merge(struct gaps *self, const struct sluice_gap *gap)
     items[self->count] = *gap;
     items[self->count].pool = strdup(gap->pool);
     return items[self->count++].pool != NULL;
+}
+
+/* The keys of a removed shared pool belong to the pool around it. */
+static const char *owner_of(const struct map *map, const char *prefix)
+{
+    const struct map_pool *host = map == NULL ? NULL : map_pool_of(map, prefix, strlen(prefix));
+    const struct map_shared_pool *entry = host == NULL ? NULL : map_shared_entry(host, prefix);
+    if (entry == NULL || !entry->removed)
+        return prefix;
+    const struct map_shared_pool *around = map_shared_around(host, prefix);
+    return around != NULL ? around->prefix : host->prefix;
+}
+
+bool gaps__take(struct gaps *self, const struct sluice_client *client, struct slice page, size_t *offset)
+{
+    struct wire_record_view view;
+    *offset = 0;
+    for (size_t next = 0; wire_record_next(page.data, page.size, &next, &view) == 1; *offset = next) {
+        const struct reply record = {.body = (const uint8_t *)view.record, .body_size = sizeof(*view.record)};
+        char shared[WIRE_KEY_BYTES_MAX + 1];
+        struct sluice_gap gap;
+        if (!gaps__read(client, &record, &gap))
+            break;
+        (void)snprintf(shared, sizeof(shared), "%.*s", (int)view.record->key_size, view.key);
+        if (shared[0] != '\0')
+            gap.pool = owner_of(client->map, shared);
+        if (!gaps__merge(self, &gap))
+            return false;
+    }
+    return true;
 }
 
 void gaps__free(struct gaps *self)

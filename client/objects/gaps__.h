@@ -17,6 +17,9 @@ bool gaps__possible(const struct map_pool *pool);
 bool gaps__read(const struct sluice_client *client, const struct reply *reply, struct sluice_gap *out);
 /* False: no memory. */
 bool gaps__merge(struct gaps *self, const struct sluice_gap *gap) SLUICE_MUST_CHECK;
+/* Merges the gaps with which an aligned page begins, and sets `offset` to their end. False: no memory. */
+bool gaps__take(struct gaps *self, const struct sluice_client *client, struct slice page,
+                size_t *offset) SLUICE_MUST_CHECK;
 void gaps__free(struct gaps *self);
 /* The message of a shard's GONE or EPOCH_LOST, with the name of its pool. */
 const char *gaps__refusal(const struct ask *ask, const struct reply *reply, char out[CLIENT_DETAIL_BYTES]);

@@ -9,6 +9,7 @@
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
+#include "protocol/map/shared_pools.h"
 #include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
@@ -63,7 +64,8 @@ struct range_job {
     struct read_cut seen; /* until 0: everything */
     struct gaps gaps;
     bool with_gaps, with_lost;
-    bool strict; /* without `with_gaps`, it also fails where a volatile shard has lost its memory */
+    bool names_shared; /* a shared pool's gap has its own name, not its host's */
+    bool strict;       /* without `with_gaps`, it also fails where a volatile shard has lost its memory */
     bool open, values, skips_purged_later, with_held;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
@@ -249,13 +251,14 @@ static void page_came(struct ask *ask, const struct reply *reply)
     run->query->operation = 0;
     if (reply->body_size > 0) {
         run->page = sluice_value_create((uint32_t)reply->body_size);
-        if (run->page == NULL || (has_gap && !gaps__merge(&self->gaps, &gap))) {
+        const struct slice page = {run->page == NULL ? NULL : sluice_value_data(run->page), reply->body_size};
+        if (run->page != NULL)
+            memcpy(sluice_value_data(run->page), reply->body, reply->body_size);
+        if (run->page == NULL || !gaps__take(&self->gaps, self->job.client, page, &run->offset)) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
             return;
         }
-        memcpy(sluice_value_data(run->page), reply->body, reply->body_size);
         run->page_size = reply->body_size;
-        run->offset = has_gap ? sizeof(struct wire_record) : 0;
         if (!read_record(run)) {
             job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
             return;
@@ -369,6 +372,8 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     run->query->object_version = self->with_held ? self->to : 0;
     if (self->with_gaps || (self->strict && sluice__retains(self->job.client)))
         run->query->flags |= WIRE_QUERY_RETAINED;
+    if (self->names_shared && self->job.client->map->level >= SHARED_POOLS_LEVEL)
+        run->query->length = SHARED_RANGE_NAMES;
     if (self->with_gaps && restored && self->job.skips_purged)
         include_unordered(self, run->query, shard);
     if (self->seen.until != 0)
@@ -487,8 +492,10 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
                       sluice_done done, void *arg)
 {
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
-    if (self != NULL)
-        range_begin(self, request, cut);
+    if (self == NULL)
+        return;
+    self->names_shared = true;
+    range_begin(self, request, cut);
 }
 
 void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)

@@ -57,7 +57,9 @@ static bool examine_key(void *arg, const struct version *latest)
     struct examination *self = arg;
     const struct gap_scope *scope = self->scope;
     struct version oldest;
-    if (latest->version > 1 && (scope->pattern == NULL || pattern_match(scope->pattern, latest->key, latest->key_size)))
+    const uint32_t owner = versions_scope_of(self->versions, (struct slice){latest->key, latest->key_size});
+    if (latest->version > 1 && (scope->ignored & scope_bit(owner)) == 0 &&
+        (scope->pattern == NULL || pattern_match(scope->pattern, latest->key, latest->key_size)))
         self->lost = !find_oldest(self->versions, latest, &oldest) ||
                      (oldest.version > 1 && oldest.time <= self->cutoff &&
                       (scope->revision != 0 ? oldest.revision > scope->revision : oldest.time > scope->time));
@@ -88,7 +90,8 @@ void gaps__add_retention(struct gap *self, const struct replica *replica, const 
                          uint64_t cutoff)
 {
     const struct versions *versions = replica->versions;
-    for (uint64_t rest = versions_scopes_under(versions, scope->prefix); rest != 0; rest &= rest - 1) {
+    for (uint64_t rest = versions_scopes_under(versions, scope->prefix) & ~scope->ignored; rest != 0;
+         rest &= rest - 1) {
         const struct scope_cutoffs own = versions_cutoffs(versions, scope_bit(scope_first(rest)));
         const struct slice folder = versions_scope_folder(versions, scope_first(rest));
         struct gap_scope part = *scope;
@@ -102,9 +105,17 @@ void gaps__add_retention(struct gap *self, const struct replica *replica, const 
 enum sluice_status gaps__append(const struct gap *self, const struct replica *replica, struct bytes *body)
 {
     const struct wire_record record = {.flags = WIRE_RECORD_GAP,
+                                       .key_size = (uint16_t)self->pool.size,
                                        .shard = replica->group,
                                        .operation = self->flags,
                                        .epoch = replica->epoch,
                                        .time = self->until};
-    return self->until == 0 ? SLUICE_OK : bytes_append(body, &record, sizeof(record));
+    const uint64_t padding = 0;
+    if (self->until == 0)
+        return SLUICE_OK;
+    enum sluice_status status = bytes_append(body, &record, sizeof(record));
+    if (status != SLUICE_OK || self->pool.size == 0)
+        return status;
+    status = bytes_append(body, self->pool.data, self->pool.size);
+    return status == SLUICE_OK ? bytes_append(body, &padding, wire_pad(self->pool.size) - self->pool.size) : status;
 }

@@ -6,8 +6,9 @@
 #include "protocol/retained.h"
 
 struct gap {
-    uint64_t until; /* versions up to this time may be missing; 0: none are */
-    uint32_t flags; /* WIRE_GAP_… */
+    uint64_t until;    /* versions up to this time may be missing; 0: none are */
+    uint32_t flags;    /* WIRE_GAP_… */
+    struct slice pool; /* the prefix of a shared pool; empty: the shard's pool */
 };
 
 /* What a reader has yet to read. */
@@ -15,6 +16,7 @@ struct gap_scope {
     struct slice prefix;
     const struct pattern *pattern; /* NULL: all keys with the prefix */
     uint64_t time, revision;       /* where it starts; the time counts if the revision is 0 */
+    uint64_t ignored;              /* the set of retention scopes whose losses do not count */
 };
 
 void gaps__add(struct gap *self, uint64_t until, uint32_t flags);

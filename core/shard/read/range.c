@@ -16,6 +16,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/step.h"
+#include "protocol/map/shared_pools.h"
 #include "protocol/stored_type.h"
 
 #define RANGE_ENTRIES_MAX 256u
@@ -337,13 +338,14 @@ static enum sluice_status restored_whole_after(struct range *self, uint64_t cuto
     return SLUICE_OK;
 }
 
-/* What retention, or a restore of less than the whole history, has taken from the range. */
-static enum sluice_status find_gap(struct range *self, struct gap *out)
+/* What retention, or a restore of less than the whole history, has taken from the range in a set of scopes. */
+static enum sluice_status find_gap(struct range *self, uint64_t wanted, struct gap *out)
 {
     const struct wire_query *query = self->query;
     const struct machine_restored *restored = machine_restored(self->replica->machine);
-    const struct gap_scope scope = {.prefix = {wire_query_key(query), query->key_size}, .time = query->time_from};
-    const uint64_t scopes = versions_scopes_under(self->replica->versions, scope.prefix);
+    const struct gap_scope scope = {
+        .prefix = {wire_query_key(query), query->key_size}, .time = query->time_from, .ignored = ~wanted};
+    const uint64_t scopes = versions_scopes_under(self->replica->versions, scope.prefix) & wanted;
     const struct scope_cutoffs cutoffs = versions_cutoffs(self->replica->versions, scopes);
     const uint64_t cut = machine_restored_cut(self->replica->machine, scopes);
     uint64_t whole = MAX(cut, cutoffs.whole_after);
@@ -354,6 +356,31 @@ static enum sluice_status find_gap(struct range *self, struct gap *out)
         gaps__add(out, whole, WIRE_GAP_KEYS);
     else if (whole != 0 && query->time_from <= whole)
         gaps__add_retention(out, self->replica, &scope, whole);
+    return status;
+}
+
+/* The scopes whose gaps get records of their own. */
+static uint64_t named_scopes(const struct range *self)
+{
+    const struct wire_query *query = self->query;
+    const struct slice prefix = {wire_query_key(query), query->key_size};
+    if ((query->flags & WIRE_QUERY_RETAINED) == 0 || query->length != SHARED_RANGE_NAMES)
+        return 0;
+    return versions_scopes_under(self->replica->versions, prefix) & ~scope_bit(0);
+}
+
+static enum sluice_status report_shared_gaps(struct range *self)
+{
+    enum sluice_status status = SLUICE_OK;
+    for (uint64_t rest = named_scopes(self); status == SLUICE_OK && rest != 0; rest &= rest - 1) {
+        const struct slice folder = versions_scope_folder(self->replica->versions, scope_first(rest));
+        struct gap gap = {.pool = {folder.data, folder.size - 1}};
+        status = find_gap(self, scope_bit(scope_first(rest)), &gap);
+        if (versions_deferred(self->replica->versions))
+            return SLUICE_AGAIN;
+        if (status == SLUICE_OK)
+            status = gaps__append(&gap, self->replica, &self->body);
+    }
     return status;
 }
 
@@ -377,6 +404,8 @@ static enum sluice_status report_gap(struct range *self, struct gap gap, uint64_
     if (purged > machine_restored(self->replica->machine)->cut)
         gaps__add(&gap, purged, WIRE_GAP_PURGED);
     enum sluice_status status = gaps__append(&gap, self->replica, &self->body);
+    if (status == SLUICE_OK)
+        status = report_shared_gaps(self);
     self->head = self->body.size;
     return status;
 }
@@ -395,7 +424,7 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
     const bool retained = (query->flags & WIRE_QUERY_RETAINED) != 0;
     uint64_t last = 0;
     struct gap gap = {0};
-    enum sluice_status status = find_gap(&range, &gap);
+    enum sluice_status status = find_gap(&range, ~named_scopes(&range), &gap);
     if (versions_deferred(self->versions))
         return SLUICE_AGAIN;
     if (gap.until != 0 && !retained) {
