@@ -229,20 +229,24 @@ static int begin_site(struct restore *self, const json_t *begins)
 static int begin_files(struct restore *self)
 {
     const struct backup_chain *chain = &self->chain;
-    json_auto_t *begins = cli_must(json_array());
+    json_auto_t *begins = cli_must(json_array()), *early = cli_must(json_array());
+    for (size_t i = 0; i < chain->length; i++)
+        json_array_append_new(begins, restore_begin_dup(chain->links[i]->begin, !self->no_selectors));
+    int code = restore_shared_check(chain, begins, early);
+    if (code != CLI_OK)
+        return code;
     /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
-    int code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
+    code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
     if (self->finishing)
         return code;
+    for (size_t i = 0; code == CLI_OK && i < json_array_size(early); i++)
+        code = restore_shared_put(&self->common, json_string_value(json_array_get(early, i)));
     for (void *at = json_object_iter(chain->replaced); code == CLI_OK && at != NULL;
          at = json_object_iter_next(chain->replaced, at))
         if (json_object_iter_key(at)[0] != '\0')
             code = clear_pool(self, json_object_iter_key(at));
-    for (size_t i = 0; code == CLI_OK && i < chain->length; i++) {
-        json_t *begin = restore_begin_dup(chain->links[i]->begin, !self->no_selectors);
-        code = restore_pools_create(chain, i, begin);
-        json_array_append_new(begins, begin);
-    }
+    for (size_t i = 0; code == CLI_OK && i < chain->length; i++)
+        code = restore_pools_create(chain, i, json_array_get(begins, i));
     return code == CLI_OK ? begin_site(self, begins) : code;
 }
 
@@ -250,6 +254,10 @@ static int begin_files(struct restore *self)
 static int begin_streamed(struct restore *self, const json_t *begin)
 {
     int code = self->run[0] != '\0' ? end_run(self, false) : CLI_OK;
+    json_auto_t *begins = cli_must(json_copy(self->begins));
+    json_array_append_new(begins, cli_must(json_deep_copy(begin)));
+    if (code == CLI_OK)
+        code = restore_shared_check(&self->chain, begins, NULL);
     if (code == CLI_OK)
         code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), false);
     return code == CLI_OK && !self->finishing ? restore_pools_create(&self->chain, self->chain.length, begin) : code;

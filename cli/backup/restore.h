@@ -9,6 +9,8 @@
 /* A copy of a BEGIN document, with or without the selectors of its pools, lambdas and graphs. */
 json_t *restore_begin_dup(const json_t *begin, bool selectors);
 
+/* The store's pools in the form of a BEGIN document. */
+int restore_pools_get(const struct cli_common *common, json_t **out);
 /* Creates the missing pools that will store the versions of a backup, without retention so that nothing expires during
  * the restore. `begin` is that of link `index`, or of a backup in a stream. */
 int restore_pools_create(const struct backup_chain *chain, size_t index, const json_t *begin);
@@ -29,6 +31,12 @@ int restore_shared_clear(const struct cli_common *common, const json_t *here, co
 int restore_shared_finish(const struct backup_chain *chain, const json_t *here, const json_t *begins, bool *deferred);
 void restore_shared_compare(const struct backup_chain *chain, const json_t *here, const json_t *begins,
                             struct restore_site *site);
+/* Fails if this store's retention could trim a shared pool that the restore would create. It changes nothing. `early`,
+ * if not NULL, gets the prefixes that are safe if restore_shared_put creates them before their host is cleared. */
+int restore_shared_check(const struct backup_chain *chain, const json_t *begins, json_t *early);
+int restore_shared_put(const struct cli_common *common, const char *prefix);
+/* Iterates over the backup's shared pools in `host`, from *index = 0 until it returns NULL. */
+const json_t *restore_shared_next(const json_t *begin, const char *host, size_t *index);
 /* The backup before the last if the time to restore lies between them; else NULL. */
 const json_t *restore_policies_before(const struct backup_chain *chain, const json_t *begins);
 

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "cli/backup/backup_chain.h"
-#include "cli/backup/restore_site.h"
+#include "cli/backup/restore.h"
 #include "cli/common/http.h"
 #include "protocol/retained.h"
 
@@ -129,6 +129,18 @@ static bool is_at_limit(const json_t *shard)
     return false;
 }
 
+/* False: the pool had no history to lose. */
+static bool report_loss(struct restore_site *self, const char *prefix, const json_t *pool)
+{
+    if (!has_history_before_gaps(pool))
+        return false;
+    restore_site_omit(self,
+                      "older versions in the pool %s: a shard reached its limit of %u held keys with a gap; "
+                      "restore into an empty store in which the pool has more shards, or with --no-holds",
+                      prefix[0] != '\0' ? prefix : "/", RESTORED_HELD_GAPS_MAX);
+    return true;
+}
+
 int restore_holds_check(struct restore_site *self, const json_t *begins)
 {
     json_auto_t *cluster = NULL;
@@ -136,14 +148,14 @@ int restore_holds_check(struct restore_site *self, const json_t *begins)
     const json_t *shards = json_object_get(cluster, "shards");
     for (size_t i = 0; i < json_array_size(shards); i++) {
         const char *pool = backup_text(json_array_get(shards, i), "pool");
-        if (!is_at_limit(json_array_get(shards, i)) ||
-            !has_history_before_gaps(backup_pool(restore_last(begins), pool)))
+        if (!is_at_limit(json_array_get(shards, i)))
             continue;
-        restore_site_omit(self,
-                          "older versions in the pool %s: a shard reached its limit of %u held keys with a gap; "
-                          "restore into an empty store in which the pool has more shards, or with --no-holds",
-                          pool[0] != '\0' ? pool : "/", RESTORED_HELD_GAPS_MAX);
-        code = CLI_ERROR;
+        if (report_loss(self, pool, backup_pool(restore_last(begins), pool)))
+            code = CLI_ERROR;
+        size_t next = 0;
+        for (const json_t *shared; (shared = restore_shared_next(restore_last(begins), pool, &next)) != NULL;)
+            if (report_loss(self, backup_text(shared, "prefix"), shared))
+                code = CLI_ERROR;
     }
     return code;
 }

@@ -38,8 +38,7 @@ static int put_pool(const struct cli_common *common, const json_t *pool, const c
     return code;
 }
 
-/* In the form of a BEGIN document. */
-static int get_pools(const struct cli_common *common, json_t **out)
+int restore_pools_get(const struct cli_common *common, json_t **out)
 {
     json_t *content = NULL;
     int code = http_get_json(common, "/v1/pools", NULL, &content);
@@ -72,7 +71,7 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
 {
     json_t *here, *wanted;
     size_t i;
-    int code = get_pools(chain->common, &here);
+    int code = restore_pools_get(chain->common, &here);
     json_array_foreach(backup_pools(begin), i, wanted)
     {
         const char *prefix = backup_text(wanted, "prefix");
@@ -95,7 +94,7 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
     }
     json_auto_t *created = NULL;
     if (code == CLI_OK)
-        code = get_pools(chain->common, &created);
+        code = restore_pools_get(chain->common, &created);
     if (code == CLI_OK)
         code = restore_shared_create(chain->common, created, begin);
     json_decref(here);
@@ -119,7 +118,7 @@ int restore_pools_clear(const struct cli_common *common, const char *prefix, boo
     struct http_answer answer = {0};
     struct bytes path = {0};
     json_t *here;
-    int code = get_pools(common, &here);
+    int code = restore_pools_get(common, &here);
     const json_t *pool = backup_pool(here, prefix);
     cli_key_path(&path, "/v1/pools/", prefix);
     cli_query(&path, "force", force ? "true" : NULL);
@@ -195,7 +194,7 @@ int restore_pools_finish(const struct backup_chain *chain, const json_t *begins,
     const json_t *pool;
     json_t *here;
     size_t i;
-    int code = get_pools(chain->common, &here);
+    int code = restore_pools_get(chain->common, &here);
     if (code == CLI_OK)
         code = restore_shared_finish(chain, here, begins, deferred);
     json_array_foreach(backup_pools(restore_last(begins)), i, pool)
@@ -237,7 +236,7 @@ int restore_pools_compare(const struct backup_chain *chain, const json_t *begins
     json_auto_t *here = NULL;
     const json_t *pool;
     size_t i;
-    const int code = get_pools(chain->common, &here);
+    const int code = restore_pools_get(chain->common, &here);
     json_array_foreach(backup_pools(restore_last(begins)), i, pool)
     {
         const json_t *existing = backup_pool(here, backup_text(pool, "prefix")),

@@ -43,13 +43,18 @@ static int set_retention(const struct cli_common *common, const char *prefix, js
     return call(common, "PATCH", prefix, cli_must(json_pack("{s:o}", "retention", all)), 0);
 }
 
+int restore_shared_put(const struct cli_common *common, const char *prefix)
+{
+    return call(common, "PUT", prefix, cli_must(json_pack("{s:b}", "shared", true)), 0);
+}
+
 int restore_shared_create(const struct cli_common *common, const json_t *here, const json_t *begin)
 {
     int code = CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < json_array_size(shared_pools(begin)); i++) {
         const char *prefix = backup_text(json_array_get(shared_pools(begin), i), "prefix");
         if (backup_pool(here, prefix) == NULL && backup_pool(begin, prefix) == NULL)
-            code = call(common, "PUT", prefix, cli_must(json_pack("{s:b}", "shared", true)), 0);
+            code = restore_shared_put(common, prefix);
     }
     return code;
 }
@@ -109,6 +114,84 @@ static const json_t *existing_pool(const json_t *here, const json_t *begins, con
 {
     const char *prefix = backup_text(entry, "prefix");
     return backup_pool(restore_last(begins), prefix) != NULL ? NULL : backup_pool(here, prefix);
+}
+
+/* The innermost pool of this store around the prefix, shared or not. */
+static const json_t *enclosing_pool(const json_t *here, const char *prefix)
+{
+    for (size_t i = json_array_size(backup_pools(here)); i-- > 0;) {
+        const json_t *pool = json_array_get(backup_pools(here), i);
+        const char *outer = backup_text(pool, "prefix");
+        if (text_prefix_holds(outer, strlen(outer), prefix, strlen(prefix)))
+            return pool;
+    }
+    return backup_pool(here, "");
+}
+
+static bool is_stricter(uint64_t limit, uint64_t other)
+{
+    return limit != 0 && (other == 0 || limit < other);
+}
+
+static uint64_t history_age(const json_t *retention)
+{
+    return backup_time(retention, backup_time(retention, "age") != 0 ? "age" : "ttl");
+}
+
+/* The cutoff of a limit in bytes depends on the pool's other keys, so it can be any time. */
+static bool may_remove_more(const json_t *outer, const json_t *own)
+{
+    return backup_time(own, "count") != 1 && (is_stricter(backup_time(outer, "count"), backup_time(own, "count")) ||
+                                              is_stricter(history_age(outer), history_age(own)) ||
+                                              backup_time(outer, "bytes") != 0 || backup_time(outer, "max_bytes") != 0);
+}
+
+/* Will the restore remove the prefix's host and create it again, without its cutoffs? */
+static bool renews_host(const struct backup_chain *chain, const json_t *here, const json_t *begins, const char *prefix)
+{
+    const char *host = host_of(here, prefix);
+    return host[0] != '\0' && json_object_get(chain->replaced, host) != NULL &&
+           strcmp(host, host_of(restore_last(begins), prefix)) == 0;
+}
+
+/* A new shared pool inherits the enclosing pool's cutoffs, which advance even while that pool is empty. */
+int restore_shared_check(const struct backup_chain *chain, const json_t *begins, json_t *early)
+{
+    const json_t *last = restore_last(begins);
+    json_auto_t *here = NULL;
+    int code = json_array_size(shared_pools(last)) > 0 ? restore_pools_get(chain->common, &here) : CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < json_array_size(shared_pools(last)); i++) {
+        const json_t *entry = json_array_get(shared_pools(last), i);
+        const char *prefix = backup_text(entry, "prefix");
+        const json_t *outer = enclosing_pool(here, prefix);
+        const char *name = backup_text(outer, "prefix");
+        json_auto_t *wanted = wanted_retention(chain, begins, entry);
+        const bool gets_new_host = strlen(host_of(last, prefix)) > strlen(name);
+        if (wanted == NULL || backup_pool(here, prefix) != NULL || backup_pool(last, prefix) != NULL || gets_new_host)
+            continue;
+        if (early != NULL && renews_host(chain, here, begins, prefix)) {
+            if (json_array_append(early, json_object_get(entry, "prefix")) != 0)
+                cli_must_status(SLUICE_MEMORY);
+        } else if (may_remove_more(json_object_get(outer, "retention"), wanted)) {
+            cli_complain(chain->common,
+                         "this store's retention of the pool %s could remove history of the shared pool %s, even if "
+                         "you lift it now; restore into an empty store in which that pool has never had retention",
+                         name[0] != '\0' ? name : "/", prefix);
+            code = CLI_ERROR;
+        }
+    }
+    return code;
+}
+
+const json_t *restore_shared_next(const json_t *begin, const char *host, size_t *index)
+{
+    while (*index < json_array_size(shared_pools(begin))) {
+        const json_t *entry = json_array_get(shared_pools(begin), (*index)++);
+        if (json_is_false(json_object_get(entry, "removed")) &&
+            strcmp(host_of(begin, backup_text(entry, "prefix")), host) == 0)
+            return entry;
+    }
+    return NULL;
 }
 
 /* Inner pools come first, while the enclosing ones have no limits that would prevent a removal. */
