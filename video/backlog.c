@@ -18,6 +18,12 @@ void backlog_init(struct backlog *self, uint64_t bytes_max)
         .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER, .bytes_max = bytes_max, .gap = "start"};
 }
 
+void backlog_continue(struct backlog *self, int64_t resumed_ns)
+{
+    self->gap = NULL;
+    self->resumed_ns = resumed_ns;
+}
+
 static bool fits(const struct backlog *self, const struct frame *frame)
 {
     return self->first == NULL || self->bytes + cost_of(frame) <= self->bytes_max;

@@ -21,6 +21,8 @@ struct backlog {
 void backlog_init(struct backlog *self, uint64_t bytes_max);
 /* Adds a reference to the frame's data. If the queue is full, it either waits, or drops the frame and returns false. */
 bool backlog_push(struct backlog *self, const struct frame *frame, bool wait);
+/* Before the first push: the frames continue a recording whose last gap ended at this time, and need no key frame. */
+void backlog_continue(struct backlog *self, int64_t resumed_ns);
 /* The producer has finished. */
 void backlog_close(struct backlog *self);
 /* The caller owns the frame's data. Only a key frame has a gap. False: the queue is empty, and closed if `wait`. */

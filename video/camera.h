@@ -13,6 +13,7 @@ struct camera {
     const struct cameras_options *bridge;
     const struct camera_options *options;
     struct backlog frames, pictures;
+    struct frame_group group; /* the recorder's; an import can set it before it queues a frame */
     struct diagnosis diagnosis;
     atomic_bool stopping;   /* read no more, but store the backlog */
     atomic_bool abandoning; /* store no more either */

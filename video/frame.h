@@ -23,6 +23,12 @@ struct frame {
     bool refreshing; /* intra refresh: its picture also needs the previous group */
 };
 
+/* A key frame and the frames after it. */
+struct frame_group {
+    int64_t time_ns;
+    uint64_t count; /* so far */
+};
+
 /* NULL, or AV_CODEC_ID_NONE, for a codec that Sluice does not store. */
 const char *codec_content_type(enum AVCodecID codec);
 enum AVCodecID codec_of_content_type(const char *type);

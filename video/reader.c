@@ -124,7 +124,7 @@ void *reader_run(void *camera)
 {
     struct reader self = {.camera = camera};
     diagnosis_attach(&self.camera->diagnosis);
-    capture_clock_init(&self.clock, store_latest_time(camera));
+    capture_clock_init(&self.clock, store_recording_end(camera).latest_ns);
     read_until_stopped(&self);
     backlog_close(&self.camera->frames);
     backlog_close(&self.camera->pictures);

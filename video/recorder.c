@@ -10,8 +10,7 @@
 struct recorder {
     struct camera *camera;
     struct video_format format;
-    int64_t group_ns, latest_ns;
-    uint64_t count; /* of the group's frames so far */
+    int64_t latest_ns;
     uint64_t singly_until_ns;
     struct expectation expected;
 };
@@ -22,7 +21,7 @@ static void add_label(json_t *labels, const char *name, json_t *value)
         cli_must(NULL);
 }
 
-static json_t *next_labels(struct recorder *self, const struct frame *frame)
+static json_t *next_labels(struct frame_group *group, const struct frame *frame)
 {
     json_t *labels = json_object();
     if (frame->key) {
@@ -33,14 +32,14 @@ static json_t *next_labels(struct recorder *self, const struct frame *frame)
         if (frame->gap != NULL)
             add_label(labels, "video-gap", json_string(frame->gap));
         else
-            add_label(labels, "video-follows", json_sprintf("%" PRId64 ":%" PRIu64, self->group_ns, self->count));
-        self->group_ns = frame->time_ns;
-        self->count = 0;
+            add_label(labels, "video-follows", json_sprintf("%" PRId64 ":%" PRIu64, group->time_ns, group->count));
+        group->time_ns = frame->time_ns;
+        group->count = 0;
     }
     if (frame->refreshing)
         add_label(labels, "video-refresh", json_string("1"));
-    add_label(labels, "video-group", json_sprintf("%" PRId64, self->group_ns));
-    add_label(labels, "video-index", json_sprintf("%" PRIu64, self->count++));
+    add_label(labels, "video-group", json_sprintf("%" PRId64, group->time_ns));
+    add_label(labels, "video-index", json_sprintf("%" PRIu64, group->count++));
     return labels;
 }
 
@@ -77,7 +76,7 @@ static void store_frames(struct recorder *self, const struct frame *frames, size
     struct camera *camera = self->camera;
     json_t *labels[BATCH_FRAMES];
     for (size_t i = 0; i < count; i++)
-        labels[i] = next_labels(self, &frames[i]);
+        labels[i] = next_labels(&camera->group, &frames[i]);
     const ssize_t together = count > 1 ? store_put_many(camera, frames, labels, count) : 0;
     size_t stored = (size_t)FFMAX(together, 0);
     if (count > 1 && stored < count) /* an older store, or frames that exceed the pool's lateness */

@@ -3,12 +3,13 @@
 #include "cli/common/http.h"
 #include "protocol/stored_type.h"
 
-#define ERROR_BYTES  640
-#define SILENCE_NS   (5 * NS_PER_S) /* beyond the timeout of a request */
-#define PAUSE_NS_MIN (50 * NS_PER_MS)
-#define PAUSE_NS_MAX NS_PER_S
-#define RIVAL_NS     (2 * NS_PER_S)
-#define RECOVERED_NS (10 * NS_PER_S) /* a filling disk accepts a write now and then */
+#define ERROR_BYTES   640
+#define REORDERED_MAX 32             /* more than the B-frames in a row */
+#define SILENCE_NS    (5 * NS_PER_S) /* beyond the timeout of a request */
+#define PAUSE_NS_MIN  (50 * NS_PER_MS)
+#define PAUSE_NS_MAX  NS_PER_S
+#define RIVAL_NS      (2 * NS_PER_S)
+#define RECOVERED_NS  (10 * NS_PER_S) /* a filling disk accepts a write now and then */
 
 static _Atomic uint64_t failed_ns; /* when a request last had to wait; 0: the store has recovered since */
 
@@ -99,18 +100,35 @@ static json_t *read_latest(struct camera *camera, const atomic_bool *interrupt, 
     return page;
 }
 
-int64_t store_latest_time(struct camera *camera)
+static int64_t number_of(const json_t *object, const char *name)
 {
-    json_auto_t *page = read_latest(camera, &camera->stopping, "32"); /* more than the B-frames in a row */
+    const json_t *value = json_object_get(object, name);
+    return av_clip64(json_is_string(value) ? strtoll(json_string_value(value), NULL, 10) : json_integer_value(value), 0,
+                     INT64_MAX / 2);
+}
+
+struct recording_end store_recording_end(struct camera *camera)
+{
+    json_auto_t *page = read_latest(camera, &camera->stopping, "128"); /* more than the frames of a second */
     const json_t *versions = json_object_get(page, "versions");
-    int64_t latest = 0;
+    struct recording_end end = {0};
     for (size_t i = 0; i < json_array_size(versions); i++) {
-        const char *time = NULL, *group = NULL;
-        if (json_unpack(json_array_get(versions, i), "{s:s, s:{s:s}}", "object_time_ns", &time, "labels", "video-group",
-                        &group) == 0)
-            latest = FFMAX(latest, strtoll(time, NULL, 10));
+        const json_t *version = json_array_get(versions, i), *labels = json_object_get(version, "labels");
+        const int64_t time_ns = number_of(version, "object_time_ns");
+        if (json_object_get(labels, "video-group") == NULL)
+            continue;
+        if (i == 0) {
+            end.time_ns = time_ns;
+            end.size = number_of(version, "size");
+            end.group =
+                (struct frame_group){number_of(labels, "video-group"), (uint64_t)number_of(labels, "video-index") + 1};
+        }
+        if (i < REORDERED_MAX)
+            end.latest_ns = FFMAX(end.latest_ns, time_ns);
+        if (end.resumed_ns == 0 && json_object_get(labels, "video-gap") != NULL)
+            end.resumed_ns = time_ns;
     }
-    return FFMIN(latest, INT64_MAX / 2);
+    return end;
 }
 
 static void add_labels(struct call *self, json_t *labels)

@@ -10,8 +10,16 @@ struct expectation {
     char etag[64];
 };
 
-/* The highest event time of the key's last frames; 0 if it has none, or if the token may only write. */
-int64_t store_latest_time(struct camera *camera);
+/* The end of the key's recording. All zero if it has no frames, or if the token may only write. */
+struct recording_end {
+    int64_t latest_ns;  /* the highest event time of the last frames */
+    int64_t resumed_ns; /* of the last key frame after a gap, if it is among them */
+    /* The last version, if it is a frame. */
+    int64_t time_ns, size;
+    struct frame_group group;
+};
+
+struct recording_end store_recording_end(struct camera *camera);
 void store_expect_latest(struct camera *camera, const atomic_bool *interrupt, struct expectation *out);
 /* These write one version exactly once, and count it. False: it was refused, or the camera has given up. */
 bool store_put_picture(struct camera *camera, const struct frame *picture);

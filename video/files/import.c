@@ -10,19 +10,22 @@
 struct import {
     struct camera *camera;
     bool paced, is_folder;
-    int64_t stored_ns;         /* the key's last frame before the import */
+    struct recording_end stored; /* before the import */
+    bool queued;
+    bool continued;            /* the folder has the last stored frame, and the rest follow it without a gap */
     int64_t latest_ns, end_ns; /* the last frame that was read, and when the next one is due; 0: none yet */
     struct file files[2];      /* in turns */
     struct file *previous;     /* NULL unless it was read to its end */
-    uint64_t overlapping;      /* frames that are not after `stored_ns` */
+    uint64_t overlapping;      /* frames that are not after the stored ones */
     size_t failures;
 };
 
-static void queue(const struct import *self, const struct frame *frame)
+static void queue(struct import *self, const struct frame *frame)
 {
     struct camera *camera = self->camera;
     const int64_t early_ns = frame->time_ns - (int64_t)clock_realtime_ns();
     camera->connected = true;
+    self->queued = true;
     if (self->paced && early_ns > 0)
         (void)camera_sleep(&camera->stopping, (uint64_t)early_ns);
     (void)backlog_push(&camera->frames, frame, true);
@@ -30,14 +33,26 @@ static void queue(const struct import *self, const struct frame *frame)
         (void)backlog_push(&camera->pictures, frame, true);
 }
 
+static void leave_out(struct import *self, const struct frame *frame)
+{
+    self->overlapping++;
+    if (self->queued || frame->time_ns != self->stored.time_ns || frame->data->size != self->stored.size)
+        return;
+    self->continued = true;
+    self->camera->group = self->stored.group;
+    backlog_continue(&self->camera->frames, self->stored.resumed_ns);
+}
+
 /* A start is usually rounded down, so it can seem to be before the previous file's end. */
 static void place_at(const struct import *self, struct file *file, const struct name_time *start)
 {
     const int64_t limit_ns = start->ns + start->resolution_ns;
     int64_t end_ns = self->end_ns;
-    if (self->stored_ns < limit_ns && self->stored_ns > self->latest_ns) {
-        file->latest_ns = self->stored_ns;
-        end_ns = self->stored_ns + file->interval_ns;
+    /* An interrupted import of this folder may have stored the file's first frames, which must keep their times. */
+    const bool begun = self->is_folder && (self->end_ns != 0 || self->stored.resumed_ns == start->ns);
+    if (!begun && self->stored.latest_ns < limit_ns && self->stored.latest_ns > self->latest_ns) {
+        file->latest_ns = self->stored.latest_ns;
+        end_ns = self->stored.latest_ns + file->interval_ns;
     }
     file->start_ns = av_clip64(end_ns, start->ns, limit_ns);
     if (self->previous != NULL && llabs(file->start_ns - self->end_ns) < SECOND)
@@ -52,11 +67,11 @@ static enum input_result place_first(const struct import *self, struct file *fil
 {
     const char *given = self->camera->bridge->start;
     char end[CLOCK_TEXT_BYTES];
-    clock_format_rfc3339((uint64_t)self->stored_ns, end);
+    clock_format_rfc3339((uint64_t)self->stored.latest_ns, end);
     if (*given == '\0') {
         const int64_t wanted_ns = (int64_t)clock_realtime_ns() - (self->paced ? 0 : file_duration_ns(file));
-        file->latest_ns = self->stored_ns;
-        file->start_ns = FFMAX(wanted_ns, self->stored_ns + file->interval_ns);
+        file->latest_ns = self->stored.latest_ns;
+        file->start_ns = FFMAX(wanted_ns, self->stored.latest_ns + file->interval_ns);
         if (file->start_ns > wanted_ns)
             LOG_WARN(CAMERA_LOG, "%s: the key has frames until %s, so the file starts then", file->options.key, end);
         return INPUT_OK;
@@ -64,9 +79,9 @@ static enum input_result place_first(const struct import *self, struct file *fil
     uint64_t ns = 0;
     if (!clock_parse(given, strlen(given), &ns) || ns == 0 || ns > INT64_MAX / 2)
         return input_refuse(&file->input, "--start: expected a time after the start of 1970 and before 2116");
-    const bool rounded = ns % NS_PER_S == 0 && (int64_t)ns <= self->stored_ns;
+    const bool rounded = ns % NS_PER_S == 0 && (int64_t)ns <= self->stored.latest_ns;
     const struct name_time start = {.ns = (int64_t)ns, .resolution_ns = rounded ? SECOND : 0};
-    if (start.ns + start.resolution_ns <= self->stored_ns)
+    if (start.ns + start.resolution_ns <= self->stored.latest_ns)
         return input_refuse(&file->input, "the key has frames until %s; choose a later --start, or another key", end);
     place_at(self, file, &start);
     return INPUT_OK;
@@ -96,10 +111,10 @@ static enum input_result read_frames(struct import *self, struct file *file)
         decodable |= frame.key;
         frame.gap = begins ? "start" : frame.gap;
         begins = false;
-        if (frame.time_ns > self->stored_ns)
+        if (self->continued || frame.time_ns > self->stored.latest_ns)
             queue(self, &frame);
         else
-            self->overlapping++;
+            leave_out(self, &frame);
         self->latest_ns = file->latest_ns;
         self->end_ns = file->latest_ns + file->interval_ns;
     }
@@ -150,7 +165,7 @@ static bool read_folder(struct import *self)
         LOG_ERROR(CAMERA_LOG, "%s: %zu of %zu files are not stored completely", camera->options->key, self->failures,
                   folder.count);
     char end[CLOCK_TEXT_BYTES];
-    clock_format_rfc3339((uint64_t)self->stored_ns, end);
+    clock_format_rfc3339((uint64_t)self->stored.latest_ns, end);
     if (self->overlapping > 0)
         LOG_ERROR(CAMERA_LOG,
                   "%s: the key already had frames until %s, so the folder's %" PRIu64
@@ -170,7 +185,7 @@ void *import_run(void *camera)
     struct import self = {.camera = camera,
                           .paced = options->realtime || options->loop,
                           .is_folder = stat(options->source, &source) == 0 && S_ISDIR(source.st_mode),
-                          .stored_ns = store_latest_time(camera)};
+                          .stored = store_recording_end(camera)};
     for (bool again = true; again; again &= options->loop)
         again = self.is_folder ? read_folder(&self) : read_file(&self, options->source, &(const struct name_time){0});
     if (self.previous != NULL)

@@ -104,3 +104,21 @@ def test_overlaps_do_not_add_up(store, key, footage, tmp_path):
     assert "overlaps the previous file" in record(store, tmp_path, key, env=UTC).stderr
     found = seconds(store, key)
     assert len(set(found)) == 150 and found[-1] == pytest.approx(20 + 29 / 4, abs=1)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("kind", ["h265", pytest.param("h264-b", marks=pytest.mark.long)])
+@pytest.mark.parametrize("stored", [1, 10, *(pytest.param(count, marks=pytest.mark.long) for count in (2, 6, 9, 11, 12, 27))])
+def test_an_interrupted_import_continues_at_the_next_frame(store, key, footage, tmp_path, kind, stored):
+    def frames(name):
+        return [(time_of(each), each["size"], each["labels"]) for each in history(store, name)]
+
+    source = footage(kind, rate=4)
+    split(source, tmp_path / "in", "ts", [0, 2, 4], "-segment_times", "2.4,4.9")
+    record(store, tmp_path / "in", f"{key}/whole", env=UTC)
+    for each in history(store, f"{key}/whole")[:stored]:
+        found = store.http().get(f"{key}/whole", f"?version={each['version']}")
+        assert store.http().put(key, found.body, Content_Type=each["content_type"], Sluice_Labels=found.headers["Sluice-Labels"],
+                                Sluice_Object_Time=f"{time_of(each)}ns").status in (200, 201)
+    assert f"{stored} frames until then" in record(store, tmp_path / "in", key, env=UTC, status=1).stderr
+    assert frames(key) == frames(f"{key}/whole")
