@@ -13,7 +13,7 @@ version := $(shell scripts/version)
 # A new commit compiles one file, and links only the programs that show it.
 commit := $(or $(shell SLUICE_COMMIT=$(call quoted,$(SLUICE_COMMIT)) scripts/version --commit),$(error scripts/version --commit failed))
 $(call stamp,$(out)/commit,$(commit))
-$(out)/commit.o: protocol/commit.c $(out)/commit $(out)/flags
+$(out)/commit.o: protocol/commit.c $(out)/commit $(out)/flags | $(out)/libraries-checked
 	$(call say,CC,$<)$(CC) $(cflags) -DSLUICE_COMMIT='"$(commit)"' -c -o $@ $<
 $(out)/sluice $(out)/sluiced: $(out)/commit.o
 
