@@ -44,7 +44,7 @@ def test_a_restore_refuses_a_store_whose_retention_would_trim_a_shared_pool(stor
     for retention in {"count": 1}, {"ttl": "1s"}, {"bytes": "1MB"}:
         pool(target, "farm", retention=retention)
         assert "history of the shared pool farm/kept" in target.cli("restore", tmp_path, status=1).stderr
-    with next(tmp_path.iterdir()).open("rb") as stream:
+    with next(tmp_path.glob("*.sluice")).open("rb") as stream:
         assert "history of the shared pool farm/kept" in target.cli("restore", "-", stdin=stream, status=1).stderr
     assert target.values("farm/") == {} and target.ask("GET", "pools/farm/kept").status == 404
     target.ok("DELETE", "pools/farm")
