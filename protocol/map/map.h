@@ -48,6 +48,8 @@ struct map_mirror; /* see mirror.h */
 #define MAP_LEVEL_CRASHED 3u
 /* From this level on dead nodes are replaced, placement knows of free space, and a pool's replica count can change. */
 #define MAP_LEVEL_HEALING 5u
+/* From this level on the map records sizes, and replicas can be balanced by bytes and leaders by load. */
+#define MAP_LEVEL_BALANCE 6u
 
 enum map_pool_kind { MAP_POOL_PERSISTENT, MAP_POOL_VOLATILE, MAP_POOL_TRIGGER };
 enum map_pool_state { MAP_POOL_LIVE, MAP_POOL_CREATING, MAP_POOL_DELETING };
@@ -71,6 +73,7 @@ struct map_node {
     char labels[LABELS_BYTES]; /* as its process gave them last */
     bool low_space;            /* compared with the other nodes */
     enum map_node_absence absence;
+    uint64_t capacity_bytes; /* roughly, for its replicas; 0: not known */
 };
 
 struct map_replica {
@@ -94,6 +97,8 @@ struct map_shard {
     uint64_t moving;   /* the epoch of the map that wants this, until the log's members are known to be it; then 0 */
     size_t pool;       /* index into pools */
     bool shrinking;    /* the move reduces its copies, so the leader verifies its own first */
+    bool busy;         /* its preferred leader was chosen by load */
+    uint64_t bytes;    /* roughly, of one replica on disk; 0: small, or not known */
 };
 
 struct map_pool {
@@ -226,6 +231,7 @@ struct map {
     struct map_history history;
     struct map_recovery recovery;
     bool heals_by_default; /* it was founded at MAP_LEVEL_HEALING or later */
+    bool balancing;        /* see core/cluster/balance */
 };
 
 /* Parses a document. INVALID with a sentence in `error` (256 bytes); VERSION where the format is newer. map_destroy

@@ -59,6 +59,8 @@ static json_t *format_nodes(const struct map *self)
             good = set(item, "absence", json_string(map_absence_name(node->absence)));
         if (item != NULL && good && node->low_space)
             good = set(item, "low_space", json_true());
+        if (item != NULL && good && node->capacity_bytes != 0)
+            good = set(item, "capacity_bytes", number_text(node->capacity_bytes));
         good = add(array, item) && good;
     }
     if (good)
@@ -171,6 +173,10 @@ static json_t *format_shard(const struct map_shard *shard)
         good = set(item, "moving", small_number(shard->moving));
     if (good && shard->shrinking)
         good = set(item, "shrinking", json_true());
+    if (good && shard->busy)
+        good = set(item, "busy", json_true());
+    if (good && shard->bytes != 0)
+        good = set(item, "bytes", number_text(shard->bytes));
     if (good)
         return item;
     json_decref(item);
@@ -311,6 +317,8 @@ char *map_format(const struct map *self)
                              number_text(self->recovery.survivors), "shard", (json_int_t)self->recovery.shard));
     if (good && self->heals_by_default)
         good = set(document, "heals_by_default", json_true());
+    if (good && self->balancing)
+        good = set(document, "balancing", json_true());
     good = good && map__write_history(self, document);
     good = good && map__write_quotas(self, document) && map__write_mirrors(self, document);
     char *text = good ? json_dumps(document, JSON_COMPACT) : NULL;

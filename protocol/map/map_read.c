@@ -154,7 +154,7 @@ static enum sluice_status read_node_state(const struct map__reading *reading, co
     for (enum map_node_absence each = MAP_NODE_DEAD; absence != NULL && each <= MAP_NODE_RETURNED; each++)
         if (strcmp(absence, map_absence_name(each)) == 0)
             node->absence = each;
-    return SLUICE_OK;
+    return optional_number(reading, item, "a node", "capacity_bytes", &node->capacity_bytes);
 }
 
 static enum sluice_status read_node_labels(const struct map__reading *reading, const json_t *item,
@@ -411,6 +411,9 @@ static enum sluice_status read_replicas(const struct map__reading *reading, cons
     }
     if (status == SLUICE_OK)
         status = optional_number(reading, item, "a shard", "moving", &shard->moving);
+    if (status == SLUICE_OK)
+        status = optional_number(reading, item, "a shard", "bytes", &shard->bytes);
+    shard->busy = json_is_true(json_object_get(item, "busy"));
     shard->shrinking = json_is_true(json_object_get(item, "shrinking"));
     return status == SLUICE_OK ? read_founders(reading, item, shard) : status;
 }
@@ -551,6 +554,7 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
         status = optional_number(reading, document, "it", "level", &level);
     reading->map->level = level == 0 ? 1 : level > UINT32_MAX ? UINT32_MAX : (uint32_t)level;
     reading->map->heals_by_default = json_is_true(json_object_get(document, "heals_by_default"));
+    reading->map->balancing = json_is_true(json_object_get(document, "balancing"));
     if (status == SLUICE_OK)
         status = read_cluster(reading, document);
     if (status == SLUICE_OK)
