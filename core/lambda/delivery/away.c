@@ -111,7 +111,7 @@ static bool has_room(const struct lambda *lambda, uint16_t node, uint64_t now)
 bool lambda__away_may_run(const struct lambda_host *host, const struct lambda *lambda)
 {
     const struct lambda__event *event = lambda->ready_first;
-    if (event == NULL || lambda->running >= 2 * host->options.workers)
+    if (event == NULL || lambda->running >= lambda__slots(lambda) + 2 * host->options.workers)
         return false;
     if (event->sending || (lambda->absent && !lambda_active(lambda)))
         return true;
@@ -149,9 +149,7 @@ void lambda__away_choose(struct lambda__event *event)
         park_orphan(event);
     if (nodes == 0)
         return;
-    bool here = !lambda->absent && lambda->running < options->workers &&
-                (!lambda->isolated || lambda->running < lambda->limits.processes) &&
-                lambda->overdue < LAMBDA__OVERDUE_MAX;
+    bool here = lambda->running < lambda__slots(lambda) && lambda->overdue < LAMBDA__OVERDUE_MAX;
     uint64_t now = clock_monotonic_ns(), most = here ? weight(event, options->node) : 0;
     for (; nodes != 0; nodes &= nodes - 1) {
         uint16_t node = (uint16_t)__builtin_ctzll(nodes);

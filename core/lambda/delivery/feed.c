@@ -427,9 +427,8 @@ bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda
 {
     /* What only has to be sent runs no code of the lambda's. */
     bool sends = lambda->ready_first != NULL && lambda->ready_first->sending;
-    bool can_call =
-        lambda->overdue < LAMBDA__OVERDUE_MAX && (!lambda->isolated || lambda->running < lambda->limits.processes);
-    if (lambda->running < self->options.workers && ((can_call && !lambda->absent) || sends))
+    if (sends ? lambda->running < self->options.workers || lambda->running < lambda__slots(lambda)
+              : lambda->running < lambda__slots(lambda) && lambda->overdue < LAMBDA__OVERDUE_MAX)
         return true;
     return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
 }

@@ -3,6 +3,7 @@
 #define LAMBDA_RUN_INTERNAL_H
 
 #include "core/lambda/delivery/feed__.h"
+#include "core/lambda/run/slots__.h"
 
 /* One call of a lambda's callbacks, on its worker's stack. */
 struct lambda__run {
@@ -35,8 +36,7 @@ void lambda__worker_wake(struct lambda_host *self);
 /* Any thread: has one nothing to do? */
 bool lambda__worker_idle(const struct lambda_host *self);
 void lambda__wait_wake(sem_t *wake);
-/* Under host->lock: starts one more thread, within bounds, when some lambda with work is served by nobody because all
- * threads are busy with others. */
+/* Under host->lock: starts one more thread if a lambda may run and all threads are busy. */
 void lambda__workers_grow(struct lambda_host *self);
 /* Under host->lock: is this lambda allowed one more thread? */
 bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda);

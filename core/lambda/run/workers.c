@@ -1,11 +1,33 @@
-/* The threads that run users' code. As many as there are processors, and more, within bounds, while all of them are
- * held by lambdas that take long and another lambda waits. */
+/* The threads that run users' code. Each lambda has its own limit of runs, and the pool grows to serve all of them, so
+ * no lambda waits for a thread that another holds. */
 #include <errno.h>
+#include <sched.h>
+#include <unistd.h>
 
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/run__.h"
+
+#define RESIDENT_MAX 4u /* threads that stay while the node is idle */
+
+static void grow(struct lambda_host *self);
+
+static unsigned resident_threads(const struct lambda_host *self)
+{
+    return self->options.workers < RESIDENT_MAX ? self->options.workers : RESIDENT_MAX;
+}
+
+/* Threads that hold no event: they sleep, are starting, or are about to look for one. */
+static unsigned free_threads(const struct lambda_host *self)
+{
+    return self->threads - self->threads_stuck - self->held;
+}
+
+static bool has_extra_threads(const struct lambda_host *self)
+{
+    return self->threads - self->threads_stuck > resident_threads(self);
+}
 
 /* Takes back one's own announcement of sleep. False: somebody has promised a wake-up for it already. */
 static bool sleep_withdraw(struct lambda_host *self)
@@ -49,7 +71,7 @@ static void unlock(struct lambda_host *self)
 /* Sleeps, with the lock held at both ends. False: nothing came for so long that an additional thread may leave. */
 static bool worker_sleep(struct lambda_host *self)
 {
-    bool woken = true, extra = self->threads - self->threads_stuck > self->options.workers;
+    bool woken = true, extra = has_extra_threads(self);
     atomic_fetch_add(&self->sleepers, 1);
     bool work = atomic_load(&self->intake) != NULL;
     unlock(self);
@@ -79,24 +101,46 @@ static bool runnable(const struct lambda_host *self)
     return false;
 }
 
+/* The caller is about to work for `lambda`, and finds a thread for the next event. Beside slow runs, one thread waits
+ * for events that have yet to come. Beside quick ones, waking it would cost more than it saves. */
+static void find_relief(struct lambda_host *self, const struct lambda *lambda)
+{
+    if (lambda__worker_idle(self)) {
+        if (runnable(self))
+            lambda__worker_wake(self);
+    } else if (free_threads(self) == 0 &&
+               (lambda->trial.run_ns > lambda->trial.runs * LAMBDA__NEAR_NS || runnable(self))) {
+        grow(self);
+    }
+}
+
+/* A thread that the near worker has started inherits its CPU and its policy. */
+static void reset_scheduling(void)
+{
+    (void)lambda__keep_to(0, -1);
+    if (sched_getscheduler(0) == SCHED_BATCH && sched_getscheduler(getpid()) == SCHED_OTHER)
+        (void)sched_setscheduler(0, SCHED_OTHER, &(struct sched_param){0});
+}
+
 static void *worker(void *arg)
 {
     struct lambda_host *self = arg;
     struct lambda__run run;
     bool woken = true;
     uint64_t now = 0;
+    reset_scheduling();
     thread_runs_user_code();
     void *stack = lambda__crash_join(self);
     pthread_mutex_lock(&self->lock);
     const bool near = lambda__near_take(self);
-    while (woken || self->threads - self->threads_stuck <= self->options.workers) {
+    while (woken || !has_extra_threads(self) || free_threads(self) == 1) {
         lambda__intake_drain(self);
         struct lambda__event *event = lambda__pick(self), *garbage = self->garbage;
         self->garbage = NULL;
         if (event != NULL) {
             lambda__run_begin(self, &run, event, now);
-            if (lambda__worker_idle(self) && runnable(self))
-                lambda__worker_wake(self);
+            find_relief(self, event->lambda);
+            woken = true;
         }
         if (event != NULL || garbage != NULL) {
             unlock(self);
@@ -145,25 +189,23 @@ static enum sluice_status spawn(struct lambda_host *self)
     return SLUICE_OK;
 }
 
+static void grow(struct lambda_host *self)
+{
+    if (!self->stopping && spawn(self) != SLUICE_OK)
+        LOG_WARN("lambda", "cannot start another worker thread; %u are running", self->threads);
+}
+
 void lambda__workers_grow(struct lambda_host *self)
 {
-    unsigned able = self->threads - self->threads_stuck;
-    bool wanted = able < self->options.workers;
-    if (!wanted && !lambda__worker_idle(self) && able < self->options.workers * LAMBDA__GROWTH)
-        for (const struct lambda *lambda = self->turn_first; lambda != NULL && !wanted; lambda = lambda->turn_next)
-            wanted = (lambda->running == 0 || lambda->placement == LAMBDA_SPREAD || lambda->selects) &&
-                     lambda__may_run(self, lambda);
-    if (!wanted || self->stopping)
-        return;
-    if (spawn(self) != SLUICE_OK)
-        LOG_WARN("lambda", "cannot start another worker thread; %u are running", self->threads);
+    if (self->threads - self->threads_stuck < resident_threads(self) || (free_threads(self) == 0 && runnable(self)))
+        grow(self);
 }
 
 enum sluice_status lambda__workers_start(struct lambda_host *self)
 {
     enum sluice_status status = SLUICE_OK;
     pthread_mutex_lock(&self->lock);
-    while (self->threads < self->options.workers && status == SLUICE_OK)
+    while (self->threads < resident_threads(self) && status == SLUICE_OK)
         status = spawn(self);
     pthread_mutex_unlock(&self->lock);
     return status;

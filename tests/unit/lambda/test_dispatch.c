@@ -226,6 +226,37 @@ Test(dispatch, a_lambda_that_takes_long_does_not_hold_up_another)
     fake_destroy(fake);
 }
 
+Test(dispatch, each_of_many_slow_lambdas_gets_all_of_its_workers)
+{
+    enum { COUNT = 7, WORKERS = 2 };
+    static const char *const names[COUNT] = {"a", "b", "c", "d", "e", "f", "g"};
+    struct fake_lambda lambdas[COUNT];
+    struct lambda_feed *feeds[COUNT];
+    struct held held;
+    held_init(&held);
+    struct fake *fake = fake_create();
+    struct lambda_host_options options = fake_options(fake);
+    options.workers = WORKERS;
+    options.deadline_ns = 60 * NS_PER_S;
+    struct lambda_host *host = host_with(&options);
+    for (unsigned i = 0; i < COUNT; i++)
+        lambdas[i] = (struct fake_lambda){names[i], i + 1, SLUICE_PREFIX, "in/", hold, &held, false};
+    fake_load(host, fake, lambdas, COUNT);
+    for (unsigned i = 0; i < COUNT; i++) {
+        struct lambda *lambda = fake_lambda(host, names[i]);
+        feeds[i] = feed_of(host, lambda, i + 1, 1);
+        lambda_unref(lambda);
+        cr_assert(fake_offer(feeds[i], "in/1", 1, 0, "x") && fake_offer(feeds[i], "in/2", 2, 0, "x"));
+        EVENTUALLY(atomic_load(&held.runs) == (i + 1) * WORKERS, "lambda %s runs on both keys", names[i]);
+    }
+    for (unsigned i = 0; i < COUNT * WORKERS; i++)
+        sem_post(&held.leave);
+    for (unsigned i = 0; i < COUNT; i++)
+        lambda_feed_stop(feeds[i]);
+    lambda_host_destroy(host);
+    fake_destroy(fake);
+}
+
 /* --- Deadlines ------------------------------------------------------------------------------------------------------
  */
 
