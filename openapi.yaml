@@ -3202,6 +3202,7 @@ components:
         devices: {description: The kinds of accelerator that the sandbox may use., type: array, items: {enum: [cuda, opencl]}, default: []}
         selector: {description: "Only the nodes that match validate, load and run the lambda; 409 if none of them is running. Not with the placement `all` or for a delta codec. A canary without one gets the current version's.", $ref: "#/components/schemas/Selector"}
         label: {description: "Only deletes and the versions whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}, default: []}
+        wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness. Needs cluster level 6.", type: [array, string], items: {type: string}, default: []}
     Cut:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]

@@ -382,6 +382,10 @@ struct sluice_host {
      * decoder's. A run gets at most the node's cap of load_timeout_ms in total. SLUICE_LAMBDA_DEADLINE: that would be
      * exceeded, or the deadline has passed. */
     int (*extend_deadline)(struct sluice_context *context, uint64_t duration_ns);
+    /* Within a callback: 1 if the result of the run's last query by event time is final, even if it found nothing; 0 if
+     * a write that the pool's lateness still allows could change it. In a visitor, it is about the visited object. The
+     * manifest's `wait_for` makes reads up to the event's own time final. */
+    int (*last_read_final)(struct sluice_context *context);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

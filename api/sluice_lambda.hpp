@@ -250,9 +250,10 @@ class object
   public:
     explicit object(const sluice_lambda_object &raw) : raw_(raw) {}
     /* An object with its own copy of the key, content type and value. */
-    static object copy_of(const sluice_lambda_object &raw)
+    static object copy_of(const sluice_lambda_object &raw, bool final = false)
     {
         object copy(raw);
+        copy.final_ = final;
         const std::string_view value(static_cast<const char *>(raw.value), raw.value == nullptr ? 0 : raw.size);
         copy.own_ = std::make_shared<const texts>(texts{raw.key, raw.content_type, std::string(value)});
         copy.raw_.key = copy.own_->key.c_str();
@@ -277,6 +278,8 @@ class object
     instant time() const { return detail::instant_of(raw_.time_ns); }
     instant object_time() const { return detail::instant_of(raw_.object_time_ns); }
     bool deleted() const { return raw_.deleted != 0; }
+    /* Did a read by event time return it, with a result that no later write can change? */
+    bool final() const { return final_; }
     const sluice_lambda_object &raw() const { return raw_; }
 
     template <class T> bool is() const { return !deleted() && detail::accepts<T>::of(raw_.content_type); }
@@ -302,6 +305,7 @@ class object
     std::shared_ptr<const texts> own_;
     detail::listing *from_ = nullptr;
     size_t index_ = 0;
+    bool final_ = false;
 };
 
 /* An object whose value is a T: `record->member`, `*record`. Decoded when it is first looked at. */
@@ -571,6 +575,12 @@ template <class T> auto from(const std::vector<T> &items)
 namespace detail
 {
 
+inline bool last_read_final(const sluice_host *host, sluice_context *context)
+{
+    return host->size > offsetof(sluice_host, last_read_final) && host->last_read_final != nullptr &&
+           host->last_read_final(context) != 0;
+}
+
 /* Opens a time query, which holds one page at a time. */
 struct open_pages {
     const sluice_host *host;
@@ -580,6 +590,7 @@ struct open_pages {
     sluice_query wanted;
 
     struct state {
+        const open_pages *open = nullptr;
         sluice_query_position position{};
         std::vector<object> page;
         size_t next = 0;
@@ -589,12 +600,13 @@ struct open_pages {
     {
         auto *self = static_cast<state *>(arg);
         try {
-            self->page.push_back(object::copy_of(*found));
+            self->page.push_back(object::copy_of(*found, self->open->final()));
         } catch (const std::bad_alloc &) {
             self->failed = true;
         }
         return self->failed;
     }
+    bool final() const { return (wanted.flags & SLUICE_QUERY_EVENT_TIME) != 0 && last_read_final(host, context); }
     void fetch(state &into) const
     {
         if (host->size <= offsetof(sluice_host, query) || host->query == nullptr)
@@ -603,6 +615,7 @@ struct open_pages {
         asked.size = sizeof(asked);
         asked.key = key.c_str();
         asked.position = &into.position;
+        into.open = this;
         into.page.clear();
         into.next = 0;
         const int result = host->query(context, &asked, add, &into);
@@ -841,6 +854,8 @@ class context
         const uint32_t flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_PREFIX;
         return make_query(pages("listing", prefix, SLUICE_QUERY_AT, flags, detail::ns_of(time)));
     }
+    /* Was the last read by event time final? Unlike object::final, this also covers a read that found nothing. */
+    bool last_read_final() const { return detail::last_read_final(host_, raw_); }
     /* The pools that this run's listings and ranges have wholly or partly left out, because their past is lost. */
     std::vector<std::string> lost_pools() const
     {

@@ -141,7 +141,7 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
                     : option->kind == LAMBDA_OPTION_NUMBER
                         ? json_integer((json_int_t)read_number(state, flag, option, arg))
                         : json_string_nocheck(arg);
-    if (option->kind == LAMBDA_OPTION_FILTER) {
+    if (option->kind == LAMBDA_OPTION_FILTER || option->kind == LAMBDA_OPTION_PREFIXES) {
         json_t *earlier = json_object_get(self->given, option->name);
         json_t *list = earlier != NULL ? json_incref(earlier) : json_array();
         value = json_array_append_new(list, value) == 0 ? list : NULL;

@@ -108,6 +108,15 @@ static void take_options(struct edit *edit, struct map_lambda *lambda)
                                : edit->change->time ^ (uint64_t)crc32c(lambda->name, strlen(lambda->name)) << 32;
 }
 
+/* A restore, which gives the identity, must succeed even if the pool had lost its lateness before the backup. */
+static void check_wait_for(struct edit *edit, const struct map_lambda *lambda)
+{
+    char error[256];
+    if (json_object_get(edit->document, "identity") == NULL &&
+        !wait_for_check(lambda->options.wait_for, edit->next, error, sizeof(error)))
+        change__refuse(edit, SLUICE_UNPROCESSABLE, "%s", error);
+}
+
 /* An older client that configures a lambda or makes a stage of it does not know permissions, and must not drop them. */
 static enum sluice_status take_permissions(struct edit *edit, struct map_lambda *lambda)
 {
@@ -159,6 +168,7 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
         return SLUICE_MEMORY;
     judge_place(edit, lambda);
     take_options(edit, lambda);
+    check_wait_for(edit, lambda);
     enum sluice_status status = take_order(edit, lambda);
     if (status == SLUICE_OK)
         status = take_permissions(edit, lambda);

@@ -1,5 +1,6 @@
 #include "core/lambda/activities.h"
 
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
 
 static void sample_event(const struct lambda__event *event, struct activity_sample sample, struct activities *out)
@@ -12,6 +13,11 @@ static void sample_event(const struct lambda__event *event, struct activity_samp
     } else if (event->state == LAMBDA__WAITING && event->gathering) {
         sample.patience_ns = lambda->options.batch_ms * NS_PER_MS;
         activities_note(out, sample, "its batch to fill");
+    } else if (event->state == LAMBDA__WAITING && event->node == 0 && event->attempts + event->conflicts == 0 &&
+               lambda__joins(lambda)) {
+        sample.part = ~sample.part;
+        sample.patience_ns = ACTIVITY_PATIENT;
+        activities_note(out, sample, "the event time of %s to become final", key);
     } else if (event->state == LAMBDA__WAITING && event->node == 0) {
         activities_note(out, sample, "the next attempt on %s, after %u failures and %u conflicts", key, event->attempts,
                         event->conflicts);

@@ -1,4 +1,5 @@
 /* The host itself: which lambdas there are by the map, its start and its end. */
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/lambda.h"
 
@@ -287,6 +288,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
         status = slot_follow(slot, map, each, &changed);
     }
     lambda__arrivals_follow(self, map);
+    lambda__joins_follow(self, map);
     lambda__scheduler_map(self, map);
     pthread_mutex_unlock(&self->lock);
     if (changed)

@@ -76,6 +76,7 @@ struct lambda_call {
      * no memory. If it is NULL, such a read fails. */
     bool (*note_lost)(void *arg, const char *pool);
     void *lost_arg;
+    uint32_t *provisional; /* if not NULL, a read by event time whose result is not final sets it to 1 */
 };
 
 /* How far a query has come; all zero at first. */
@@ -83,6 +84,7 @@ struct lambda_call {
 struct lambda_position {
     uint64_t visited;
     uint32_t ended;
+    uint32_t provisional; /* by event time: a page so far was not final */
     union {
         char after[WIRE_KEY_BYTES_MAX + 4]; /* of a listing: the last key of the pages so far */
         struct lambda_series {
@@ -350,6 +352,8 @@ bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version
                                   const struct run_origin *origin) SLUICE_MUST_CHECK;
 /* Is this version of a watched key an event? The feed ignores those that the lambda's label filter rejects. */
 bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *version);
+/* Must this version still wait for a join? It then supersedes no other. */
+bool lambda_feed_postpones(const struct lambda_feed *feed, const struct version *version);
 /* Does it have the order "latest"? */
 bool lambda_skips(const struct lambda *self);
 /* As map_cursor_name gives it. */

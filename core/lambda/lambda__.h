@@ -96,6 +96,7 @@ struct lambda {
     struct json_t *pins;         /* likewise */
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];
     bool latest;                     /* its order is "latest", see latest.c */
+    _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */
     struct lambda__process *loading; /* its first process, until that is ready; the loader's */
     atomic_uint process_count;       /* idle, at work or starting */
     /* host->lock */

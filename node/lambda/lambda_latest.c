@@ -1,6 +1,6 @@
 /* Decides whether the order "latest" skips an event, which it does if the shard has a newer event of the same key.
  *
- * 1. Look at the key's latest version. Without a label filter or an import, that decides.
+ * 1. Look at the key's latest version. Without a label filter, an import or a join, that decides.
  * 2. Otherwise search forward from the event for a version that the filter accepts, a few versions in each round.
  *
  * A search ends at the next event, so all searches together visit each version once. */
@@ -14,7 +14,7 @@ struct search {
     struct node__feed *feed;
     const struct versions *versions;
     uint32_t visited;
-    bool found;
+    bool found, postponed;
 };
 
 /* A restatement causes no event. */
@@ -29,6 +29,7 @@ static bool visit(void *arg, const struct version *version)
     if (versions_deferred(self->versions))
         return false;
     self->found = supersedes(self->feed, version);
+    self->postponed = self->found && lambda_feed_postpones(self->feed->sink, version);
     if (!self->found)
         self->feed->search.next = version->version + 1;
     return !self->found && ++self->visited < VERSIONS_PER_ROUND;
@@ -52,7 +53,7 @@ static bool search_forward(struct node__feed *feed, struct versions *versions, c
         .version_from = feed->search.next, .version_to = UINT64_MAX, .time_to = UINT64_MAX};
     const enum sluice_status status =
         versions_history(versions, (struct slice){event->key, event->key_size}, &span, visit, &self);
-    *found = self.found;
+    *found = self.found && !self.postponed;
     return !is_temporary(status) && !versions_deferred(versions) && self.visited < VERSIONS_PER_ROUND;
 }
 
@@ -68,7 +69,7 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
     if (status != SLUICE_OK)
         return !is_temporary(status);
     const bool newer = latest.version > version->version;
-    *out = newer && supersedes(feed, &latest);
+    *out = newer && supersedes(feed, &latest) && !lambda_feed_postpones(feed->sink, &latest);
     version_release(&latest);
     return *out || !newer || search_forward(feed, versions, version, out);
 }

@@ -99,6 +99,8 @@ static void fetched(void *arg, const struct sluice_answer *answer)
     struct fetching *self = arg;
     bool tombstone = answer->status == SLUICE_DELETED && answer->object_count == 1;
     self->status = answer->status == SLUICE_OK || tombstone ? take(self, answer) : answer->status;
+    if (self->read->by_object_time && !answer->fixed && self->caller->provisional != NULL)
+        *self->caller->provisional = 1;
     inner_done(self->call);
 }
 

@@ -41,6 +41,8 @@
            "Load and run the lambda only on nodes with these labels, such as gpu or gpu=a100,site=barn")               \
     OPTION(label, "label", FILTER, 6, 0, "FILTER",                                                                     \
            "Run only for deletes and for versions whose labels match NAME=VALUE, NAME!=VALUE, NAME or !NAME; "         \
-           "repeatable. video-index=0 selects a camera's key frames")
+           "repeatable. video-index=0 selects a camera's key frames")                                                  \
+    OPTION(wait_for, "wait-for", PREFIXES, 6, 0, "PREFIX",                                                             \
+           "Start each run once its event time is final below this prefix, whose pool needs a lateness; repeatable")
 
 #endif

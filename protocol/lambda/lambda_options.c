@@ -24,7 +24,8 @@ static const char *member_of(const struct lambda_options *self, const struct lam
 static uint32_t value_of(const struct lambda_options *self, const struct lambda_option *option)
 {
     uint32_t value;
-    if (option->kind == LAMBDA_OPTION_SELECTOR || option->kind == LAMBDA_OPTION_FILTER)
+    if (option->kind == LAMBDA_OPTION_SELECTOR || option->kind == LAMBDA_OPTION_FILTER ||
+        option->kind == LAMBDA_OPTION_PREFIXES)
         return *member_of(self, option) != '\0';
     memcpy(&value, member_of(self, option), sizeof(value));
     return value;
@@ -116,6 +117,12 @@ static bool read_option(const struct lambda_option *option, const json_t *json, 
         return read_selector(option, json, member, error, size);
     if (option->kind == LAMBDA_OPTION_FILTER)
         return read_filter(option, json, member, error, size);
+    if (option->kind == LAMBDA_OPTION_PREFIXES) {
+        const char *why = wait_for_read(json, member);
+        if (why != NULL)
+            (void)snprintf(error, size, "%s: %s", option->name, why);
+        return why == NULL;
+    }
     if (read_value(option, json, &value)) {
         memcpy(member, &value, sizeof(value));
         return true;
@@ -154,7 +161,7 @@ static json_t *choice_json(const struct lambda_option *option, uint32_t value)
     return json_stringn(text, size);
 }
 
-static json_t *filter_json(const char *text)
+static json_t *lines_json(const char *text)
 {
     json_t *list = json_array();
     for (const char *end = NULL; (end = strchr(text, '\n')) != NULL; text = end + 1) {
@@ -171,8 +178,8 @@ static json_t *value_json(const struct lambda_options *self, const struct lambda
     uint32_t value = value_of(self, option);
     if (option->kind == LAMBDA_OPTION_SELECTOR)
         return json_string(member_of(self, option));
-    if (option->kind == LAMBDA_OPTION_FILTER)
-        return filter_json(member_of(self, option));
+    if (option->kind == LAMBDA_OPTION_FILTER || option->kind == LAMBDA_OPTION_PREFIXES)
+        return lines_json(member_of(self, option));
     if (option->kind == LAMBDA_OPTION_FLAG)
         return json_boolean(value != 0);
     if (option->kind == LAMBDA_OPTION_NUMBER)

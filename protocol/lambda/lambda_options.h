@@ -11,6 +11,7 @@
 #include "api/sluice_labels.h"
 #include "protocol/lambda/lambda_limits.h"
 #include "protocol/lambda/lambda_option_list.h"
+#include "protocol/lambda/wait_for.h"
 #include "protocol/map/labels.h"
 
 struct json_t;
@@ -25,6 +26,7 @@ enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
 #define LAMBDA_MEMBER_NUMBER(name)                  uint32_t name;
 #define LAMBDA_MEMBER_SELECTOR(name)                char name[SELECTOR_BYTES];
 #define LAMBDA_MEMBER_FILTER(name)                  char name[LAMBDA_FILTER_BYTES]; /* see api/sluice_labels.h */
+#define LAMBDA_MEMBER_PREFIXES(name)                char name[WAIT_FOR_BYTES];
 #define LAMBDA_OPTION_MEMBER(name, flag, kind, ...) LAMBDA_MEMBER_##kind(name)
 #define LAMBDA_OPTION_INDEX(name, ...)              LAMBDA_OPTION_INDEX_##name,
 #define LAMBDA_OPTION_LISTED(name, ...)             ", " #name
@@ -42,7 +44,8 @@ enum lambda_option_kind {
     LAMBDA_OPTION_NUMBER,
     LAMBDA_OPTION_SET,
     LAMBDA_OPTION_SELECTOR,
-    LAMBDA_OPTION_FILTER
+    LAMBDA_OPTION_FILTER,
+    LAMBDA_OPTION_PREFIXES
 };
 
 struct lambda_option {

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/resources/pinned__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
@@ -19,7 +20,7 @@ static bool may_join(const struct lambda__event *event, const struct lambda *lam
     const struct lambda_feed *feed = event->item.feed;
     return feed->order == LAMBDA__BY_SHARD && event->lambda == lambda && !event->sending && !event->lost &&
            lambda__event_number(event) > feed->alone && !lambda__event_internal(event) &&
-           !lambda__event_inherited(event) && !lambda__chain_long(event) &&
+           !lambda__event_inherited(event) && !lambda__chain_long(event) && !lambda__join_pending(event) &&
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;
 }
 
@@ -88,6 +89,16 @@ struct lambda__batch *lambda__batch_of(struct lambda__event *const *events, uint
     return self;
 }
 
+/* The last event from this one on that need not wait for a join. */
+static const struct lambda__event *newest_due(const struct lambda__event *event)
+{
+    if (!lambda__joins(event->lambda))
+        return event->item.feed->newest;
+    while (event->newer != NULL && !lambda__join_pending(event->newer))
+        event = event->newer;
+    return event;
+}
+
 struct lambda__batch *lambda__batch_form(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
@@ -111,7 +122,7 @@ struct lambda__batch *lambda__batch_form(struct lambda__event *event)
     }
     /* With the order "latest" and more keys than a batch holds, every waiting key gets a turn before any gets two. */
     if (count > 0 && lambda__event_number(last) > feed->pinned)
-        feed->pinned = lambda__event_number(lambda__event_number(event) > feed->pinned ? feed->newest : last);
+        feed->pinned = lambda__event_number(lambda__event_number(event) > feed->pinned ? newest_due(last) : last);
     struct lambda__batch *self = count < 2 ? NULL : lambda__batch_of(members, count);
     if (self != NULL)
         event->batch_end = lambda__event_number(members[count - 1]); /* its effects name an event that it has handled */

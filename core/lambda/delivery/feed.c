@@ -8,6 +8,7 @@
 
 #include "core/base/crc.h"
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
@@ -318,11 +319,11 @@ static void hand_on(struct lambda__event *event)
     heir->trial.events++;
 }
 
-/* True: the event waits, because it is throttled or its batch is not full. */
+/* True: the event waits, because of a join, a throttle or a batch that is not full. */
 static bool held_back(struct lambda__event *event)
 {
-    uint64_t due = 0;
-    if (lambda__chain_long(event) && !event->sending && !event->superseded)
+    uint64_t due = lambda__joins(event->lambda) ? lambda__join_due(event) : 0;
+    if (due == 0 && lambda__chain_long(event) && !event->sending && !event->superseded)
         due = lambda__chain_due(event);
     event->gathering = due == 0 && event->lambda->options.batch > 1 && (due = lambda__batch_due(event)) != 0;
     if (due != 0)
@@ -385,7 +386,7 @@ static void take_event(struct lambda__event *event)
             lambda__windows_count_late(event);
     }
     bool batches = event->lambda->options.batch > 1;
-    event->entered_ns = batches ? clock_monotonic_ns() : 0;
+    event->entered_ns = batches || lambda__joins(event->lambda) ? clock_monotonic_ns() : 0;
     lambda__event_enter(event);
     if (event->lambda->latest)
         lambda__latest_enter(event);

@@ -88,7 +88,7 @@ struct lambda__event {
     uint64_t pause_ns;     /* before an effect is sent again */
     uint64_t stalled_ns;   /* since when it has been unable to go on; 0: it is not */
     uint64_t unsent_bytes; /* its part of the feed's */
-    uint64_t entered_ns;   /* when it began to wait for a batch */
+    uint64_t entered_ns;   /* when it began to wait for a batch or a join */
     uint64_t batch_end;    /* the number of the last event of the batch that it runs; 0: it runs alone */
     uint32_t operation;
     uint32_t hash; /* of the key */
@@ -100,6 +100,7 @@ struct lambda__event {
     bool lost;       /* its value is corrupt on all replicas: it has none, and no handler gets it */
     bool oldest;     /* all earlier events of its feed are finished; its worker may read this without the lock */
     bool gathering;  /* WAITING for its batch to fill */
+    bool postponed;  /* by a join, so it has not superseded its predecessor yet */
     bool throttled;  /* it has had its pause */
     bool replays;    /* asks that a parked event be handled again; its value is the note */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/run/run__.h"
 
 static void supersede(struct lambda__event *event)
@@ -38,11 +39,10 @@ static struct lambda__event *previous_of_key(const struct lambda__event *event)
     return other;
 }
 
-void lambda__latest_enter(struct lambda__event *event)
+static void supersede_previous(struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     struct lambda__event *previous = lambda__event_internal(event) ? NULL : previous_of_key(event);
-    feed->slot->statistics.superseded += event->superseded;
     if (previous == NULL || previous->state == LAMBDA__HELD || previous->sending || previous->node != 0 ||
         lambda__event_number(previous) <= feed->pinned)
         return;
@@ -52,11 +52,32 @@ void lambda__latest_enter(struct lambda__event *event)
         drop(previous);
 }
 
+/* An event that waits for a join supersedes no other yet, or a busy key would never run. */
+void lambda__latest_enter(struct lambda__event *event)
+{
+    event->item.feed->slot->statistics.superseded += event->superseded;
+    event->postponed = lambda__join_pending(event);
+    if (!event->postponed)
+        supersede_previous(event);
+}
+
+/* Batches have no lines of keys in which to look for a newer event. */
+static void supersede_postponed(const struct lambda__event *first)
+{
+    for (struct lambda__event *each = first->newer; each != NULL && !lambda__join_pending(each); each = each->newer) {
+        if (each->postponed)
+            supersede_previous(each);
+        each->postponed = false;
+    }
+}
+
 /* The newer event takes the older one's turn. At the end of the ready list it could be superseded again and again. */
 struct lambda__event *lambda__latest_pick(struct lambda__event *event)
 {
+    if (lambda__joins(event->lambda) && event->lambda->options.batch > 1)
+        supersede_postponed(event);
     for (struct lambda__event *next = event->behind; next != NULL && event->lambda->latest; next = event->behind) {
-        if (lambda__event_internal(event) || lambda__event_internal(next))
+        if (lambda__event_internal(event) || lambda__event_internal(next) || lambda__join_pending(next))
             break;
         supersede(event);
         if (lambda__event_inherited(event) || next->lambda != event->lambda || next->state != LAMBDA__QUEUED ||

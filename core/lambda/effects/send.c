@@ -1,4 +1,5 @@
 /* Sends the result of a run: first its commit, then its remaining effects in order. */
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/patience.h"
 #include "core/lambda/run/origin__.h"
@@ -111,7 +112,7 @@ static enum sluice_status call_begin(struct lambda_host *host, const struct lamb
     *call = (struct lambda_call){.lambda = feed->slot->name,
                                  .shard = feed->shard,
                                  .epoch = feed->epoch,
-                                 .at = event->time,
+                                 .at = lambda__joins(event->lambda) ? lambda__join_after(event) : event->time,
                                  .deadline_ns = now + within_ms * NS_PER_MS};
     if (!lambda__env_enter(host))
         return SLUICE_CLOSED;

@@ -386,6 +386,7 @@ static bool load(int file, char error[LAMBDA__ERROR_BYTES])
 
 static void begin(struct sluice_context *context)
 {
+    context->last_read_final = false;
     memset(&context->outbox, 0, sizeof(context->outbox));
     context->error[0] = '\0';
     context->reads_only = self.channel->reads_only != 0;

@@ -7,6 +7,7 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/large__.h"
 #include "core/lambda/run/lost_pools__.h"
@@ -152,8 +153,10 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     struct lambda_call call = self->call;
     struct lambda_object object = {0};
     call.at = at;
+    if (version != 0) /* a read by event time may have named it */
+        lambda__join_extend(&call, self->join.reach);
     int result = lambda__code_of(get_object(self, &call, key, size, version, &object));
-    if (result == 0 && version != 0 && object.time > at) {
+    if (result == 0 && version != 0 && object.time > call.at) {
         release(self, object.owner);
         result = SLUICE_LAMBDA_NOT_FOUND;
     } else if (result == 0) {
@@ -620,6 +623,7 @@ const struct sluice_host lambda__host_interface = {
     .unpin = lambda__unpin,
     .resource = lambda__resource,
     .extend_deadline = context_extend_deadline,
+    .last_read_final = lambda__last_read_final,
 };
 
 void lambda__context_forget(struct sluice_context *self)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/run/lost_pools__.h"
 #include "core/lambda/run/permit__.h"
@@ -99,6 +100,49 @@ static bool fill(void *arg, const struct lambda_object *in)
     return self->result == 0 && ++self->position->visited != self->query->limit;
 }
 
+/* Also shows the versions up to `cut`. */
+static enum sluice_status fetch(struct filling *self, const struct lambda_query *query, uint64_t cut)
+{
+    const struct lambda_env *env = &self->context->host->options.env;
+    struct lambda_call call = lost_pools__call(self->context);
+    call.provisional = &self->position->provisional;
+    lambda__join_extend(&call, cut);
+    return env->query(env->arg, &call, query, self->position, fill, self);
+}
+
+/* Does the result depend only on event times up to this one? */
+static bool ends_by(const struct lambda_query *query, uint64_t time)
+{
+    if (query->kind == LAMBDA_QUERY_AT || query->kind == LAMBDA_QUERY_NEAREST)
+        return query->time <= time && query->tolerance <= time - query->time;
+    return query->to != 0 && query->to <= time;
+}
+
+/* If the pool's lateness has changed since the event, its time was not final at the join cut. A final result is the
+ * same at any later cut, so the present serves instead. */
+static enum sluice_status fetch_joined(struct filling *self, const struct lambda_query *query)
+{
+    struct lambda__join *join = &self->context->join;
+    if (!query->by_object_time)
+        return fetch(self, query, query->to <= join->reach ? query->to : join->cut);
+    struct lambda_position position = *self->position;
+    struct lambda__page page = *self->page;
+    enum sluice_status status = fetch(self, query, join->cut);
+    const uint64_t now = clock_realtime_ns();
+    if (status != SLUICE_OK || self->result != 0 || !self->position->provisional || position.provisional ||
+        !ends_by(query, join->event_time) || now <= join->cut)
+        return status;
+    struct filling again = {.context = self->context, .query = self->query, .position = &position, .page = &page};
+    status = fetch(&again, query, now);
+    if (status == SLUICE_OK && !position.provisional) {
+        *self->position = position;
+        *self->page = page;
+        self->result = again.result;
+        join->reach = now;
+    }
+    return status;
+}
+
 int lambda__query_page(struct sluice_context *context, const struct sluice_query *given,
                        struct lambda_position *position, struct lambda__page *page)
 {
@@ -124,12 +168,23 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
         return SLUICE_LAMBDA_UNAVAILABLE;
     struct filling filling = {.context = context, .query = &query, .position = position, .page = page};
     const struct lambda_query valid = for_env(&query);
-    const struct lambda_call call = lost_pools__call(context);
-    enum sluice_status status = env->query(env->arg, &call, &valid, position, fill, &filling);
+    const bool joined = wait_for_covers(context->lambda->options.wait_for, valid.key, valid.prefix);
+    enum sluice_status status = joined ? fetch_joined(&filling, &valid) : fetch(&filling, &valid, 0);
     lost_pools__report(context);
     lambda__env_leave(context->host);
     position->ended = position->cursor[0] == '\0';
     return filling.result != 0 ? filling.result : lambda__code_of(status);
+}
+
+static void note_final(struct sluice_context *context, const struct sluice_query *query, bool final)
+{
+    if ((query->flags & SLUICE_QUERY_EVENT_TIME) != 0)
+        context->last_read_final = final;
+}
+
+int lambda__last_read_final(struct sluice_context *context)
+{
+    return context->last_read_final;
 }
 
 /* Shows one page. The position stays as it was if that fails. */
@@ -144,11 +199,15 @@ static int show_page(lambda__page_source source, struct sluice_context *context,
     int result = source(context, query, &next, &page);
     if (result == 0) {
         const struct lambda__page_item *item = page.first;
-        while (item != NULL && visit(arg, &item->object) == 0)
-            item = item->next;
+        for (; item != NULL; item = item->next) {
+            note_final(context, query, !next.provisional); /* a visitor may read on */
+            if (visit(arg, &item->object) != 0)
+                break;
+        }
         next.ended = next.ended || item != NULL;
         *position = next;
     }
+    note_final(context, query, result == 0 && !next.provisional);
     lambda__arena_free(&own);
     return result;
 }

@@ -30,6 +30,8 @@ int lambda__query_from(lambda__page_source source, struct sluice_context *contex
 /* From the node's source. */
 int lambda__query(struct sluice_context *context, const struct sluice_query *query, sluice_visit visit, void *arg);
 
+int lambda__last_read_final(struct sluice_context *context);
+
 /* The bytes of CHANNEL_QUERY, followed by the key. The pointers in `query` mean nothing. */
 struct channel_query {
     struct sluice_query query;

@@ -5,6 +5,7 @@
 
 #include "core/base/log/log.h"
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
@@ -130,6 +131,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->reloads_state = event->attempts > 1 || event->conflicts > 0 || feed->guest != NULL;
     context->read_count = 0;
     context->run = run;
+    context->join = (struct lambda__join){0};
+    context->last_read_final = false;
     context->extended_ns = 0;
     context->resource_count = 0;
     context->call = (struct lambda_call){.lambda = feed->slot->name,
@@ -165,6 +168,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         return false;
     if (run->batch != NULL)
         lambda__batch_open(run->batch, &view, context);
+    if (lambda__joins(event->lambda))
+        lambda__join_begin(context);
     if (context->permissions != NULL && !lambda__permit_events(context))
         return false;
     bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;

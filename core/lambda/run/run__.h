@@ -76,6 +76,13 @@ struct sluice_context {
     const struct lambda *lambda;
     const struct sluice_event *event;
     struct lambda_call call;
+    /* All zero unless the lambda has wait_for. */
+    struct lambda__join {
+        uint64_t event_time; /* that the run has waited for */
+        uint64_t cut;        /* of its reads by event time */
+        uint64_t reach;      /* no such read has shown a version with a later timestamp */
+    } join;
+    bool last_read_final;
     uint64_t extended_ns; /* by host->extend_deadline */
     struct lambda__arena arena;
     struct lambda__owned *owned;

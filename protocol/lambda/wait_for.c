@@ -1,0 +1,102 @@
+#include "protocol/lambda/wait_for.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/base/text.h"
+#include "protocol/map/map.h"
+
+static size_t first_size(const char *prefixes)
+{
+    return strcspn(prefixes, "\n");
+}
+
+/* "/" stands for all keys. Other prefixes are stored without a leading slash. */
+static size_t matched_size(const char *prefixes)
+{
+    return prefixes[0] == '/' ? 0 : first_size(prefixes);
+}
+
+static const char *append(char prefixes[WAIT_FOR_BYTES], const json_t *item)
+{
+    const char *text = json_string_value(item);
+    size_t size = json_string_length(item);
+    if (size == 0)
+        return "expected a prefix such as \"sensors/\", or a list of them";
+    if (text[size - 1] == '*')
+        return "a prefix is not a pattern; \"sensors/\" covers every key below sensors";
+    const bool all = size == 1 && text[0] == '/';
+    if (!all && text[0] == '/') {
+        text++;
+        size--;
+    }
+    const size_t used = strlen(prefixes);
+    if (used + size + 1 > KEY_BYTES_MAX)
+        return "the limit is 1,024 bytes for all prefixes, counting one more for each";
+    if (!all && (text[0] == '/' || text_key_error(text, size - (text[size - 1] == '/')) != NULL))
+        return "a prefix is written like a key: no control characters, and no segment that is empty, . or ..";
+    if (memmem(text, size, "/,", 2) != NULL || memmem(text, size, "/ ", 2) != NULL)
+        return "give each prefix separately";
+    (void)snprintf(prefixes + used, WAIT_FOR_BYTES - used, "%.*s\n", (int)size, text);
+    return NULL;
+}
+
+const char *wait_for_read(const json_t *json, char out[WAIT_FOR_BYTES])
+{
+    char prefixes[WAIT_FOR_BYTES] = "";
+    const char *error = json_is_array(json) ? NULL : append(prefixes, json);
+    for (size_t i = 0; error == NULL && i < json_array_size(json); i++)
+        error = append(prefixes, json_array_get(json, i));
+    if (error == NULL)
+        memcpy(out, prefixes, sizeof(prefixes));
+    return error;
+}
+
+bool wait_for_covers(const char *prefixes, const char *key, bool is_prefix)
+{
+    for (; *prefixes != '\0'; prefixes += first_size(prefixes) + 1) {
+        const size_t size = matched_size(prefixes);
+        if (strncmp(prefixes, key, is_prefix ? strnlen(key, size) : size) == 0)
+            return true;
+    }
+    return false;
+}
+
+static uint64_t first_lateness(const char *prefixes, const struct map *map)
+{
+    const size_t size = matched_size(prefixes);
+    const struct map_pool *enclosing = map_pool_of(map, prefixes, size);
+    uint64_t lateness = enclosing != NULL ? enclosing->lateness_ns : 0;
+    for (size_t i = 0; i < map->pool_count; i++)
+        if (map->pools[i].state == MAP_POOL_LIVE && strncmp(map->pools[i].prefix, prefixes, size) == 0)
+            lateness = MAX(lateness, map->pools[i].lateness_ns);
+    return lateness;
+}
+
+uint64_t wait_for_lateness(const char *prefixes, const struct map *map)
+{
+    uint64_t largest = 0;
+    for (; *prefixes != '\0'; prefixes += first_size(prefixes) + 1) {
+        const uint64_t lateness = first_lateness(prefixes, map);
+        largest = MAX(largest, lateness);
+    }
+    return largest;
+}
+
+bool wait_for_check(const char *prefixes, const struct map *map, char *error, size_t size)
+{
+    while (*prefixes != '\0' && first_lateness(prefixes, map) != 0)
+        prefixes += first_size(prefixes) + 1;
+    if (*prefixes == '\0')
+        return true;
+    size_t shown = MIN(first_size(prefixes), 80);
+    while (!text_utf8_valid(prefixes, shown))
+        shown--;
+    (void)snprintf(error, size,
+                   "wait_for: the pool of %.*s has no lateness, so no event time is ever final there; set one with "
+                   "`sluice pool set POOL --lateness 1s` (the root pool is /)",
+                   (int)shown, prefixes);
+    return false;
+}
