@@ -83,15 +83,3 @@ PyObject *python_buffer(PyObject *context, PyObject *size_object)
                             size);
     return python_pinned_view(self->host, self->host->pin(self->raw, bytes), bytes, (uint64_t)size, true);
 }
-
-PyObject *python_array(PyObject *context, PyObject *arguments, PyObject *names)
-{
-    static char *keywords[] = {"shape", "dtype", NULL};
-    PyObject *shape, *type = Py_None;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|O", keywords, &shape, &type))
-        return NULL;
-    PyObject *both = PyTuple_Pack(2, shape, type);
-    PyObject *array = both == NULL ? NULL : python_prelude_call("_array", context, both);
-    Py_XDECREF(both);
-    return array;
-}

@@ -224,6 +224,14 @@ static PyObject *object_id(PyObject *object, void *closure)
     return self->is_event ? PyUnicode_FromString(self->id) : Py_NewRef(Py_None);
 }
 
+static PyObject *object_datetime(PyObject *object, void *attribute)
+{
+    PyObject *name = PyUnicode_FromString(attribute);
+    PyObject *time = name == NULL ? NULL : python_prelude_call("_datetime", object, name);
+    Py_XDECREF(name);
+    return time;
+}
+
 static PyObject *object_repr(PyObject *object)
 {
     const struct object *self = (const struct object *)object;
@@ -273,6 +281,8 @@ static PyMemberDef object_members[] = {
 static PyGetSetDef object_getters[] = {
     {"value", object_value, NULL, "the bytes in place, as a memoryview; None if it is deleted, or was only listed",
      NULL},
+    {"time", object_datetime, NULL, "the commit timestamp, as a datetime", (char[]){"time_ns"}},
+    {"event_time", object_datetime, NULL, "the event time, as a datetime", (char[]){"object_time_ns"}},
     {"deleted", object_deleted, NULL, NULL, NULL},
     {"id", object_id, NULL, "of an event: the same in each of its runs; None for an object that was read", NULL},
     {"labels", object_labels, NULL, "a dict; None for an object that was read without labels=True", NULL},
@@ -366,12 +376,15 @@ static PyObject *context_get(PyObject *object, PyObject *arguments, PyObject *na
     static char *keywords[] = {"key", "version", "at", NULL};
     const struct context *self = (const struct context *)object;
     const char *key;
-    unsigned long long version = 0, at = 0;
+    unsigned long long version = 0;
+    PyObject *time = Py_None;
+    uint64_t at = 0;
     struct sluice_lambda_object found;
     int result;
     if (by_event_time(names))
         return forward(object, "_get", arguments, names);
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$KK", keywords, &key, &version, &at) || !python_usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$KO", keywords, &key, &version, &time) ||
+        !python_usable(self) || !python_read_time(object, time, &at))
         return NULL;
     uint64_t began_ns = python_now_ns();
     python_run_pause();
@@ -441,11 +454,13 @@ static PyObject *context_list(PyObject *object, PyObject *arguments, PyObject *n
     const struct context *self = (const struct context *)object;
     struct gathered gathered = {0};
     const char *prefix;
-    unsigned long long at = 0;
+    PyObject *time = Py_None;
+    uint64_t at = 0;
     int result = SLUICE_LAMBDA_INVALID;
     if (by_event_time(names))
         return forward(object, "_list", arguments, names);
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$K", keywords, &prefix, &at) || !python_usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O", keywords, &prefix, &time) || !python_usable(self) ||
+        !python_read_time(object, time, &at))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, list_at) || self->host->list_at == NULL))
         return PyErr_Format(PyExc_NotImplementedError, "this store can list only as of the event's time");
@@ -478,11 +493,13 @@ static PyObject *context_snapshot(PyObject *object, PyObject *arguments, PyObjec
     const struct context *self = (const struct context *)object;
     struct gathered gathered = {0};
     PyObject *given, *out = NULL;
-    unsigned long long at = 0;
+    PyObject *time = Py_None;
+    uint64_t at = 0;
     int result = 0;
     if (by_event_time(names))
         return forward(object, "_snapshot", arguments, names);
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$K", keywords, &given, &at) || !python_usable(self))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$O", keywords, &given, &time) || !python_usable(self) ||
+        !python_read_time(object, time, &at))
         return NULL;
     if (at != 0 && (self->host->size <= offsetof(struct sluice_host, snapshot_at) || self->host->snapshot_at == NULL))
         return PyErr_Format(PyExc_NotImplementedError, "this store can take snapshots only as of the event's time");
@@ -562,9 +579,7 @@ static PyMethodDef context_methods[] = {
     {"snapshot", WITH_NAMES(context_snapshot),
      "snapshot(keys, *, at=0 or event_time): an object for each key, at one instant; None where there is none."},
     {"put", WITH_NAMES(python_put),
-     "put(key, value, content_type=None, *, event_time=None, if_version=None, if_absent=False, labels=None): text, "
-     "bytes, anything "
-     "that has a buffer, or a value with a codec."},
+     "put(key, value, content_type=None, *, event_time=None, if_version=None, if_absent=False, labels=None)"},
     {"patch", WITH_NAMES(python_patch),
      "patch(key, patch, format, *, event_time=None, if_version=None, labels=None): the format is append, merge, zstd "
      "or custom."},
@@ -574,12 +589,12 @@ static PyMethodDef context_methods[] = {
     {"_page", python_query_page, METH_VARARGS, NULL},
     {"_sandboxed", context_sandboxed, METH_NOARGS, NULL},
     {"_extend_deadline", context_extend_deadline, METH_O, NULL},
+    {"_event_times", python_event_times, METH_NOARGS, NULL},
     {"_cut_ns", python_cut, METH_NOARGS, NULL},
     {"_timer_change", python_timer_change, METH_VARARGS, NULL},
     {"_timed_details", python_timed_details, METH_NOARGS, NULL},
     {"buffer", python_buffer, METH_O,
      "buffer(size): a writable memoryview to fill completely and then put, which does not copy it."},
-    {"array", WITH_NAMES(python_array), "array(shape, dtype=uint8): the same as a NumPy array."},
     {"log", context_log, METH_O, "log(text): a line of the lambda's log, as print gives one."},
     {"count", context_count, METH_VARARGS, "count(name, delta=1): adds to a counter."},
     {0},

@@ -15,64 +15,48 @@ An exception that leaves a function is a failed run: tried again, then parked wi
 removes happens once it has returned. Different keys come on different threads, one at a time runs Python.
 """
 
-import functools
 import gc
 import json
 import linecache
 import re
 import sys
+import threading
 import traceback
 import types
 
-from _sluice_lambda import Context, Deadline, Object, _config, _current, _deltas, _embedded, _extend, _print, _watch  # noqa: F401 - for isinstance and except
+import _sluice_lambda
+from _sluice_lambda import Context, Deadline, Object, _config, _current, _deltas, _embedded, _extend, _print  # noqa: F401 - for isinstance and except
+
+sys.modules["sluice_lambda._host"] = _sluice_lambda  # what the modules from python/sluice_lambda build on
+_handlers = _embedded("sluice_lambda._handlers")
+_decorator, _refuse_generator = _handlers.decorator, _handlers.refuse_generator
+_conversions = _extend("sluice_lambda._conversions")
+_holds, _decode = _conversions.holds, _conversions.decode
 
 _count = 0
 _directory = None  # of the bundle that this process runs
 _streams = _embedded("_sluice_streams")
+_loaded_coroutines, _loading = None, threading.Lock()
 _flush = _streams.flush
 _ERROR_BYTES = 1700  # the store keeps 2,047, and advice may be added
 _MESSAGE_BYTES = 1100
-_YIELDS = 0x20 | 0x200  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR; that module is slow to import
-_AWAITABLE = 0x100  # inspect.CO_ITERABLE_COROUTINE
 
 
-@functools.cache
 def _coroutines():
     """Loaded on demand, because asyncio is slow to import."""
-    return _embedded("_sluice_coroutines")
-
-
-def _is_generator(code):
-    return code is not None and code.co_flags & _YIELDS and not code.co_flags & _AWAITABLE
-
-
-def _generator_error(code):
-    return TypeError(f"{code.co_name} contains `yield`, so calling it would only create a generator and run none of its code; "
-                     "write results with context.put")
-
-
-def _refuse_generator(function):
-    while isinstance(function, functools.partial):
-        function = function.func
-    code = getattr(function, "__code__", None) or getattr(getattr(function, "__call__", None), "__code__", None)
-    if _is_generator(code):
-        raise _generator_error(code)
+    global _loaded_coroutines
+    with _loading:
+        if _loaded_coroutines is None:
+            module = _embedded("sluice_lambda._coroutines")
+            module.install_policy()
+            _loaded_coroutines = module
+    return _loaded_coroutines
 
 
 def _finish(result, seconds):
     """Completes a call that returned an awaitable, and fails one whose wrapper hid a generator."""
-    code = getattr(result, "gi_code", None) or getattr(result, "ag_code", None)
-    if _is_generator(code):
-        raise _generator_error(code)
-    return _coroutines().run(result, seconds, Deadline)
-
-
-def _decorator(kind, pattern, batch):
-    def register(function):
-        _refuse_generator(function)
-        _watch(kind, pattern, function, batch)
-        return function
-    return register
+    _handlers.refuse_generator_result(result)
+    return _coroutines().run(result, seconds, _current())
 
 
 def on_key(key, *, batch=False):
@@ -110,38 +94,8 @@ def config():
     return json.loads(_config())
 
 
-def _media_type(text):
-    return text.partition(";")[0].strip().lower()
-
-
-def _holds(found, kind):
-    return not found.deleted and _media_type(found.content_type) == _media_type(kind.type)
-
-
-def _decode(found, kind):
-    if not (hasattr(kind, "type") and hasattr(kind, "decode")):
-        import sluice
-
-        return sluice.decode(found, kind)
-    if found.deleted:
-        raise LookupError(f"{found.key} is deleted")
-    if not _holds(found, kind):
-        raise ValueError(f"{found.key} is {found.content_type}, not {kind.type}")
-    try:
-        return kind.decode(found.value)
-    except ValueError as error:
-        raise ValueError(f"{found.key} version {found.version}: {error}") from error
-
-
-def _array(context, layout):
-    import numpy  # only lambdas that ask for an array need it
-
-    shape, dtype = layout
-    # A view of one element has the shape and size of the array, and validates both.
-    like = numpy.broadcast_to(numpy.empty((), numpy.uint8 if dtype is None else dtype), shape)
-    if like.dtype.hasobject:
-        raise TypeError("array: Python objects cannot be stored; use a numeric dtype")
-    return numpy.ndarray(like.shape, like.dtype, context.buffer(like.nbytes))
+def _datetime(found, attribute):
+    return _conversions.to_datetime(getattr(found, attribute))
 
 
 def _begin(source):
@@ -180,11 +134,13 @@ def _end(module, log):
     _streams.loaded.remove(log)
     sys.modules.pop(module.__file__, None)
     module.__dict__.clear()
+    if _loaded_coroutines is not None:
+        _loaded_coroutines.close(log)
     gc.collect()
 
 
 def _is_runtime(frame):
-    return frame.f_globals is globals() or frame.f_globals.get("__name__", "").startswith(("_sluice_", "asyncio."))
+    return frame.f_globals is globals() or frame.f_globals.get("__name__", "").startswith(("_sluice_", "sluice_lambda.", "asyncio."))
 
 
 def _headline(error):
@@ -237,9 +193,11 @@ def _refuse(error):
     return _headline(error).strip()
 
 
-_extend("_sluice_queries")
-_timers = _extend("_sluice_timers")
+_embedded("_sluice_package")
+_extend("sluice_lambda._queries")
+_timers = _extend("sluice_lambda._timers")
 on_timer, every, on_window, on_all = _timers.on_timer, _timers.every, _timers.on_window, _timers.on_all
-_resources = _embedded("_sluice_resources")
+Window, Inputs = _timers.Window, _timers.Inputs
+_resources = _embedded("sluice_lambda._resources")
 Load, Resource, resource, onnx_providers = _resources.Load, _resources.Resource, _resources.resource, _resources.onnx_providers
 _streams.install(_current, _print)

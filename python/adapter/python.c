@@ -21,13 +21,30 @@ const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;
     extern const char name[] __attribute__((visibility("hidden")))
 /* prelude.py: what users import, in its own language. */
 EMBED(python_prelude, "python/adapter/prelude.py");
-EMBED(python_queries, "python/adapter/queries.py");
-EMBED(python_timers, "python/adapter/timers.py");
-EMBED(python_bundle, "python/adapter/bundle.py");
-EMBED(python_resources, "python/adapter/resources.py");
+EMBED(python_queries, "python/sluice_lambda/_queries.py");
+EMBED(python_timers, "python/sluice_lambda/_timers.py");
+EMBED(python_bundle, "python/sluice_lambda/_bundle.py");
+EMBED(python_resources, "python/sluice_lambda/_resources.py");
 EMBED(python_tracebacks, "python/adapter/tracebacks.py");
 EMBED(python_streams, "python/adapter/streams.py");
-EMBED(python_coroutines, "python/adapter/coroutines.py");
+EMBED(python_coroutines, "python/sluice_lambda/_coroutines.py");
+EMBED(python_handlers, "python/sluice_lambda/_handlers.py");
+EMBED(python_conversions, "python/sluice_lambda/_conversions.py");
+EMBED(python_finder, "python/adapter/package.py");
+
+static const struct {
+    const char *name, *source;
+} embedded[] = {
+    {"_sluice_package", python_finder},
+    {"_sluice_streams", python_streams},
+    {"_sluice_tracebacks", python_tracebacks},
+    {"sluice_lambda._conversions", python_conversions},
+    {"sluice_lambda._coroutines", python_coroutines},
+    {"sluice_lambda._handlers", python_handlers},
+    {"sluice_lambda._queries", python_queries},
+    {"sluice_lambda._resources", python_resources},
+    {"sluice_lambda._timers", python_timers},
+};
 
 static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
 static bool started;
@@ -167,21 +184,16 @@ static PyObject *prelude_embedded(PyObject *module, PyObject *name_object)
     const char *name = PyUnicode_AsUTF8(name_object);
     if (name == NULL)
         return NULL;
-    if (strcmp(name, "_sluice_tracebacks") == 0)
-        return module_create(name, name, python_tracebacks);
-    if (strcmp(name, "_sluice_resources") == 0)
-        return module_create(name, name, python_resources);
-    return module_create(name, name, strcmp(name, "_sluice_streams") == 0 ? python_streams : python_coroutines);
+    for (size_t i = 0; i < sizeof(embedded) / sizeof(embedded[0]); i++)
+        if (strcmp(name, embedded[i].name) == 0)
+            return module_create(name, name, embedded[i].source);
+    return PyErr_Format(PyExc_ImportError, "the runtime has no module %s", name);
 }
 
 /* Adds the methods that are written in Python to Context, which Python code cannot change. */
 static PyObject *prelude_extend(PyObject *module, PyObject *name_object)
 {
-    (void)module;
-    const char *name = PyUnicode_AsUTF8(name_object);
-    if (name == NULL)
-        return NULL;
-    PyObject *made = module_create(name, name, strcmp(name, "_sluice_timers") == 0 ? python_timers : python_queries);
+    PyObject *made = prelude_embedded(module, name_object);
     PyObject *methods = made == NULL ? NULL : PyObject_GetAttrString(made, "METHODS");
     if (methods == NULL || PyDict_Update(python_context_type.tp_dict, methods) != 0)
         Py_CLEAR(made);

@@ -94,7 +94,17 @@ PyObject *python_value_view(const struct memory *memory, const void *bytes, uint
 PyObject *python_pinned_view(const struct sluice_host *host, void *pin, const void *bytes, uint64_t size,
                              bool writable);
 PyObject *python_buffer(PyObject *context, PyObject *size);
-PyObject *python_array(PyObject *context, PyObject *arguments, PyObject *names);
+
+/* --- conversions.c ------------------------------------------------------------------------------------------------ */
+
+/* The argument `at`, and a write's `event_time`, as nanoseconds; None is 0. False with an exception set. */
+bool python_read_time(PyObject *context, PyObject *given, uint64_t *out);
+bool python_write_time(PyObject *context, PyObject *given, uint64_t *out);
+/* Replaces the value by text or a buffer, and its content type (NULL: none) by the one to store. Returns a new
+ * reference that keeps both alive, or NULL with an exception set. `call` is as in _conversions.py. */
+PyObject *python_encode(PyObject *context, const char *call, PyObject **value, const char **content_type);
+/* Context._event_times(): the event's commit timestamp and event time. */
+PyObject *python_event_times(PyObject *context, PyObject *none);
 
 /* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------
  */

@@ -54,8 +54,13 @@ static PyObject *state_put(PyObject *object, PyObject *arguments, PyObject *name
     const char *name;
     PyObject *value;
     Py_buffer view;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO", keywords, &name, &value) || !python_usable(context) ||
-        !python_bytes_borrow(value, &view))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO", keywords, &name, &value) || !python_usable(context))
+        return NULL;
+    const char *content_type = NULL;
+    PyObject *encoded = python_encode((PyObject *)((struct state *)object)->context, "state", &value, &content_type);
+    const bool borrowed = encoded != NULL && python_bytes_borrow(value, &view);
+    Py_XDECREF(encoded); /* the view has its own reference */
+    if (!borrowed)
         return NULL;
     PyThreadState *thread = PyEval_SaveThread();
     int result = context->host->state_put(context->raw, name, view.buf, (uint64_t)view.len);
@@ -79,7 +84,7 @@ static PyObject *state_remove(PyObject *object, PyObject *arguments, PyObject *n
 
 static PyMethodDef state_methods[] = {
     {"get", WITH_NAMES(state_get), "get(name, default=None): the latest value, as bytes."},
-    {"put", WITH_NAMES(state_put), "put(name, value): text or bytes; committed with the run's effects."},
+    {"put", WITH_NAMES(state_put), "put(name, value): committed with the run's effects."},
     {"remove", WITH_NAMES(state_remove), "remove(name)"},
     {0},
 };

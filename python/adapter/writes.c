@@ -29,12 +29,7 @@ static int positive(PyObject *given, uint64_t *out, const char *rule)
     return number > 0;
 }
 
-/* Converters for "O&". */
-static int event_time(PyObject *given, void *out)
-{
-    return positive(given, out, "event_time must be whole nanoseconds since 1970, above 0 and below 2**63");
-}
-
+/* A converter for "O&". */
 static int version(PyObject *given, void *out)
 {
     return positive(given, out, "if_version must be a version above 0 (put has if_absent=True for a missing object)");
@@ -77,25 +72,16 @@ static PyObject *write_bytes(const struct context *self, struct sluice_lambda_wr
     Py_RETURN_NONE;
 }
 
-/* The same, or a value of a class that is a codec. */
+/* The same, or a value that must be encoded first. */
 static PyObject *write_value(PyObject *context, struct sluice_lambda_write *write, PyObject *value, const char *call)
 {
     const struct context *self = (const struct context *)context;
     if (!python_usable(self))
         return NULL;
-    if (PyUnicode_Check(value) || PyObject_CheckBuffer(value))
-        return write_bytes(self, write, value, call);
-    if (!PyObject_HasAttrString(value, "encode"))
-        return PyErr_Format(
-            PyExc_TypeError,
-            "a bytes-like object is required, not '%s'; sluice.encode(value) gives bytes and a content type",
-            Py_TYPE(value)->tp_name);
-    PyObject *kind = PyObject_GetAttrString(value, "type"), *result = NULL;
-    PyObject *bytes = kind == NULL ? NULL : PyObject_CallMethod(value, "encode", NULL);
-    if (bytes != NULL && (write->content_type != NULL || (write->content_type = PyUnicode_AsUTF8(kind)) != NULL))
-        result = write_bytes(self, write, bytes, call);
-    Py_XDECREF(bytes);
-    Py_XDECREF(kind);
+    const char *purpose = write->patch == SLUICE_LAMBDA_MERGE ? "merge" : call;
+    PyObject *encoded = python_encode(context, purpose, &value, &write->content_type);
+    PyObject *result = encoded == NULL ? NULL : write_bytes(self, write, value, call);
+    Py_XDECREF(encoded);
     return result;
 }
 
@@ -118,11 +104,11 @@ PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names)
 {
     static char *keywords[] = {"key", "value", "content_type", "event_time", "if_version", "if_absent", "labels", NULL};
     struct sluice_lambda_write write = {0};
-    PyObject *value, *labels = Py_None;
+    PyObject *value, *labels = Py_None, *time = Py_None;
     int if_absent = 0;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$O&O&pO", keywords, &write.key, &value, &write.content_type,
-                                     event_time, &write.object_time_ns, version, &write.if_version, &if_absent,
-                                     &labels))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$OO&pO", keywords, &write.key, &value, &write.content_type,
+                                     &time, version, &write.if_version, &if_absent, &labels) ||
+        !python_write_time(context, time, &write.object_time_ns))
         return NULL;
     if (if_absent && write.if_version != 0)
         return PyErr_Format(PyExc_ValueError, "put %s: if_version and if_absent exclude each other", write.key);
@@ -149,10 +135,11 @@ PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names)
                                           [SLUICE_LAMBDA_ZSTD] = "zstd",
                                           [SLUICE_LAMBDA_CUSTOM] = "custom"};
     struct sluice_lambda_write write = {.patch = SLUICE_LAMBDA_CUSTOM};
-    PyObject *value, *labels = Py_None;
+    PyObject *value, *labels = Py_None, *time = Py_None;
     const char *format;
-    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$O&O&O", keywords, &write.key, &value, &format, event_time,
-                                     &write.object_time_ns, version, &write.if_version, &labels))
+    if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$OO&O", keywords, &write.key, &value, &format, &time,
+                                     version, &write.if_version, &labels) ||
+        !python_write_time(context, time, &write.object_time_ns))
         return NULL;
     while (write.patch > 0 && strcmp(formats[write.patch], format) != 0)
         write.patch--;

@@ -10,7 +10,7 @@ from . import _query, _tensor
 from ._errors import Gone
 from ._objects import Object, with_value
 from ._source import Scan, Source, Unsuited, consecutive, time_of
-from ._time import COMMIT_MIN, Clock
+from ._time import COMMIT_MIN, Clock, to_datetime
 from ._values import ENCODING_PARAMETER
 
 
@@ -18,6 +18,10 @@ def _metadata(found: Any) -> Object:
     content_type, _, encoding = found.content_type.partition(ENCODING_PARAMETER)
     return Object(found.key, found.version, found.time_ns, found.object_time_ns, found.size, content_type, None,
                   found.deleted, found.revision, content_encoding=encoding or None, labels=getattr(found, "labels", None) or {})
+
+
+def _exact(time: int) -> Any:
+    return to_datetime(time) if 0 < time < COMMIT_MIN else time
 
 
 class ContextSource(Source):
@@ -39,6 +43,8 @@ class ContextSource(Source):
         if clock == "commit":  # the context takes earlier times for a wrong unit, and refuses later ones
             start = start and max(start, COMMIT_MIN)
             end = end and min(max(end, COMMIT_MIN), self.now(key))
+        elif hasattr(self._context, "_event_times"):  # it could take a small number for seconds
+            start, end = (each and _exact(each) for each in (start, end))
         labels = {"labels": True} if hasattr(self._context, "picture") else {}  # a node of an earlier release has neither
         found = self._context.range(key, start, end, clock=clock, descending=descending, values=False, limit=limit, **labels)
         return map(_metadata, found)
@@ -66,7 +72,7 @@ class ContextSource(Source):
 
     def listing(self, prefix: str, clock: Clock, time: int) -> Iterator[Object]:
         if clock == "event":
-            return map(_metadata, self._context.list(prefix, event_time=time))
+            return map(_metadata, self._context.list(prefix, event_time=_exact(time) if hasattr(self._context, "_event_times") else time))
         return map(_metadata, self._context.list(prefix, at=time))
 
     def load(self, versions: Sequence[Object]) -> Generator[Object, None, None]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import builtins
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeAlias, TypeVar, overload
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ class Deadline(BaseException):
 
 
 class Object(Protocol):
-    """One version of an object, or the event that starts a run. Times are nanoseconds since 1970."""
+    """One version of an object, or the event that starts a run."""
 
     key: str
     content_type: str
@@ -35,9 +35,13 @@ class Object(Protocol):
     shard: int
     deleted: bool
     time_ns: int
-    """The commit timestamp."""
+    """The commit timestamp, in nanoseconds since 1970."""
     object_time_ns: int
-    """The event time."""
+    """The event time, in nanoseconds since 1970."""
+    time: datetime
+    """The commit timestamp."""
+    event_time: datetime
+    """The time that the writer gave, or else the commit timestamp."""
     value: memoryview
     """The bytes, without a copy. It is None if the object is deleted, or was read without its value."""
     id: str
@@ -71,7 +75,9 @@ class _State(Protocol):
     def get(self, name: str) -> bytes | None: ...
     @overload
     def get(self, name: str, default: _T) -> bytes | _T: ...
-    def put(self, name: str, value: str | bytes | bytearray | memoryview) -> None: ...
+    def put(self, name: str, value: Any) -> None:
+        """Encodes the value like `Context.put`. Read it with `sluice.decode(data, kind)`."""
+
     def remove(self, name: str) -> None: ...
 
 
@@ -81,25 +87,25 @@ class Context(Protocol):
     @property
     def state(self) -> _State: ...
 
-    def get(self, key: str, *, version: int = ..., at: int = ..., event_time: int = ...) -> Object | None:
+    def get(self, key: str, *, version: int = ..., at: Time = ..., event_time: Time = ...) -> Object | None:
         """The object as of the run's cut, that version, or as of an earlier commit timestamp or an event time."""
 
-    def list(self, prefix: str, *, at: int = ..., event_time: int = ...) -> builtins.list[Object]:
+    def list(self, prefix: str, *, at: Time = ..., event_time: Time = ...) -> builtins.list[Object]:
         """The objects whose keys start with the prefix, without values."""
 
     def history(self, key: str, limit: int = 100, *, values: bool = False) -> builtins.list[Object]:
         """The key's versions, newest first, with deletions."""
 
-    def snapshot(self, keys: Iterable[str], *, at: int = ..., event_time: int = ...) -> builtins.list[Object | None]:
+    def snapshot(self, keys: Iterable[str], *, at: Time = ..., event_time: Time = ...) -> builtins.list[Object | None]:
         """An object or None for each key."""
 
     def lost_pools(self) -> builtins.list[str]:
         """The pools that this run's listings and ranges have wholly or partly left out, because their past is lost."""
 
-    def nearest(self, key: str, event_time: int, tolerance: int | timedelta) -> Object | None:
+    def nearest(self, key: str, event_time: Time, tolerance: int | timedelta) -> Object | None:
         """The version whose event time is nearest, within the tolerance in nanoseconds."""
 
-    def range(self, key: str | None = None, start: int | None = None, end: int | None = None, *, prefix: str | None = None,
+    def range(self, key: str | None = None, start: Time | None = None, end: Time | None = None, *, prefix: str | None = None,
               clock: Clock = "commit", descending: bool = False, values: bool = True, limit: int | None = None,
               labels: bool = False) -> Iterator[Object]:
         """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions."""
@@ -119,11 +125,11 @@ class Context(Protocol):
     @overload
     def query(self, prefix: str, kind: type[_T], *, at: Time | None = None, event_time: Time | None = None) -> sluice.Query[sluice.Row[_T]]: ...
 
-    def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: int | None = None,
+    def put(self, key: str, value: Any, content_type: str | None = None, *, event_time: Time | None = None,
             if_version: int | None = None, if_absent: bool = False, labels: Mapping[str, str | int] | None = None) -> None:
-        """Writes text, any buffer, or an instance of a codec. For other values, pass `*sluice.encode(value)`."""
+        """Writes a value as `sluice.Client.put` does, except that an array without a content type is stored as raw bytes."""
 
-    def patch(self, key: str, patch: Any, format: Literal["append", "merge", "zstd", "custom"], *, event_time: int | None = None,
+    def patch(self, key: str, patch: Any, format: Literal["append", "merge", "zstd", "custom"], *, event_time: Time | None = None,
               if_version: int | None = None, labels: Mapping[str, str | int] | None = None) -> None: ...
 
     def remove(self, key: str, *, if_version: int | None = None) -> None: ...
@@ -137,7 +143,7 @@ class Context(Protocol):
     def array(self, shape: int | Sequence[int], dtype: Any = None) -> NDArray[Any]:
         """An output buffer as a NumPy array, by default of uint8."""
 
-    def set_timer(self, name: str, after: _Seconds | None = None, *, at: int | None = None, key: str | None = None) -> None:
+    def set_timer(self, name: str, after: _Seconds | None = None, *, at: Time | None = None, key: str | None = None) -> None:
         """Sets or moves a timer of a key, by default the event's."""
 
     def cancel_timer(self, name: str, *, key: str | None = None) -> None: ...
@@ -155,6 +161,8 @@ class Window(Protocol):
     event: Object
     start_ns: int
     end_ns: int
+    start: datetime
+    end: datetime
 
     def versions(self, *, values: bool = True) -> Iterator[Object]:
         """The window's versions in order of event time, without deletions."""

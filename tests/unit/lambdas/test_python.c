@@ -107,7 +107,7 @@ Test(python, an_exception_is_a_failed_run_with_its_traceback)
                                  "    if event.key == 'in/late': kept[0].put('x', 'y')\n"
                                  "    if event.key == 'in/watch': on_key('x')(work)\n"
                                  "    if event.key == 'in/key': context.put('', 'y')\n"
-                                 "    if event.key == 'in/type': context.put('x', 7)\n",
+                                 "    if event.key == 'in/type': context.put('x', None)\n",
                                  "{}");
     size_t size;
     uint64_t version;
@@ -118,7 +118,7 @@ Test(python, an_exception_is_a_failed_run_with_its_traceback)
     fails(stage, "in/late", "?", "RuntimeError: the run of this context is over");
     fails(stage, "in/watch", "?", "RuntimeError: watches can be registered only while the lambda loads");
     fails(stage, "in/key", "?", "ValueError: put : a bad key");
-    fails(stage, "in/type", "?", "TypeError: a bytes-like object is required, not 'int'");
+    fails(stage, "in/type", "?", "TypeError: the value is None");
     cr_assert_null(stage_get(stage, "effect", &size, &version));
     put(stage, "in/good", "?");
     stage_close(stage);

@@ -194,13 +194,13 @@ import sluice_lambda
 @sluice_lambda.on_key("{key}")
 def run(event, context):
     try:
-        context.put("{key}/out", dict(kg=600))
+        context.put("{key}/out", object())
     except TypeError as error:
         error.add_note("at the gate")
         raise
 """)
     store.put(key, "")
-    with pytest.raises(AssertionError, match="(?s)failed: TypeError: [^\n]*sluice.encode.*at the gate"):
+    with pytest.raises(AssertionError, match="(?s)failed: TypeError: [^\n]*cannot store.*at the gate"):
         store.wait_for(f"{key}/out")
 
 

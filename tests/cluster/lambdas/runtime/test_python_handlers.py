@@ -100,7 +100,49 @@ def test_an_exception_in_a_coroutine_fails_the_run(code, call):
             context.put(OUT + "early", "x")
             {call}
         """).failure()
-    assert error.startswith("KeyError: 'no such cow'") and "in broken" in error and "_sluice" not in error
+    assert error.startswith("KeyError: 'no such cow'") and "in broken" in error and "sluice" not in error
+
+
+def test_runs_share_one_loop_and_survive_a_failed_one(cluster):
+    """In the node's process, the two runs wait for each other on different threads."""
+    code = Lambda(cluster, "inprocess").start("""
+        import asyncio
+        queues = {"a": asyncio.Queue(), "b": asyncio.Queue()}
+
+        async def exchange(context, own, other):
+            for number in range(200):
+                queues[other].put_nowait(number)
+                assert await queues[own].get() == number
+                context.count("exchanges")
+
+        @on_prefix(IN)
+        async def handle(event, context):
+            own = event.key[-1]
+            if own == "b" and event.attempt == 1:
+                asyncio.get_running_loop().call_later(0.05, lambda: 1 / 0)
+                asyncio.create_task(asyncio.sleep(3600))
+                raise KeyError
+            await asyncio.create_task(exchange(context, own, "b" if own == "a" else "a"))
+            context.put(OUT + own, event.attempt)
+        import sluice
+        """, "a", "b")
+    assert (code.result("a"), code.result("b")) == (b"1", b"2")
+
+
+def test_a_stream_stays_open_between_runs(code):
+    code.start("""
+        import asyncio, os
+        (source, sink), readers = os.pipe(), []
+
+        @on_prefix(IN)
+        async def handle(event, context):
+            if not readers:
+                readers.append(asyncio.StreamReader())
+                await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(readers[0]), open(source))
+            os.write(sink, b"%d" % event.attempt)
+            context.put(OUT + str(event.version), await readers[0].read(1))
+        """, *"aaaa")
+    assert [code.result(version) for version in "1234"] == [b"1"] * 4
 
 
 @pytest.mark.deep

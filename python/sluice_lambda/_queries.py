@@ -4,9 +4,8 @@ queries come from the package `sluice`."""
 from __future__ import annotations
 
 import operator
-import sys
 
-from _sluice_lambda import _package_source  # type: ignore[import-not-found]
+from sluice_lambda._conversions import time_ns
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
@@ -16,7 +15,6 @@ if TYPE_CHECKING:
 # As in api/sluice_lambda.h.
 AT, NEAREST, RANGE, LOST_POOLS, SERIES = 1, 2, 3, 4, 5
 EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS = 1, 2, 4, 8, 32
-WRONG_UNIT = range(10**9, 10**16)  # no commit is this early; event times can be, because sensors choose them
 
 
 def _whole(name: str, number: Any, least: int, unit: str = " of nanoseconds") -> int:
@@ -29,6 +27,10 @@ def _whole(name: str, number: Any, least: int, unit: str = " of nanoseconds") ->
     return whole
 
 
+def _event_time(context: Any, given: Any) -> int:
+    return _whole("event_time", time_ns(context, given, "event"), 1)
+
+
 def _objects(context: Any, *query: object) -> Iterator[Any]:
     position = b""
     while True:
@@ -39,8 +41,8 @@ def _objects(context: Any, *query: object) -> Iterator[Any]:
             return
 
 
-def _instant(context: Any, call: str, key: str, flags: int, event_time: int) -> Iterator[Any]:
-    return _objects(context, call, AT, EVENT_TIME | flags, key, _whole("event_time", event_time, 1), 0, 0, 0, 0)
+def _instant(context: Any, call: str, key: str, flags: int, event_time: Any) -> Iterator[Any]:
+    return _objects(context, call, AT, EVENT_TIME | flags, key, _event_time(context, event_time), 0, 0, 0, 0)
 
 
 def _alone(call: str, others: dict[str, object]) -> None:
@@ -48,32 +50,32 @@ def _alone(call: str, others: dict[str, object]) -> None:
         raise TypeError(f"{call} takes no {', '.join(others)} together with event_time")
 
 
-def get(context: Any, key: str, *, event_time: int, **others: object) -> Any:
+def get(context: Any, key: str, *, event_time: Any, **others: object) -> Any:
     _alone("get", others)
     return next(_instant(context, "get", key, VALUES, event_time), None)
 
 
-def listing(context: Any, prefix: str, *, event_time: int, **others: object) -> list[Any]:
+def listing(context: Any, prefix: str, *, event_time: Any, **others: object) -> list[Any]:
     _alone("list", others)
     return list(_instant(context, "list", prefix, PREFIX, event_time))
 
 
-def snapshot(context: Any, keys: Iterable[str], *, event_time: int, **others: object) -> list[Any]:
+def snapshot(context: Any, keys: Iterable[str], *, event_time: Any, **others: object) -> list[Any]:
     _alone("snapshot", others)
     if isinstance(keys, str):
         raise TypeError("snapshot takes a list of keys")
     return [get(context, key, event_time=event_time) for key in keys]
 
 
-def nearest(context: Any, key: str, event_time: int, tolerance: Any) -> Any:
+def nearest(context: Any, key: str, event_time: Any, tolerance: Any) -> Any:
     """The version whose event time is nearest to event_time, within tolerance (nanoseconds or a timedelta), or None."""
     if hasattr(tolerance, "total_seconds"):
         tolerance = round(tolerance.total_seconds() * 1e6) * 1000
-    time, within = _whole("event_time", event_time, 1), _whole("tolerance", tolerance, 0)
+    time, within = _event_time(context, event_time), _whole("tolerance", tolerance, 0)
     return next(_objects(context, "nearest", NEAREST, EVENT_TIME | VALUES, key, time, within, 0, 0, 0), None)
 
 
-def versions(context: Any, key: str | None = None, start: int | None = None, end: int | None = None, *, prefix: str | None = None,
+def versions(context: Any, key: str | None = None, start: Any = None, end: Any = None, *, prefix: str | None = None,
              clock: str = "commit", descending: bool = False, values: bool = True, limit: int | None = None,
              labels: bool = False) -> Iterator[Any]:
     """An iterator over the versions of a key, or of all keys below a prefix, from start to end inclusive, deletions too.
@@ -89,13 +91,10 @@ def versions(context: Any, key: str | None = None, start: int | None = None, end
     if not isinstance(labels, bool):
         raise TypeError("labels must be True or False; a range cannot filter by them")
     # To the store, 0 means that there is no bound.
-    low = 0 if start is None else _whole("start", start, 0)
-    high = 0 if end is None else _whole("end", end, 0)
+    low = 0 if start is None else _whole("start", time_ns(context, start, clock, other_bound=end), 0)
+    high = 0 if end is None else _whole("end", time_ns(context, end, clock, other_bound=start), 0)
     most = 0 if limit is None else _whole("limit", limit, 0, "")
-    if clock == "commit" and (low in WRONG_UNIT or high in WRONG_UNIT):
-        wrong = low if low in WRONG_UNIT else high
-        raise ValueError(f"commit timestamps are nanoseconds since 1970; {wrong} looks like seconds, milliseconds or microseconds")
-    if end == 0 or limit == 0:
+    if (end is not None and high == 0) or limit == 0:
         return iter(())
     flags = EVENT_TIME * (clock == "event") | PREFIX * (key is None) | DESCENDING * bool(descending) | VALUES * bool(values) | LABELS * bool(labels)
     return _objects(context, "range", RANGE, flags, prefix if key is None else key, 0, 0, low, high, most)
@@ -111,33 +110,6 @@ def series(context: Any, scan: Any) -> Iterator[bytes]:
     flags = EVENT_TIME * (scan.clock == "event") | VALUES * (not scan.times_only)
     pages = _objects(context, "tensor", SERIES, flags, scan.key, scan.cut, 0, scan.start or 0, scan.end or 0, 0, scan.step_ns, scan.origin_ns, scan.member)
     return (bytes(page.value) for page in pages)
-
-
-class _BuiltInPackage:
-    """Imports the runtime's copy of `sluice`. It is the last finder, so an installed package of that name wins."""
-
-    def find_spec(self, name: str, path: object = None, target: object = None) -> Any:
-        package, _, module = name.partition(".")
-        if package != "sluice" or (module and path != []) or self.get_source(name) is None:
-            return None
-        from importlib.machinery import ModuleSpec
-
-        return ModuleSpec(name, self, origin="built-in", is_package=self._file(name).endswith("__init__"))  # type: ignore[arg-type]
-
-    def _file(self, name: str) -> str:
-        parts = name.split(".")[1:]
-        package = "/".join([*parts, "__init__"])
-        return "/".join(parts) if _package_source(package) is None else package
-
-    def get_source(self, name: str) -> Any:
-        return _package_source(self._file(name))
-
-    def create_module(self, spec: object) -> None:
-        return None
-
-    def exec_module(self, module: Any) -> None:
-        name = module.__name__
-        exec(compile(self.get_source(name), f"sluice/{self._file(name)}.py", "exec", dont_inherit=True), module.__dict__)
 
 
 def tensor(context: Any, key: str, **options: Any) -> Any:
@@ -168,6 +140,5 @@ def clip(context: Any, key: str, start: Any = None, end: Any = None) -> bytes:
     return _lambdas.clip(context, key, start, end)
 
 
-sys.meta_path.append(_BuiltInPackage())  # type: ignore[arg-type]
 METHODS = {"tensor": tensor, "query": query, "nearest": nearest, "range": versions, "lost_pools": lost_pools,
            "picture": picture, "clip": clip, "_series": series, "_get": get, "_list": listing, "_snapshot": snapshot}

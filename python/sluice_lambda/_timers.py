@@ -1,11 +1,12 @@
-"""Timers, windows and fan-in. The prelude exports the decorators, and adds METHODS to Context."""
+"""Timers, windows and fan-in. METHODS become methods of Context."""
 
 from __future__ import annotations
 
 import operator
 
-from _sluice_lambda import _timed  # type: ignore[import-not-found]
-from sluice_lambda import _refuse_generator  # type: ignore[import-not-found]
+from sluice_lambda._conversions import time_ns, to_datetime
+from sluice_lambda._handlers import refuse_generator
+from sluice_lambda._host import _timed
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
@@ -31,17 +32,18 @@ def _nanoseconds(name: str, seconds: Any) -> int:
 
 
 def _timestamp(at: Any) -> int:
-    try:
-        time = operator.index(at)
-    except TypeError:
-        raise TypeError(f"at must be whole nanoseconds since 1970, not {at!r}") from None
+    time = operator.index(at) if hasattr(at, "__index__") else time_ns(None, at, "commit", relative=False)
     if not TIMESTAMP_MIN <= time < 2**63:
         raise ValueError(f"at must be nanoseconds since 1970, from 10**16 to 2**63 - 1, not {time}")
     return time
 
 
 def _adapted(function: Handler, first: Handler) -> Handler:
-    return lambda event, context: function(first(event, context), context)
+    def adapted(event: Any, context: Any) -> Any:
+        return function(first(event, context), context)
+
+    adapted.__name__ = getattr(function, "__name__", "")
+    return adapted
 
 
 def _decorator(what: tuple[object, ...], first: Callable[[Any, Any], Any] | None = None) -> Decorator:
@@ -49,7 +51,7 @@ def _decorator(what: tuple[object, ...], first: Callable[[Any, Any], Any] | None
     def register(function: Handler) -> Handler:
         if not callable(function):
             raise TypeError(f"a handler must be a function, not {function!r}")
-        _refuse_generator(function)
+        refuse_generator(function)
         _timed(what, function if first is None else _adapted(function, first))
         return function
     return register
@@ -73,6 +75,14 @@ class Window:
     def __init__(self, event: Any, context: Any) -> None:
         self.event, self.key, self._context = event, event.key, context
         self.start_ns, self.end_ns, _ = context._timed_details()
+
+    @property
+    def start(self) -> Any:
+        return to_datetime(self.start_ns)
+
+    @property
+    def end(self) -> Any:
+        return to_datetime(self.end_ns)
 
     def versions(self, *, values: bool = True) -> Iterator[Any]:
         """The window's versions in order of event time, without deletions and late versions."""
@@ -110,11 +120,11 @@ def on_all(prefixes: Iterable[str], *, timeout: float) -> Decorator:
     return _decorator(("fan-in", 0, "", _nanoseconds("timeout", timeout), 0, tuple(prefixes)), Inputs)
 
 
-def set_timer(context: Any, name: str, after: float | None = None, *, at: int | None = None, key: str | None = None) -> None:
+def set_timer(context: Any, name: str, after: float | None = None, *, at: Any = None, key: str | None = None) -> None:
     """Sets or moves the timer of this name and key (by default the event's): to `after` seconds after the event's
-    timestamp, or to the timestamp `at` in nanoseconds."""
+    timestamp, or to the time `at`."""
     if (after is None) == (at is None):
-        raise TypeError("set_timer takes either after (seconds) or at (nanoseconds since 1970)")
+        raise TypeError("set_timer takes either after (seconds) or at (a time)")
     time = _nanoseconds("after", after) if at is None else _timestamp(at)
     context._timer_change(False, name, key, time, at is None)
 

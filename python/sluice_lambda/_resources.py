@@ -1,11 +1,11 @@
-"""Resources: models and other objects that are loaded once and used by many runs. The prelude exports them."""
+"""Resources: models and other objects that are loaded once and used by many runs."""
 
 from __future__ import annotations
 
 import operator
 import os
 
-from _sluice_lambda import Resource  # type: ignore[import-not-found]
+from sluice_lambda._host import Resource
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:

@@ -1,0 +1,158 @@
+"""Gives a context the client's conventions for values and times.
+
+The package `sluice` is slow to import, so bytes, text, codecs and whole nanoseconds do without it."""
+
+from __future__ import annotations
+
+import operator
+import sys
+
+TYPE_CHECKING = False  # the typing module is slow to import
+if TYPE_CHECKING:
+    from typing import Any
+
+SECOND = 10**9
+DAY_SECONDS = 86_400
+WRONG_UNIT = range(10**9, 10**16)  # today in seconds, milliseconds or microseconds; as nanoseconds, early 1970
+FILE_TYPES = {"application/json", "application/x-npy", *(f"image/{name}" for name in ("avif", "bmp", "gif", "jpeg", "jpg", "png", "tiff", "webp"))}
+
+
+def _media_type(text: str) -> str:
+    return text.partition(";")[0].strip().lower()
+
+
+def holds(found: Any, kind: Any) -> bool:
+    return not found.deleted and _media_type(found.content_type) == _media_type(kind.type)
+
+
+def decode(found: Any, kind: Any = None) -> Any:
+    if not (hasattr(kind, "type") and hasattr(kind, "decode")):
+        import sluice
+
+        return sluice.decode(found, kind)
+    if found.deleted:
+        raise LookupError(f"{found.key} is deleted")
+    if not holds(found, kind):
+        raise ValueError(f"{found.key} is {found.content_type}, not {kind.type}")
+    try:
+        return kind.decode(found.value)
+    except ValueError as error:
+        raise ValueError(f"{found.key} version {found.version}: {error}") from error
+
+
+def array(context: Any, shape: Any, dtype: Any = None) -> Any:
+    """An output buffer as a NumPy array, by default of uint8."""
+    import numpy
+
+    # A view of one element has the shape and size of the array, and validates both.
+    like = numpy.broadcast_to(numpy.empty((), numpy.uint8 if dtype is None else dtype), shape)
+    if like.dtype.hasobject:
+        raise TypeError("array: Python objects cannot be stored; use a numeric dtype")
+    return numpy.ndarray(like.shape, like.dtype, context.buffer(like.nbytes))
+
+
+def _has_buffer(value: Any) -> bool:
+    try:
+        memoryview(value).release()
+    except TypeError:
+        return False
+    return True
+
+
+def _is_raw(value: Any, content_type: str | None, call: str) -> bool:
+    """Whether the value's own memory is stored. Patches and state have no content type that could tell a reader otherwise."""
+    numpy = sys.modules.get("numpy")
+    if numpy is None or not isinstance(value, (numpy.ndarray, numpy.number, numpy.bool_)):
+        return isinstance(value, str) or _has_buffer(value)
+    if call not in ("put", "trigger"):
+        return True
+    media = _media_type(content_type or "")
+    if not isinstance(value, numpy.ndarray):
+        return media != "" and not media.startswith("text/") and not media.endswith("json")
+    is_file = value.dtype.itemsize == 1 and value.ndim > 0 and value.shape[1:] in ((), (1,))  # as from cv2.imencode
+    return is_file or not (media in FILE_TYPES or media.endswith("+json"))
+
+
+def encode(context: Any, value: Any, content_type: str | None, call: str) -> tuple[Any, str | None]:
+    """Text or a buffer, and its content type if it has one. `call` is put, trigger, state, merge or patch."""
+    if _is_raw(value, content_type, call):
+        return value, content_type
+    if hasattr(value, "encode") and hasattr(value, "type"):
+        return value.encode(), value.type if content_type is None else content_type
+    if value is None:  # usually the value of a deleted object
+        raise TypeError('the value is None; check event.deleted, or store the text "null"')
+    if call == "merge" and isinstance(value, (list, tuple)):
+        raise TypeError("a merge patch is a dict; a list, such as a JSON Patch, would replace the whole value")
+    import sluice
+
+    return sluice.encode(value, content_type)
+
+
+def to_datetime(nanoseconds: int) -> Any:
+    from sluice import _time
+
+    return _time.to_datetime(nanoseconds)
+
+
+def _warn(message: str) -> None:
+    """Attributes the warning to the handler, so that the log has it once for each line."""
+    import warnings
+
+    frame, level = sys._getframe(), 1
+    while frame.f_back is not None and frame.f_globals.get("__name__", "").startswith("sluice_lambda"):
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, stacklevel=level)
+
+
+def _whole(given: Any) -> int | None:
+    try:
+        return operator.index(given)
+    except TypeError:
+        return None
+
+
+def _is_seconds(context: Any, number: int | None) -> bool:
+    """A relative clock gives such numbers as nanoseconds too, so only those within a day of the event count as seconds."""
+    if number is None or number not in WRONG_UNIT:
+        return False
+    times = context._event_times()
+    return min(times) >= WRONG_UNIT.stop and any(abs(number - time // SECOND) <= DAY_SECONDS for time in times)
+
+
+def time_ns(context: Any, given: Any, clock: Any, *, relative: bool = True, other_bound: Any = None) -> int:
+    """Any time that the client takes, as nanoseconds. If `relative`, a timedelta counts back from the run's cut."""
+    number = _whole(given)
+    if number is None:
+        from sluice import _time
+
+        return _time.time_ns(given, clock, context._cut_ns if relative else None)
+    if number not in WRONG_UNIT:
+        return number
+    if clock == "commit":
+        raise ValueError(f"commit timestamps are nanoseconds since 1970; {number} looks like seconds, milliseconds or microseconds")
+    if _is_seconds(context, number) or (number < 2**32 and _is_seconds(context, _whole(other_bound))):
+        _warn("this whole number counts as seconds only while it is within a day of the event; give a datetime or a float")
+        return number * SECOND
+    if min(context._event_times()) >= WRONG_UNIT.stop:
+        _warn('this whole number counts as nanoseconds, so the event time is in 1970; give a datetime, or a unit as in f"{time}ms"')
+    return number
+
+
+def write_time(context: Any, given: Any) -> int:
+    time = time_ns(context, given, "event", relative=False)
+    if not 0 < time < 2**63:
+        raise ValueError(f"event_time must be above 0 and below 2**63 nanoseconds since 1970, not {given!r}")
+    return time
+
+
+def read_time(context: Any, given: Any) -> int:
+    """The argument `at`. 0 stands for the run's cut."""
+    if given is None or _whole(given) == 0:
+        return 0
+    time = time_ns(context, given, "commit")
+    if not 0 <= time < 2**64:
+        raise ValueError(f"at must be a time between 1970 and the run's cut, not {given!r}")
+    return max(time, 1)
+
+
+METHODS = {"array": array, "_encode": encode, "_write_time": write_time, "_read_time": read_time}
