@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/base/text.h"
-#include "protocol/map/map.h"
+#include "protocol/map/map__.h"
+#include "protocol/wire.h"
 
 static size_t first_size(const char *prefixes)
 {
@@ -33,9 +33,11 @@ static const char *append(char prefixes[WAIT_FOR_BYTES], const json_t *item)
         size--;
     }
     const size_t used = strlen(prefixes);
-    if (used + size + 1 > KEY_BYTES_MAX)
+    if (used + size + 1 > WIRE_KEY_BYTES_MAX)
         return "the limit is 1,024 bytes for all prefixes, counting one more for each";
-    if (!all && (text[0] == '/' || text_key_error(text, size - (text[size - 1] == '/')) != NULL))
+    char bare[WAIT_FOR_BYTES] = "";
+    memcpy(bare, text, size - (text[size - 1] == '/'));
+    if (!all && (text[0] == '/' || strlen(text) != size || !map__prefix_good(bare)))
         return "a prefix is written like a key: no control characters, and no segment that is empty, . or ..";
     if (memmem(text, size, "/,", 2) != NULL || memmem(text, size, "/ ", 2) != NULL)
         return "give each prefix separately";
@@ -92,7 +94,7 @@ bool wait_for_check(const char *prefixes, const struct map *map, char *error, si
     if (*prefixes == '\0')
         return true;
     size_t shown = MIN(first_size(prefixes), 80);
-    while (!text_utf8_valid(prefixes, shown))
+    while (((unsigned char)prefixes[shown] & 0xc0U) == 0x80U) /* within a character */
         shown--;
     (void)snprintf(error, size,
                    "wait_for: the pool of %.*s has no lateness, so no event time is ever final there; set one with "
