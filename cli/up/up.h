@@ -27,7 +27,8 @@ struct up {
     const char *http, *grpc;  /* ADDR:PORT */
     const char *program;      /* as this program was called, for examples */
     bool verbose, check_only, syntax_only;
-    uint32_t nodes; /* 0: as the directory says */
+    uint32_t nodes;   /* 0: as the directory says */
+    uint32_t members; /* of those, how many belonged to the cluster before this start */
     bool tcp, fabric_set;
     uint32_t restart_after_s;
     struct node_settings node; /* for a node and a gateway in this process */
@@ -51,8 +52,12 @@ bool up_is_given(const struct up_given *given, const char *name);
 /* --- up_layout.c: DATA/up.ini says what was made there; node N lives in DATA/nodeN ---------------------------------
  */
 
-/* Makes the directory, locks it, reads or writes its up.ini, picks ports. Complains and returns an exit code. */
+/* Makes the directory, locks it, reads or creates its up.ini, picks ports. Complains and returns an exit code. */
 int up_layout_open(struct up *self);
+/* Records the nodes and the fabric once they have started, so that a failed start asks nothing of the next one. */
+void up_layout_commit(const struct up *self);
+/* Has this node become a member of the cluster? */
+bool up_has_joined(const struct up *self, unsigned node);
 /* These two change no file, and complain if the start would fail: the first reads up.ini, the second checks all. */
 bool up_layout_check(struct up *self);
 bool up_check(struct up *self);

@@ -21,6 +21,7 @@
 #define TAIL_POLL_NS   (250 * NS_PER_MS)
 #define STOP_WAIT_NS   (30 * NS_PER_S) /* beyond the drain timeout */
 #define LOG_BYTES_MAX  (16 << 20)      /* a longer log is put aside at the next start */
+#define INITIAL_MAX    7u              /* initial members; further nodes join them */
 #define LAST_WORDS     2000
 #define EXIT_NOT_FOUND 127 /* the program could not be executed */
 
@@ -38,6 +39,7 @@ struct cluster {
     struct up *up;
     struct process processes[UP_NODES_MAX + 1]; /* the nodes, then the gateway */
     size_t count;
+    size_t started; /* of the nodes */
     int signal_fd;
     bool greeted, stopping;
     int code;
@@ -224,11 +226,8 @@ static void put_log_aside(const char *path)
 static bool founded(const struct up *up)
 {
     bool found = false;
-    for (unsigned id = 1; id <= up->nodes && !found; id++) {
-        char *path = up_path(up, "node%u/node.json", id);
-        found = access(path, F_OK) == 0;
-        free(path);
-    }
+    for (unsigned id = 1; id <= up->nodes && !found; id++)
+        found = up_has_joined(up, id);
     return found;
 }
 
@@ -245,7 +244,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
     add_option(process, "--cluster-name", up->cluster);
     add_option(process, "--listen", address);
     add_option(process, "--bootstrap", founded(up) ? "never" : "auto");
-    for (unsigned other = 1; other <= up->nodes; other++) {
+    for (unsigned other = 1; other <= up->nodes && other <= INITIAL_MAX; other++) {
         up_address(up, other, address);
         snprintf(peer, sizeof(peer), "%u=%s", other, address);
         add_option(process, "--peer", peer);
@@ -347,6 +346,26 @@ static void restart_due(struct cluster *self, uint64_t now)
     }
 }
 
+static void start_all(struct cluster *self, size_t from, size_t to)
+{
+    for (size_t i = from; i < to && !self->stopping; i++)
+        if (!start(self, &self->processes[i])) {
+            self->stopping = true;
+            self->code = CLI_ERROR;
+        }
+}
+
+/* New nodes start once the others serve, so a mistake in an option adds no member. True: all have joined. */
+static bool grow(struct cluster *self)
+{
+    start_all(self, self->started, self->up->nodes);
+    self->started = self->up->nodes;
+    for (unsigned id = self->up->members + 1; self->up->members > 0 && id <= self->up->nodes; id++)
+        if (!up_has_joined(self->up, id))
+            return false;
+    return !self->stopping;
+}
+
 static void greet(struct cluster *self)
 {
     unsigned victim = self->up->nodes > 2 ? 1 : 0;
@@ -411,7 +430,8 @@ static void serve(struct cluster *self)
         wait_for_signal(self, sleep_ms(self, now));
         if (take_signals(self) || up_hangup_is_final()) {
             self->stopping = true;
-        } else if (!self->greeted && !self->stopping && up_ready(self->up)) {
+        } else if (!self->greeted && !self->stopping && up_ready(self->up) && grow(self)) {
+            up_layout_commit(self->up);
             greet(self);
         } else if (!self->greeted && !self->stopping && now - started > READY_WAIT_NS) {
             cli_complain(&self->up->common, "the cluster is not ready after 5 minutes; the logs are in %s",
@@ -460,11 +480,9 @@ int up_cluster(struct up *up)
     }
     forget_environment(up);
     prepare(&self);
-    for (size_t i = 0; i < self.count && !self.stopping; i++)
-        if (!start(&self, &self.processes[i])) {
-            self.stopping = true;
-            self.code = CLI_ERROR;
-        }
+    self.started = founded(up) ? up->members : up->nodes;
+    start_all(&self, 0, self.started);
+    start_all(&self, up->nodes, self.count);
     serve(&self);
     if (self.greeted && self.code == CLI_OK) {
         puts("stopping");

@@ -187,6 +187,39 @@ static bool write_file(const struct up *self, const char *path)
     return good;
 }
 
+bool up_has_joined(const struct up *self, unsigned node)
+{
+    char *path = up_path(self, "node%u/node.json", node);
+    const bool found = access(path, F_OK) == 0;
+    free(path);
+    return found;
+}
+
+/* The highest ID among a node and the initial members that it waits for; 0 if it has not joined. */
+static unsigned last_member(const struct up *self, unsigned node)
+{
+    struct bytes path = {0};
+    cli_must_status(bytes_printf(&path, "%s/node%u/node.json", self->data, node));
+    json_auto_t *identity = json_load_file(cli_text(&path), 0, NULL);
+    bytes_free(&path);
+    const json_t *initial = json_object_get(identity, "members");
+    const json_int_t last = json_integer_value(json_array_get(initial, json_array_size(initial) - 1));
+    return identity == NULL ? 0 : last > node && last <= UP_NODES_MAX ? (unsigned)last : node;
+}
+
+/* A node that joined during an interrupted start may hold replicas, so it runs from then on. */
+static void count_members(struct up *self, unsigned recorded)
+{
+    self->members = recorded;
+    for (unsigned node = 1; node <= UP_NODES_MAX; node++) {
+        const unsigned last = last_member(self, node);
+        self->members = last > self->members ? last : self->members;
+    }
+    if (self->nodes != 0 && self->nodes < self->members)
+        cli_complain(&self->common, "starting %u nodes, because they joined during an earlier start", self->members);
+    self->nodes = self->nodes > self->members ? self->nodes : self->members;
+}
+
 static bool settle(struct up *self, const struct layout *layout)
 {
     uint8_t random[8];
@@ -204,7 +237,7 @@ static bool settle(struct up *self, const struct layout *layout)
     }
     memcpy(self->ports, layout->ports, sizeof(self->ports));
     if (layout->seen) {
-        self->nodes = self->nodes > layout->nodes ? self->nodes : layout->nodes;
+        count_members(self, layout->nodes);
         memcpy(self->cluster, layout->cluster, sizeof(self->cluster));
         if (!self->fabric_set)
             self->tcp = layout->tcp;
@@ -284,9 +317,22 @@ int up_layout_open(struct up *self)
     if (!lock(self))
         return CLI_ERROR;
     char *path = up_path(self, "up.ini");
-    bool good = read_layout(self, path) && (!self->tcp || pick_ports(self)) && write_file(self, path);
+    bool good = read_layout(self, path) && (!self->tcp || pick_ports(self));
+    if (good && self->members == 0) { /* the nodes store the cluster's name, so it cannot wait */
+        struct up smallest = *self;
+        smallest.nodes = 1;
+        smallest.tcp = false;
+        good = write_file(&smallest, path);
+    }
     free(path);
     return good ? CLI_OK : CLI_ERROR;
+}
+
+void up_layout_commit(const struct up *self)
+{
+    char *path = up_path(self, "up.ini");
+    (void)write_file(self, path); /* it complains, and the next start still finds the members */
+    free(path);
 }
 
 void up_layout_close(struct up *self)

@@ -81,6 +81,7 @@ static int serve(const struct up *self, const struct node *node)
         if (greeted)
             continue;
         if (node_ready(node) && up_ready(self)) {
+            up_layout_commit(self);
             printf("Sluice is running: one node and the gateway in this process (pid %ld).\n\n", (long)getpid());
             up_greet(self);
             greeted = true;
