@@ -38,9 +38,9 @@ static bool admits(struct edit *edit, const struct map_mirror *wanted)
                        (int)strcspn(writer->name, "@"), writer->name);
     else if (json_object_get(wanted->document, "subject") == NULL && of_subject >= MIRROR_OWN_MAX)
         change__refuse(edit, SLUICE_CONFLICT, "a cluster runs at most %u mirrors; remove one", MIRROR_OWN_MAX);
-    else if (of_subject >= MIRROR_SUBJECT_ENDS_MAX || map->mirror_count >= MIRROR_ENDS_MAX)
+    else if (of_subject >= MIRROR_SUBJECT_ENDS_MAX(map->level) || map->mirror_count >= MIRROR_ENDS_MAX)
         change__refuse(edit, SLUICE_CONFLICT, "a cluster has at most %u ends of mirrors, and %u for one token subject",
-                       MIRROR_ENDS_MAX, MIRROR_SUBJECT_ENDS_MAX);
+                       MIRROR_ENDS_MAX, MIRROR_SUBJECT_ENDS_MAX(map->level));
     else
         return true;
     return false;

@@ -39,6 +39,11 @@ bool settings__prefix(struct local_store *store, const json_t *object, const cha
 /* Reads up to about `budget` bytes from page->to on, and advances that. The records go to `records`, which is empty. */
 bool source__read(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
                   size_t budget, struct page *page, struct emit *records);
+
+/* --- acknowledge.c --- */
+
+/* By how much the recorded position of an idle mirror may trail the target's. */
+uint64_t source__idle_ns(const struct map *map, const struct map_mirror *end);
 /* Records the target's state, and lets retention remove what has arrived. */
 bool source__acknowledge(struct local_store *store, const struct map_mirror *end, const json_t *state);
 

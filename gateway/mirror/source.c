@@ -485,33 +485,3 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
         return local__fail(store, SLUICE_INTERNAL, "the source cannot read past its position in the history");
     return !records->failed || local__no_memory(store);
 }
-
-/* The state comes from another cluster, so only its known members are kept. */
-static json_t *summary(const json_t *state, const struct position *position)
-{
-    const json_t *given = json_object_get(state, "gaps");
-    json_t *gaps = json_array();
-    for (size_t i = 0; i < MIN(json_array_size(given), GAPS_MAX); i++)
-        json_array_append_new(gaps, gaps__checked_copy(json_array_get(given, i)));
-    return json_pack("{s:o, s:o, s:I, s:I, s:I}", "position", position_json(position), "gaps", gaps, "gap_count",
-                     (json_int_t)member_number(state, "gap_count"), "versions",
-                     (json_int_t)member_number(state, "versions"), "bytes", (json_int_t)member_number(state, "bytes"));
-}
-
-bool source__acknowledge(struct local_store *store, const struct map_mirror *end, const json_t *state)
-{
-    struct position position;
-    if (!position_read(json_object_get(state, "position"), &position))
-        return local__fail(store, SLUICE_INVALID, "the target's position is malformed");
-    const struct sluice_call call = local__call(store);
-    struct sluice_answer *answer = NULL;
-    uint64_t sent = MIN(MAX(position.cut, position_closed(&position)), sluice_now_ns(store->client));
-    sluice__mirror_release(store->client, &call, end, sent, LOCAL_KEEP(answer));
-    json_auto_t *record = summary(state, &position), *start = gaps__start(state);
-    /* It only informs. A source whose disk is full must go on sending. Its time is that of the last progress. */
-    uint64_t version = 0;
-    json_auto_t *stored = local__load(store, end->id, "state", &version);
-    if (record != NULL && gaps__set_start(record, start) && !json_equal(record, stored))
-        (void)local__save(store, end->id, "state", record, RECORD_ANY_VERSION);
-    return local__finish(store, &answer);
-}

@@ -71,7 +71,8 @@ static struct view view_of(const struct local_store *store, const struct sluice_
     uint64_t lag_ns = now - MIN(now, since);
     self.no_progress_ns = now - MIN(now, state != NULL ? state->time_ns : since);
     self.figures[LAG_MS] = lag_ns / NS_PER_MS;
-    self.figures[BEHIND] = lag_ns > member_number(end->document, "usual_lag_ns") + BEHIND_NS;
+    self.figures[BEHIND] = lag_ns > member_number(end->document, "usual_lag_ns") +
+                                        source__idle_ns(sluice__map(store->client), end) + BEHIND_NS;
     self.figures[FAILING] = self.error[0] != '\0';
     self.figures[VERSIONS] = member_number(self.state, "versions");
     self.figures[BYTES] = member_number(self.state, "bytes");

@@ -5,14 +5,16 @@
 
 #include "protocol/map/map.h"
 
-#define MIRROR_LEVEL            MAP_LEVEL_IDENTITY
-#define MIRROR_POOL             "_sluice/mirrors"
-#define MIRROR_ENDS_MAX         256u
-#define MIRROR_OWN_MAX          16u /* mirrors that this cluster runs */
-#define MIRROR_SUBJECT_ENDS_MAX 64u
-#define MIRROR_NAME_BYTES_MAX   64u /* with @ID */
-#define MIRROR_PREFIX_BYTES_MAX 256u
-#define MIRROR_CURSOR_BYTES     32u
+#define MIRROR_LEVEL     MAP_LEVEL_IDENTITY
+#define MIRROR_POOL      "_sluice/mirrors"
+#define MIRROR_ENDS_MAX  256u
+#define MIRROR_OWN_MAX   16u /* mirrors that this cluster runs */
+#define MIRROR_HUB_LEVEL 6u
+/* One token subject leaves room for the cluster's own mirrors. */
+#define MIRROR_SUBJECT_ENDS_MAX(level) ((level) >= MIRROR_HUB_LEVEL ? MIRROR_ENDS_MAX - MIRROR_OWN_MAX : 64u)
+#define MIRROR_NAME_BYTES_MAX          64u /* with @ID */
+#define MIRROR_PREFIX_BYTES_MAX        256u
+#define MIRROR_CURSOR_BYTES            32u
 
 struct map_mirror {
     char name[MIRROR_NAME_BYTES_MAX + 1];
