@@ -190,6 +190,14 @@ $(unit_programs) $(forking_programs): LDLIBS += -lcriterion
 # Optimizing the tests themselves would take a third of the build's time.
 unit_flags := $(if $(filter release asan tsan,$(MODE)),-O0)
 $(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
+# CI needs no debugger, and locating optimized variables for one takes a third of the build's time.
+ifeq ($(CI)$(findstring clang,$(shell $(CC) --version))$(MODE),truerelease)
+$(out)/%.c.o: CFLAGS += -fno-var-tracking
+endif
+# With a sanitizer, optimizing doubles the time to compile. That pays only for the code in which the tests spend theirs.
+ifneq ($(filter asan tsan,$(MODE)),)
+$(patsubst %,$(out)/%/%.c.o,cli client core/cluster core/lambda gateway node python tests/sim video): CFLAGS += -O0
+endif
 # Tracking Criterion's macros takes another fifth. Without it they cause warnings, which are left to the sanitizer builds.
 ifeq ($(MODE),release)
 $(out)/tests/unit/%.c.o: CFLAGS += -g1 $(if $(findstring clang,$(shell $(CC) --version)),,-ftrack-macro-expansion=0 -w)
