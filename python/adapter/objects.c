@@ -60,6 +60,7 @@ struct object {
     uint32_t attempt;
     unsigned long long origin_time_ns, origin_object_time_ns, hops;
     PyObject *traceparent, *run_traceparent; /* NULL: none */
+    PyObject *final;                         /* NULL unless it was read by event time */
     bool is_event;
     char id[SLUICE_EVENT_ID_BYTES]; /* of an event */
     PyObject *labels;               /* NULL: an event without labels, or a read that did not ask for them */
@@ -76,7 +77,7 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     self->block = NULL;
     self->attempt = attempt;
     self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
-    self->traceparent = self->run_traceparent = self->labels = NULL;
+    self->traceparent = self->run_traceparent = self->labels = self->final = NULL;
     self->is_event = false;
     self->key = PyUnicode_FromString(object->key);
     self->content_type =
@@ -87,14 +88,16 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     return NULL;
 }
 
-PyObject *python_object_own(const struct sluice_lambda_object *object, const char *labels, void *block,
+PyObject *python_object_own(const struct sluice_lambda_object *object, const char *labels, PyObject *final, void *block,
                             struct memory *memory)
 {
     PyObject *self = python_object_create(object, 0, memory);
     if (self != NULL && labels != NULL && (((struct object *)self)->labels = python_labels_create(labels)) == NULL)
         Py_CLEAR(self);
-    if (self != NULL)
+    if (self != NULL) {
         ((struct object *)self)->block = block;
+        ((struct object *)self)->final = Py_XNewRef(final);
+    }
     return self;
 }
 
@@ -132,6 +135,7 @@ static void object_free(PyObject *object)
     Py_XDECREF(self->traceparent);
     Py_XDECREF(self->run_traceparent);
     Py_XDECREF(self->labels);
+    Py_XDECREF(self->final);
     free(self->block);
     memory_unref(self->memory);
     PyObject_Free(self);
@@ -272,6 +276,8 @@ static PyMemberDef object_members[] = {
     {"origin_object_time_ns", T_ULONGLONG, offsetof(struct object, origin_object_time_ns), READONLY,
      "of an event: the event time of that write"},
     {"hops", T_ULONGLONG, offsetof(struct object, hops), READONLY, "of an event: lambda runs since that write"},
+    {"final", T_OBJECT, offsetof(struct object, final), READONLY,
+     "of a read by event time: whether no later write can change its result; otherwise None"},
     {"traceparent", T_OBJECT, offsetof(struct object, traceparent), READONLY,
      "of an event: its trace context, or None"},
     {"run_traceparent", T_OBJECT, offsetof(struct object, run_traceparent), READONLY,
@@ -586,6 +592,8 @@ static PyMethodDef context_methods[] = {
     {"remove", WITH_NAMES(python_remove), "remove(key, *, if_version=None)"},
     {"trigger", WITH_NAMES(python_trigger),
      "trigger(key, value, content_type=None, *, labels=None): like put, for a trigger pool."},
+    {"last_read_final", python_last_read_final, METH_NOARGS,
+     "last_read_final(): whether the last read by event time was final, even if it found nothing."},
     {"_page", python_query_page, METH_VARARGS, NULL},
     {"_sandboxed", context_sandboxed, METH_NOARGS, NULL},
     {"_extend_deadline", context_extend_deadline, METH_O, NULL},

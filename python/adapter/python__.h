@@ -76,7 +76,7 @@ bool python_types_ready(void);
 /* NULL with an exception set. */
 PyObject *python_object_create(const struct sluice_lambda_object *object, uint32_t attempt, struct memory *memory);
 /* An object that frees `block`, which holds its value, when it is freed. On failure the block stays the caller's. */
-PyObject *python_object_own(const struct sluice_lambda_object *object, const char *labels, void *block,
+PyObject *python_object_own(const struct sluice_lambda_object *object, const char *labels, PyObject *final, void *block,
                             struct memory *memory);
 PyObject *python_event_create(const struct sluice_event *event, struct memory *memory);
 PyObject *python_context_create(const struct sluice_host *host, struct sluice_context *context, struct memory *memory);
@@ -126,6 +126,7 @@ bool python_bytes_borrow(PyObject *value, Py_buffer *view);
 
 /* Context._page(position, call, kind, flags, key, time, tolerance, from, to, limit[, step, origin, member]): the
  * objects, and the next position. An empty position is the beginning and the end. */
+PyObject *python_last_read_final(PyObject *context, PyObject *unused);
 PyObject *python_query_page(PyObject *context, PyObject *arguments);
 
 /* --- timers.c -------------------------------------------------------------------------------------------------------

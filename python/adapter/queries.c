@@ -10,6 +10,7 @@ struct copies {
     struct sluice_lambda_object *objects;
     size_t count, room;
     bool labeled, failed;
+    PyObject *final; /* borrowed; NULL unless the query is by event time */
 };
 
 static int copy(void *arg, const struct sluice_lambda_object *object)
@@ -47,7 +48,8 @@ static PyObject *to_objects(struct copies *copies, PyObject *list, struct memory
         char *labels = copies->labeled ? strchr((char *)(uintptr_t)copies->objects[i].content_type, '\n') : NULL;
         if (labels != NULL)
             *labels++ = '\0';
-        PyObject *item = list == NULL ? NULL : python_object_own(&copies->objects[i], labels, block, memory);
+        PyObject *item =
+            list == NULL ? NULL : python_object_own(&copies->objects[i], labels, copies->final, block, memory);
         if (item == NULL) {
             free(block);
             Py_CLEAR(list);
@@ -57,6 +59,19 @@ static PyObject *to_objects(struct copies *copies, PyObject *list, struct memory
     }
     free(copies->objects);
     return list;
+}
+
+static bool last_read_final(const struct context *self)
+{
+    return self->host->size > offsetof(struct sluice_host, last_read_final) && self->host->last_read_final != NULL &&
+           self->host->last_read_final(self->raw) != 0;
+}
+
+PyObject *python_last_read_final(PyObject *context, PyObject *unused)
+{
+    const struct context *self = (const struct context *)context;
+    (void)unused;
+    return python_usable(self) ? PyBool_FromLong(last_read_final(self)) : NULL;
 }
 
 PyObject *python_query_page(PyObject *context, PyObject *arguments)
@@ -89,6 +104,8 @@ PyObject *python_query_page(PyObject *context, PyObject *arguments)
     PyThreadState *thread = PyEval_SaveThread();
     int result = self->host->query(self->raw, &whole.query, copy, &copies);
     PyEval_RestoreThread(thread);
+    if ((query.flags & SLUICE_QUERY_EVENT_TIME) != 0)
+        copies.final = last_read_final(self) ? Py_True : Py_False;
     if (copies.failed)
         result = SLUICE_LAMBDA_MEMORY;
     PyObject *list = result >= 0 || result == SLUICE_LAMBDA_NOT_FOUND ? PyList_New((Py_ssize_t)copies.count)

@@ -10,7 +10,7 @@ from . import _query, _tensor
 from ._errors import Gone
 from ._objects import Object, with_value
 from ._source import Scan, Source, Unsuited, consecutive, time_of
-from ._time import COMMIT_MIN, Clock, to_datetime
+from ._time import COMMIT_MIN, LATEST, Clock, to_datetime
 from ._values import ENCODING_PARAMETER
 
 
@@ -38,11 +38,15 @@ class ContextSource(Source):
     def now(self, prefix: str) -> int:
         return int(self._context._cut_ns())
 
+    def horizon(self, clock: Clock, cut: int) -> int:
+        """With wait_for, the node shows reads by event time some versions that came after the event."""
+        return LATEST if clock == "event" and cut == self.now("") else cut
+
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None) -> Iterator[Object]:
-        if clock == "commit":  # the context takes earlier times for a wrong unit, and refuses later ones
+        if clock == "commit":  # the context takes earlier times for a wrong unit
             start = start and max(start, COMMIT_MIN)
-            end = end and min(max(end, COMMIT_MIN), self.now(key))
+            end = None if end == LATEST else end and max(end, COMMIT_MIN)
         elif hasattr(self._context, "_event_times"):  # it could take a small number for seconds
             start, end = (each and _exact(each) for each in (start, end))
         labels = {"labels": True} if hasattr(self._context, "picture") else {}  # a node of an earlier release has neither
@@ -62,7 +66,7 @@ class ContextSource(Source):
 
     def scan(self, scan: Scan) -> Iterator[bytes]:
         try:
-            yield from self._context._series(scan)
+            yield from self._context._series(scan._replace(cut=self.horizon(scan.clock, scan.cut)))
         except (ValueError, AttributeError):  # the second in the runtime of an earlier release
             raise Unsuited from None
 

@@ -79,7 +79,8 @@ class History:
 
     def versions(self, low: int, high: int) -> list[Object]:
         found = self._from(low, lambda start: list(self.source.history(self.scan.key, self.scan.clock, start, high)))
-        return [each for each in found if each.time_ns <= self.scan.cut and not each.deleted]
+        horizon = self.source.horizon(self.scan.clock, self.scan.cut)
+        return [each for each in found if each.time_ns <= horizon and not each.deleted]
 
 
 class Versions(Sequence[Object | None]):

@@ -46,6 +46,10 @@ class Source(abc.ABC):
     def now(self, prefix: str) -> int:
         """A commit timestamp that covers every write that the caller can know of."""
 
+    def horizon(self, clock: Clock, cut: int) -> int:
+        """The last commit timestamp that a read at this cut shows."""
+        return cut
+
     @abc.abstractmethod
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None) -> Iterator[Object]:

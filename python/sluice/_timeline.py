@@ -79,6 +79,7 @@ class Timeline:
         return Rows([time_of(each, self.clock) for each in versions], [None if each.deleted else each for each in versions])
 
     def _changes(self, start: int | None, end: int | None, cut: int) -> Iterator[Object]:
+        cut = self.source.horizon(self.clock, cut)
         if self.clock == "commit":
             end = cut if end is None else min(end, cut)
         if end is None or end >= (start or 1):
@@ -90,6 +91,7 @@ class Timeline:
             end = cut if end is None else min(end, cut)
         if end is not None and end < 1:
             return None
+        cut = self.source.horizon(self.clock, cut)
         found = next(self.source.history(self.key, self.clock, None, end, descending=last, limit=1), None)
         if found is None or found.time_ns <= cut:
             return found

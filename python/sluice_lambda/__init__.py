@@ -44,6 +44,8 @@ class Object(Protocol):
     """The time that the writer gave, or else the commit timestamp."""
     value: memoryview
     """The bytes, without a copy. It is None if the object is deleted, or was read without its value."""
+    final: bool | None
+    """Of a read by event time: whether no later write can change its result. Otherwise None."""
     id: str
     """Of an event: the same in every retry and replay, for a receiver's deduplication. None for an object that was read."""
     attempt: int
@@ -68,6 +70,11 @@ class Object(Protocol):
         """The value as its content type suggests, or as `kind`: a codec, a dataclass, numpy.ndarray, float and so on."""
 
 
+class _Objects(list[_T]):
+    final: bool
+    """Whether no later write can change this result."""
+
+
 class _State(Protocol):
     """Durable values that all runs of the lambda share."""
 
@@ -90,14 +97,23 @@ class Context(Protocol):
     def get(self, key: str, *, version: int = ..., at: Time = ..., event_time: Time = ...) -> Object | None:
         """The object as of the run's cut, that version, or as of an earlier commit timestamp or an event time."""
 
-    def list(self, prefix: str, *, at: Time = ..., event_time: Time = ...) -> builtins.list[Object]:
+    @overload
+    def list(self, prefix: str, *, event_time: Time) -> _Objects[Object]: ...
+    @overload
+    def list(self, prefix: str, *, at: Time = ...) -> builtins.list[Object]:
         """The objects whose keys start with the prefix, without values."""
 
     def history(self, key: str, limit: int = 100, *, values: bool = False) -> builtins.list[Object]:
         """The key's versions, newest first, with deletions."""
 
-    def snapshot(self, keys: Iterable[str], *, at: Time = ..., event_time: Time = ...) -> builtins.list[Object | None]:
+    @overload
+    def snapshot(self, keys: Iterable[str], *, event_time: Time) -> _Objects[Object | None]: ...
+    @overload
+    def snapshot(self, keys: Iterable[str], *, at: Time = ...) -> builtins.list[Object | None]:
         """An object or None for each key."""
+
+    def last_read_final(self) -> bool:
+        """Whether the last read by event time was final, even if it found nothing."""
 
     def lost_pools(self) -> builtins.list[str]:
         """The pools that this run's listings and ranges have wholly or partly left out, because their past is lost."""

@@ -17,6 +17,12 @@ AT, NEAREST, RANGE, LOST_POOLS, SERIES = 1, 2, 3, 4, 5
 EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS = 1, 2, 4, 8, 32
 
 
+class Objects(list["Any"]):
+    """The result of a listing or a snapshot by event time."""
+
+    final = True
+
+
 def _whole(name: str, number: Any, least: int, unit: str = " of nanoseconds") -> int:
     try:
         whole = operator.index(number)
@@ -57,14 +63,20 @@ def get(context: Any, key: str, *, event_time: Any, **others: object) -> Any:
 
 def listing(context: Any, prefix: str, *, event_time: Any, **others: object) -> list[Any]:
     _alone("list", others)
-    return list(_instant(context, "list", prefix, PREFIX, event_time))
+    found = Objects(_instant(context, "list", prefix, PREFIX, event_time))
+    found.final = context.last_read_final()
+    return found
 
 
 def snapshot(context: Any, keys: Iterable[str], *, event_time: Any, **others: object) -> list[Any]:
     _alone("snapshot", others)
     if isinstance(keys, str):
         raise TypeError("snapshot takes a list of keys")
-    return [get(context, key, event_time=event_time) for key in keys]
+    found = Objects()
+    for key in keys:
+        found.append(get(context, key, event_time=event_time))
+        found.final &= context.last_read_final()
+    return found
 
 
 def nearest(context: Any, key: str, event_time: Any, tolerance: Any) -> Any:

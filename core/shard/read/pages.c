@@ -255,8 +255,9 @@ static void reply_page(struct page *page, void *link, const struct wire_header *
         serve__text(host, link, header, status, page->lost);
     else if (status == SLUICE_CORRUPT)
         read__leave_it(page->replica, link, header, query, page->damaged != 0);
-    else
-        serve__text(host, link, header, status, sluice_status_text(status));
+    else /* that a key has no versions can be final too */
+        host_reply(host, link, header, status, status == SLUICE_NOT_FOUND ? flags & WIRE_FLAG_CLOSED : 0,
+                   sluice_status_text(status), strlen(sluice_status_text(status)));
     bytes_free(&page->body);
 }
 

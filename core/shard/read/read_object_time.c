@@ -40,6 +40,8 @@ uint32_t object_time__reply_flags(struct replica *self, const struct wire_header
         return 0;
     if (known == UINT64_MAX)
         known = replica__closed_time(self);
+    else if (header->type == WIRE_HISTORY && query->offset < known)
+        known = query->offset; /* the origin's cut hides most later versions */
     uint64_t fixed = machine_fixed_at(self->machine, until);
     if ((header->flags & WIRE_FLAG_STABLE) != 0 && machine_restorable(self->machine, fixed))
         return 0;
