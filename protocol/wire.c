@@ -6,6 +6,7 @@
 
 #include "protocol/bulk.h"
 #include "protocol/lambda/author.h"
+#include "protocol/lambda/call.h"
 #include "protocol/lambda/run.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
@@ -102,7 +103,8 @@ static enum sluice_status check_operation(const struct wire_operation *operation
     uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : WIRE_TENTATIVE);
     if (wire_is_chained(operation))
         known = WIRE_BULK | WIRE_OBJECT_TIME | WIRE_TENTATIVE;
-    if ((operation->flags & ~known) != 0 || operation->reserved != 0)
+    if ((operation->flags & ~known) != 0 ||
+        (operation->reserved != 0 && (operation->reserved != WIRE_OPERATION_CALL || operation->kind != WIRE_PUT)))
         return refuse(SLUICE_INVALID, "an operation has an unknown flag", why);
     if (operation->key_size == 0 || operation->key_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key has 1 to 1,024 bytes", why);

@@ -36,6 +36,7 @@
 #define LAMBDA_WATCHES_MAX     64u
 #define LAMBDA_COUNTERS_MAX    64u
 
+struct call_report;
 struct lambda_host;
 struct lambda;      /* one loaded version of a lambda; counted references */
 struct lambda_feed; /* one lambda on one shard */
@@ -216,6 +217,8 @@ struct lambda_env {
     void (*room)(void *arg, uint64_t tag);
     /* A lambda became active, failed or is being unloaded: ask lambda_host_each. */
     void (*changed)(void *arg);
+    /* See protocol/lambda/call.h. It may be called under a lock. NULL: there are no calls. */
+    void (*report)(void *arg, const struct call_report *report);
 };
 
 struct lambda_host_options {

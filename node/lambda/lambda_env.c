@@ -220,6 +220,7 @@ struct lambda_env lambda_env__make(struct node__lambdas *self)
 {
     struct lambda_env env = {
         .arg = self,
+        .report = lambda_calls__report,
         .get = lambda_queries__get,
         .read_large = lambda_large__read,
         .list = lambda_queries__list,

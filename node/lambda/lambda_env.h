@@ -3,6 +3,7 @@
 #define NODE_LAMBDA_ENV_H
 
 #include "core/lambda/lambda.h"
+#include "node/lambda/call_journal.h"
 #include "node/lambda/inner.h"
 #include "node/node__.h"
 
@@ -107,6 +108,7 @@ struct node__lambdas {
     atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */
     struct json_t *wheel_users; /* lambda_wheels.c */
     struct large_collector *collector;
+    struct call_journal calls;
 };
 
 struct lambda_env lambda_env__make(struct node__lambdas *self);
@@ -146,6 +148,17 @@ void spread__serve(struct node__lambdas *self, struct fabric_link *link, const s
 void spread__round(struct node__lambdas *self);
 void spread__link_down(struct node__lambdas *self, const struct fabric_link *link);
 void spread__free(struct node__lambdas *self);
+
+/* lambda_calls.c: events whose origin is a call. The first is `report` of lambda_env. */
+void lambda_calls__report(void *arg, const struct call_report *report);
+/* Before the feed is offered the event. */
+void lambda_calls__offering(const struct node__feed *feed, const struct version *event,
+                            const struct run_origin *origin);
+/* The event will not reach the lambda. */
+void lambda_calls__missed(const struct node__feed *feed, const struct version *event, const struct run_origin *origin,
+                          enum call_report_kind kind);
+void lambda_calls__serve(struct node__lambdas *self, struct fabric_link *link, const struct wire_header *header,
+                         const void *body);
 
 /* codecs.c: lambdas that are delta codecs of pools. */
 enum sluice_status codecs__create(struct node__lambdas *lambdas) SLUICE_MUST_CHECK;

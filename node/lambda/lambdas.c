@@ -121,6 +121,8 @@ static bool feed_offer(void *arg, const struct version *version, const struct ru
 {
     struct node__feed *feed = arg;
     lambda_resources__follow(feed, version->time);
+    if (run_origin_is_call(origin))
+        lambda_calls__offering(feed, version, origin);
     if (version->value_size >= REFERENCE_BYTES_MIN)
         lambda_feed_ballot(feed->sink, version->revision,
                            host_entry_ballot(feed->lambdas->node->host, feed->group, version->revision));
@@ -140,8 +142,13 @@ static bool feed_offer_trigger(void *arg, const struct version *event, const str
     struct version numbered = *event;
     numbered.revision = feed->events + 1;
     lambda_resources__follow(feed, event->time);
-    if (!lambda_feed_offer(feed->sink, &numbered, origin))
+    if (run_origin_is_call(origin))
+        lambda_calls__offering(feed, event, origin);
+    if (!lambda_feed_offer(feed->sink, &numbered, origin)) {
+        if (run_origin_is_call(origin))
+            lambda_calls__missed(feed, event, origin, CALL_DROPPED);
         return false;
+    }
     feed->events++;
     lambda_feed_passed(feed->sink, feed->events);
     return true;
@@ -530,6 +537,8 @@ void lambdas__round(struct node *node)
     if (atomic_exchange(&self->room, false))
         for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
             host_feed_kick(feed->source);
+    if (call_journal_has_intake(&self->calls))
+        call_journal_drain(&self->calls, host_time(node->host));
     spread__round(self);
     codecs__round(self->codecs);
 }
@@ -737,6 +746,8 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
         start_check(node, link, header, body);
     } else if (header->type == WIRE_LAMBDA_LOG) {
         start_tail(node, link, header, body);
+    } else if (header->type == WIRE_CALL_REPORTS) {
+        lambda_calls__serve(self, link, header, body);
     } else if (header->type == WIRE_DIFFERENCE) {
         codecs__difference(self->codecs, link, header, body);
     } else if (header->type == WIRE_LAMBDA_RUN) {
@@ -836,6 +847,7 @@ void lambdas__destroy(struct node *node)
     free(self->led);
     replicas__free(self);
     spread__free(self);
+    call_journal_deinit(&self->calls);
     codecs__destroy(self->codecs);
     pthread_mutex_destroy(&self->host_lock);
     free(self);

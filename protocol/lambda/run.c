@@ -1,5 +1,7 @@
 #include "protocol/lambda/run.h"
 
+#include "protocol/lambda/call.h"
+
 static const char *checks_error(const struct wire_run *run)
 {
     const uint8_t *end = wire_run_outbox(run);
@@ -43,6 +45,16 @@ static uint64_t mix(uint64_t hash)
     return hash ^ hash >> 31;
 }
 
+static uint64_t origin_id(const struct run_place *place)
+{
+    return mix(mix(place->time) ^ ((uint64_t)place->shard << 32 | place->operation)) | 1;
+}
+
+uint64_t call_origin_id(const struct run_place *place)
+{
+    return (origin_id(place) ^ 1) | 2;
+}
+
 struct run_origin run_origin_of(const struct wire_command *command, const struct run_place *place)
 {
     static const uint8_t no_key[sizeof(command->idempotency)];
@@ -52,10 +64,12 @@ struct run_origin run_origin_of(const struct wire_command *command, const struct
     /* Below RUN_LEVEL an effect carries only the origin's time, in place of the digest of an idempotency key. */
     bool timed = memcmp(command->idempotency, no_key, sizeof(no_key)) == 0 && command->request_digest != 0 &&
                  command->request_digest < place->time;
+    const bool call = command->version == 1 && command->operation_count == 1 &&
+                      ((const struct wire_operation *)(const void *)(command + 1))->reserved == WIRE_OPERATION_CALL;
     return (struct run_origin){
         .time = timed ? command->request_digest : place->time,
         .object_time = place->object_time,
-        .id = mix(mix(place->time) ^ ((uint64_t)place->shard << 32 | place->operation)) | 1,
+        .id = call ? call_origin_id(place) : origin_id(place),
     };
 }
 

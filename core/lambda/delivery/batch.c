@@ -12,15 +12,17 @@
 #include "core/lambda/resources/pinned__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
+#include "protocol/lambda/call.h"
 #include "protocol/stored_type.h"
 
-/* May it be one of several events of a run of `lambda`? */
+/* May it be one of several events of a run of `lambda`? A call's writes must keep their own origin. */
 static bool may_join(const struct lambda__event *event, const struct lambda *lambda)
 {
     const struct lambda_feed *feed = event->item.feed;
     return feed->order == LAMBDA__BY_SHARD && event->lambda == lambda && !event->sending && !event->lost &&
            lambda__event_number(event) > feed->alone && !lambda__event_internal(event) &&
-           !lambda__event_inherited(event) && !lambda__chain_long(event) && !lambda__join_pending(event) &&
+           !lambda__event_inherited(event) && !lambda__chain_long(event) && !run_origin_is_call(&event->origin) &&
+           !lambda__join_pending(event) &&
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;
 }
 

@@ -6,6 +6,7 @@
  * finishes its outbox. */
 #include <string.h>
 
+#include "core/lambda/calls__.h"
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/run/run__.h"
@@ -15,6 +16,8 @@ static void supersede(struct lambda__event *event)
     if (event->superseded)
         return;
     event->superseded = true;
+    if (!lambda__event_inherited(event))
+        lambda__call_finished(event);
     event->item.feed->slot->statistics.superseded++;
     atomic_fetch_sub(&event->item.feed->queued_bytes, event->value_size);
     buf_unref(event->owner);
@@ -25,6 +28,7 @@ static void supersede(struct lambda__event *event)
 
 static void drop(struct lambda__event *event)
 {
+    lambda__call_finished(event);
     lambda__event_remove(event);
     lambda__garbage_add(event->item.feed->host, event);
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/lambda/calls__.h"
 #include "core/lambda/resources/pinned__.h"
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
@@ -114,6 +115,7 @@ static bool add_note(const struct lambda__event *event, const char *error, struc
     }
     snprintf(words, sizeof(words), "%s", error);
     words[lambda__tidy(words, strlen(words), true)] = '\0';
+    lambda__call_note(event, CALL_PARKED, words);
     json_t *note = event->replays ? note_read(event->value, event->value_size) : NULL;
     if (note == NULL)
         note = json_pack("{s:s, s:I, s:I, s:I, s:I}", "key", lambda__event_key(event), "version",

@@ -1,4 +1,5 @@
 /* Sends the result of a run: first its commit, then its remaining effects in order. */
+#include "core/lambda/calls__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/patience.h"
@@ -144,6 +145,7 @@ static void answered(struct lambda__event *event, enum sluice_status status, uin
     struct lambda__effect *effect = event->outbox.first;
     event->pause_ns = 0;
     event->outbox.first = effect->next;
+    lambda__call_wrote(event, effect, status);
     if (effect->purpose == LAMBDA__CLAIM && status == SLUICE_OK) {
         lambda__print(slot, "%s was parked by the previous leader, and stays parked", lambda__event_label(event).text);
         event->parked = true;
@@ -213,10 +215,12 @@ static enum lambda__outcome commit(struct lambda_host *host, struct lambda__even
     event->outbox.covered = commit.covered;
     if (commit.fresh != 0)
         atomic_store(&event->item.feed->fresh, commit.fresh);
-    if (commit.preceded)
+    if (commit.preceded) {
         event->parked = false;
-    else if (commit.first_sent)
+        lambda__call_note(event, CALL_PRECEDED, "");
+    } else if (commit.first_sent) {
         answered(event, commit.first_status, made, sent);
+    }
     if (event->outbox.lost > 0)
         lambda__print(feed->slot, "%u effects of %s are lost: the value that they forward has expired or is corrupt",
                       event->outbox.lost, lambda__event_label(event).text);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/log/log.h"
+#include "core/lambda/calls__.h"
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
@@ -382,6 +383,7 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
         lambda__run_again(host, event);
         return;
     } else {
+        lambda__call_finished(event);
         if (!event->parked && !event->superseded)
             lambda__arrived(feed->slot, event);
         if (event->revision > feed->done)

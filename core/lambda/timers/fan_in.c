@@ -5,6 +5,7 @@
 
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
+#include "protocol/lambda/call.h"
 
 #define SLOTS 4096u
 
@@ -28,7 +29,8 @@ static bool belongs(const struct lambda_object *object, const struct run_origin 
 {
     const struct wire_command plain = {.version = 1};
     const struct run_place place = {.shard = object->shard, .operation = object->operation, .time = object->time};
-    return object->time > origin->time || run_origin_of(&plain, &place).id == origin->id;
+    return object->time > origin->time || run_origin_of(&plain, &place).id == origin->id ||
+           call_origin_id(&place) == origin->id;
 }
 
 static bool take_first(void *arg, const struct lambda_object *object)

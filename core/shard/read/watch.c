@@ -17,6 +17,7 @@
 #include "core/versions/scopes.h"
 #include "core/versions/step.h"
 #include "core/versions/trim/body.h"
+#include "protocol/lambda/call.h"
 #include "protocol/stored_type.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
@@ -113,6 +114,23 @@ static bool labels_wanted(const struct sluice_filter *filter, const struct versi
     return sluice_labels_match(filter->labels, filter->labels_size, parts.labels, parts.labels_size);
 }
 
+/* See WIRE_FLAG_CALL_RESULTS. */
+__attribute__((noinline)) static enum sluice_status append_result(const struct host__reader *reader,
+                                                                  const struct wire_run *run,
+                                                                  const struct version *version, bool with_value,
+                                                                  struct bytes *body)
+{
+    if (run == NULL || !run_origin_is_call(&run->origin))
+        return SLUICE_OK;
+    const struct wire_record origin = {.operation = version->operation,
+                                       .revision = version->revision,
+                                       .epoch = reader->replica->epoch,
+                                       .time = version->time,
+                                       .object_time = run->origin.id};
+    const enum sluice_status status = bytes_append(body, &origin, sizeof(origin));
+    return status != SLUICE_OK ? status : serve__append(body, reader->replica, version, reader->flags, with_value);
+}
+
 /* Hands one version to the sink; false when a feed is full. */
 static bool deliver(struct host__reader *reader, const struct wire_command *command, const struct version *version,
                     struct bytes *body)
@@ -129,7 +147,10 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
         !labels_wanted(&reader->filter, version))
         return true;
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
-    if (serve__append(body, replica, version, reader->flags, with_value) != SLUICE_OK) {
+    const enum sluice_status status = (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0
+                                          ? append_result(reader, wire_run_of(command), version, with_value, body)
+                                          : serve__append(body, replica, version, reader->flags, with_value);
+    if (status != SLUICE_OK) {
         /* Out of memory: the client resumes from its cursor. */
         body->size = 0;
         return false;

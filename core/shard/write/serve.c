@@ -20,6 +20,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/delta.h"
 #include "protocol/bulk.h"
+#include "protocol/lambda/call.h"
 #include "protocol/map/quota.h"
 #include "protocol/stored_type.h"
 
@@ -670,6 +671,7 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
     case WIRE_LAMBDA_STATUS:
     case WIRE_LAMBDA_LOG:
     case WIRE_LAMBDA_RUN:
+    case WIRE_CALL_REPORTS:
     case WIRE_DIFFERENCE:
         self->env.control(self->env.arg, link, header, body);
         return;

@@ -1,0 +1,22 @@
+#include "core/lambda/calls__.h"
+
+void lambda__call_report(const struct lambda__event *event, enum call_report_kind kind,
+                         const struct lambda__effect *effect, const char *text)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    const struct lambda_env *env = &feed->host->options.env;
+    if (env->report == NULL || feed->guest != NULL || event->lambda->placement == LAMBDA_ALL ||
+        !lambda__env_enter(feed->host))
+        return;
+    const struct call_report report = {.kind = kind,
+                                       .origin = event->origin,
+                                       .time = event->time,
+                                       .shard = feed->shard,
+                                       .index = effect != NULL ? (uint32_t)(effect->sequence % LAMBDA_EFFECTS_MAX) : 0,
+                                       .lambda = feed->slot->name,
+                                       .key = effect != NULL ? effect->key : lambda__event_key(event),
+                                       .key_size = effect != NULL ? effect->key_size : event->key_size,
+                                       .text = text};
+    env->report(env->arg, &report);
+    lambda__env_leave(feed->host);
+}
