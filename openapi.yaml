@@ -693,6 +693,51 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/call/{key}:
+    post:
+      tags: [objects]
+      operationId: call
+      summary: Writes an object, and returns the first one under a prefix that lambdas put in response.
+      description: >-
+        An error with a `reason` means that the write was applied, but has no result. A retry with the same
+        Idempotency-Key gets the same result, except in trigger pools. Needs the read role for `result`, and cluster
+        level 6.
+      parameters:
+        - $ref: "#/components/parameters/Key"
+        - {name: result, in: query, required: true, description: The prefix under which the pipeline puts its result., schema: {type: string, minLength: 1}}
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/ObjectTime"
+        - $ref: "#/components/parameters/Traceparent"
+        - $ref: "#/components/parameters/Labels"
+        - $ref: "#/components/parameters/ContentDigest"
+        - $ref: "#/components/parameters/ContentMD5"
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        description: The value, at most 64 MiB, or 1 MiB in a trigger pool.
+        content:
+          "*/*":
+            schema: {description: Any bytes.}
+      responses:
+        "200":
+          description: The result's value, with its metadata in the headers of a GET.
+          headers:
+            Sluice-Key: {description: "The result's key, percent-encoded.", schema: {type: string}}
+            Sluice-Version: {description: "The result's version, or 0 in a trigger pool.", schema: {type: integer}}
+          content:
+            "*/*":
+              schema: {description: Any bytes.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
   /v1/cause/{key}:
     get:
       tags: [objects]
@@ -2921,6 +2966,8 @@ components:
         code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, quota_exceeded, rate_limited, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
         detail: {description: The error message., type: string}
         version: {description: The version that caused the error., type: integer}
+        reason: {description: Why a call whose write was applied has no result., enum: [failed, skipped, disabled, no_result, overloaded, gone, timeout]}
+        lambda: {description: "With `reason`: the lambda, if the token may manage it.", type: string}
         keys: {description: "For a batch that spans shards: each key's shard.", type: array, items: {type: object, properties: {key: {type: string}, shard: {type: integer}}}}
         affinity: {description: "For such a batch: a pool's `affinity` that would keep its keys in one shard.", type: string}
     Labels:

@@ -10,6 +10,7 @@
 #include "cli/doctor/command.h"
 #include "cli/lambda/cause.h"
 #include "cli/objects/aggregate.h"
+#include "cli/objects/call.h"
 #include "cli/objects/removal.h"
 #include "cli/table/command.h"
 #include "cli/video/command.h"
@@ -51,6 +52,7 @@ static const struct cli_command commands[] = {
     {"put", "write an object", cli_put},
     {"patch", "change part of an object", cli_patch},
     {"get", "read an object, now or in the past", cli_get},
+    {"call", "write an object, and print the result of its pipeline", cli_call},
     {"cp", "copy files and folders to, from or inside the store", cli_cp},
     {"import", "store the rows of a CSV or JSON Lines file as versions", cli_import},
     {"export", "write versions as CSV or JSON Lines", cli_export},

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/call/call__.h"
 #include "client/lambda/lambda__.h"
 #include "client/watch/watch__.h"
 #include "core/base/address.h"
@@ -145,6 +146,7 @@ void sluice_close(struct sluice_client *client)
     /* Callbacks may start further calls; those are refused, and answered here too. */
     client->closing = true;
     liveness__stop(client);
+    calls__close(client->calls);
     watch__close_all(client);
     while (!list__empty(&client->jobs)) {
         struct job *job = LIST__OF(client->jobs.next, struct job, link);
@@ -154,6 +156,7 @@ void sluice_close(struct sluice_client *client)
                                                      "been applied: retry with the same idempotency key"
                                                    : "the client was closed; nothing was applied");
     }
+    calls__destroy(client->calls);
     /* Routes first: they may be asking a peer who leads. */
     route__drop_map(client);
     run_feeds__drop(client);

@@ -175,6 +175,7 @@ struct sluice_client {
     struct list sequences; /* writes that are not answered yet, lowest first */
 
     struct run_past *run_pasts; /* of lambdas' feeds: see runs__.h */
+    struct calls *calls;        /* of pipelines: see call__.h; NULL: there has been none */
 
     struct sluice_group *group; /* NULL: none */
     uint64_t seen_time;         /* the highest HLC that any message carried */

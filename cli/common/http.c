@@ -473,10 +473,19 @@ static void pause_ms(uint64_t ms)
         ;
 }
 
+/* Such an error comes from a call whose write was applied. */
+static bool has_reason(const struct http_answer *answer)
+{
+    json_t *problem = json_loadb((const char *)answer->body.data, answer->body.size, 0, NULL);
+    const bool has = answer->sender == HTTP_FROM_GATEWAY && json_object_get(problem, "reason") != NULL;
+    json_decref(problem);
+    return has;
+}
+
 /* May it be sent again? 429 and a gateway's 503 mean that nothing was applied; otherwise only what can be repeated. */
 static bool again(const struct http_request *request, const struct http_answer *answer, CURLcode code)
 {
-    if (answer->sunk)
+    if (answer->sunk || (answer->status >= 400 && has_reason(answer)))
         return false;
     if (code == CURLE_OK)
         return answer->status == 429 || (answer->status == 503 && answer->sender == HTTP_FROM_GATEWAY) ||

@@ -13,6 +13,7 @@
 #include "core/base/memory/shared.h"
 #include "core/base/text.h"
 #include "protocol/bulk.h"
+#include "protocol/lambda/call.h"
 #include "protocol/stored_type.h"
 
 #define PREFIX_BYTES_MAX (12u << 10) /* of a command before its value; the fabric takes 16 KiB with the header */
@@ -475,6 +476,31 @@ struct job *write__start(struct sluice_client *client, const struct sluice_write
     self->job.arg = arg;
     write_own(self, request);
     return &self->job;
+}
+
+struct job *write__hold_call(struct sluice_client *client, const struct sluice_write *request, sluice_done done,
+                             void *arg)
+{
+    struct write_job *self = write_create(client, request, NULL, 0, done, arg);
+    if (self == NULL)
+        return NULL;
+    ((struct wire_operation *)(void *)(self->command + 1))->reserved = WIRE_OPERATION_CALL;
+    self->keyed = request->idempotency_key != NULL;
+    if (!self->keyed)
+        return &self->job;
+    struct write__key key;
+    if (!write__key_of(request, &key)) {
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
+        return NULL;
+    }
+    memcpy(self->command->idempotency, key.name, sizeof(key.name));
+    self->command->request_digest = ~key.digest; /* a plain put has another origin, so a call cannot be its retry */
+    return &self->job;
+}
+
+void write__release(struct job *job)
+{
+    write_own((struct write_job *)job, &(struct sluice_write){0});
 }
 
 uint64_t write__bulk(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg)

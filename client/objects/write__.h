@@ -44,6 +44,12 @@ static inline const void *operation_data(const struct sluice_operation *operatio
  * sequence number, or 0 if it could not start and `done` will not be called. */
 uint64_t write__bulk(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg);
 
+/* Builds the one put of a pipeline's call, which write__release sends once the map is known. NULL: `done` was or will
+ * be called. */
+struct job *write__hold_call(struct sluice_client *client, const struct sluice_write *request, sluice_done done,
+                             void *arg);
+void write__release(struct job *job);
+
 /* write_build.c. NULL, or what is wrong with the operation. */
 const char *write__operation_error(const struct sluice_operation *operation, bool admin, enum sluice_status *status);
 /* Makes self->command. False: the job is refused. */

@@ -71,6 +71,7 @@ struct sluice_watch {
     bool log;              /* of a lambda, whose name is `pattern` */
     struct json_t *grants; /* of who follows a log, see sluice_act_for */
     bool values, admin, gaps;
+    uint32_t flags;              /* further ones for its requests */
     struct sluice_filter filter; /* its content type is the watch's own */
     uint32_t progress_ms;
     uint64_t buffer_bytes_max;

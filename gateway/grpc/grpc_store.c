@@ -7,6 +7,7 @@
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
+#include "gateway/service/invoke.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
 
@@ -270,6 +271,29 @@ static void get_start(struct rpc *self)
     service_get(rpc_call(self), &get, get_done, self);
 }
 
+static void call_start(struct rpc *self)
+{
+    const Sluice__V1__CallRequest *request = (const Sluice__V1__CallRequest *)self->request;
+    Sluice__V1__PutRequest input = SLUICE__V1__PUT_REQUEST__INIT;
+    input.key = request->key;
+    input.content_type = request->content_type;
+    input.idempotency_key = request->idempotency_key;
+    input.object_time_ns = request->object_time_ns;
+    struct sluice_write write;
+    struct sluice_operation put;
+    struct sluice_labels labels;
+    char media[MEDIA_BYTES_MAX + 1];
+    if (malformed(self, convert_put(&input, &put, &write)) ||
+        malformed(self, rpc_labels_read(self->request, &labels, &put)) ||
+        malformed(self, media_add_encoding(&put, request->content_encoding, media)) ||
+        !rpc_time(self, "object_time_ns", true, put.key, put.key_size, &put.object_time_ns))
+        return;
+    put.value = self->value;
+    put.data_size = self->value_size;
+    write.trace = self->traced ? &self->trace : NULL;
+    service_invoke(rpc_call(self), &write, request->result + (request->result[0] == '/'), get_done, self);
+}
+
 static enum sluice_status list_pack(const struct rpc *self, const struct sluice_answer *answer, struct rpc_message *out)
 {
     (void)self;
@@ -342,6 +366,11 @@ const struct rpc_method rpc_store_methods[] = {
      .value_field = 2, /* data */
      .request_bytes_max = RPC_SMALL_BYTES_MAX,
      .start = trigger_start},
+    {.path = "/sluice.v1.Store/Call",
+     .request = &sluice__v1__call_request__descriptor,
+     .value_field = 2, /* data */
+     .request_bytes_max = RPC_SMALL_BYTES_MAX,
+     .start = call_start},
     {.path = "/sluice.v1.Store/Patch",
      .request = &sluice__v1__patch_request__descriptor,
      .value_field = 2, /* data */

@@ -20,7 +20,11 @@ const char *rpc_labels_read(const ProtobufCMessage *request, struct sluice_label
 {
     const char *why = NULL;
     out->size = 0;
-    if (operation->kind == SLUICE_PUT) {
+    if (request->descriptor == &sluice__v1__call_request__descriptor) {
+        const Sluice__V1__CallRequest *call = (const Sluice__V1__CallRequest *)request;
+        for (size_t i = 0; why == NULL && i < call->n_labels; i++)
+            why = add(out, call->labels[i]->key, call->labels[i]->value);
+    } else if (operation->kind == SLUICE_PUT) {
         const Sluice__V1__PutRequest *put = (const Sluice__V1__PutRequest *)request;
         for (size_t i = 0; why == NULL && i < put->n_labels; i++)
             why = add(out, put->labels[i]->key, put->labels[i]->value);

@@ -6,8 +6,10 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/copy.h"
+#include "gateway/http/invoke.h"
 #include "gateway/http/labels.h"
 #include "gateway/http/large.h"
+#include "gateway/service/invoke.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
 
@@ -185,6 +187,7 @@ static void reply_dispatched(struct request *request, const struct sluice_object
 }
 
 static void on_written(void *arg, const struct sluice_answer *answer);
+static void on_value(void *arg, const struct sluice_answer *answer);
 static void resolve(struct request *request);
 
 static void send_write(struct request *request, enum plan plan, uint64_t version, uint64_t epoch)
@@ -227,7 +230,9 @@ static void send_write(struct request *request, enum plan plan, uint64_t version
         .into = post ? SLUICE_INTO_TRIGGER : SLUICE_INTO_ANY,
         .trace = request__trace(request, &trace),
     };
-    if (copy__wanted(request))
+    if (post && invoke__wanted(request))
+        service_invoke(&request->call, &write, service_text(&request->call, "result"), on_value, request);
+    else if (copy__wanted(request))
         copy__send(request, &write, on_written);
     else if (request->upload != NULL)
         upload__commit(request, &write, on_written);
@@ -464,6 +469,11 @@ static void value_headers(const struct request *request, struct MHD_Response *re
     if (object->object_time_ns != object->time_ns) {
         emit_time_text(object->object_time_ns, text);
         reply__header(response, "Sluice-Object-Time", text);
+    }
+    if (request->method == METHOD_POST) {
+        invoke__headers(request, response, object);
+        reply__sandbox(response);
+        return;
     }
     parse_http_date_format((int64_t)(object->time_ns / NS_PER_S), text);
     reply__header(response, "Last-Modified", text);

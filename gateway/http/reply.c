@@ -30,7 +30,7 @@ static void add_origin_headers(struct request *request, struct MHD_Response *res
     reply__header(response, "Access-Control-Expose-Headers",
                   "ETag, Sluice-Version, Sluice-Revision, Sluice-Time, Sluice-Object-Time, Sluice-Closed, "
                   "Sluice-Since, Memento-Datetime, Idempotency-Replayed, Content-Range, Retry-After, traceparent, "
-                  "Content-Encoding, Sluice-Labels, Sluice-Warning");
+                  "Content-Encoding, Sluice-Labels, Sluice-Warning, Sluice-Key");
     reply__header(response, "Vary", "Origin");
 }
 

@@ -4,6 +4,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/bulk.h"
+#include "gateway/http/invoke.h"
 #include "gateway/http/large.h"
 #include "gateway/http/series.h"
 
@@ -25,6 +26,7 @@ static const struct endpoint special[] = {
     {.name = "getObject", .check = object__check_get, .run = object__get},
     {.name = "putObject", .body = BODY_VALUE, .check = object__check_put, .run = object__put},
     {.name = "triggerEvent", .body = BODY_VALUE, .check = object__check_put, .run = object__put},
+    {.name = "call", .body = BODY_VALUE, .check = invoke__check, .run = object__put},
     {.name = "patchObject", .body = BODY_VALUE, .check = object__check_patch, .run = object__put},
     {.name = "deleteObject", .check = object__check_delete, .run = object__delete},
     {.name = "listObjects", .run = list__run},

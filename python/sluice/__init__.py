@@ -7,6 +7,7 @@ from . import _register
 from ._align import Aligned, align
 from ._errors import (
     Busy,
+    CallFailed,
     ConditionFailed,
     Conflict,
     Deleted,
@@ -33,7 +34,7 @@ from ._writes import Delete, Patch, Put
 
 __version__ = "0.6.0"
 __all__ = [
-    "Aligned", "AsyncClient", "AsyncWatch", "BulkResult", "Busy", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
+    "Aligned", "AsyncClient", "AsyncWatch", "BulkResult", "Busy", "CallFailed", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
     "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Patch", "Put", "Query",
     "QuotaExceeded", "Resampler", "Row", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable",
     "Unprocessable", "Watch", "align", "decode", "encode",

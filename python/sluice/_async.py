@@ -139,6 +139,7 @@ class AsyncClient:
     delete_prefix = _coroutine(Client.delete_prefix)
     purge = _coroutine(Client.purge)
     trigger = _coroutine(Client.trigger)
+    call = _coroutine(Client.call)
     batch = _coroutine(Client.batch)
     put_many = _coroutine(Client.put_many)
     get = _coroutine(Client.get)

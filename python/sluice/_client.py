@@ -16,7 +16,7 @@ from datetime import timedelta
 from typing import IO, TYPE_CHECKING, Any, Literal, TypeAlias, TypeVar, overload
 
 from . import _bulk, _http, _labels, _large, _objects, _query, _tensor, _time, _values
-from ._errors import Error, Gone, TooLarge, Unavailable, warn
+from ._errors import CallFailed, Error, Gone, TooLarge, Unavailable, warn
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
 from ._query import Query, Row
@@ -174,6 +174,31 @@ class Client:
                 labels: _labels.Labels | None = None) -> Object:
         """Sends an event to a trigger pool, at most once."""
         return self._write("POST", Put(key, value, content_type, event_time=event_time, labels=labels), None)
+
+    def call(self, key: str, value: Any, content_type: str | None = None, *, result: str, timeout: float | timedelta | None = None,
+             event_time: Time | None = None, labels: _labels.Labels | None = None, idempotency_key: str | None = None,
+             once: bool = False) -> Object:
+        """Writes an object, and returns the first one under the prefix `result` that lambdas put in response to it.
+
+        Raises `CallFailed` if there will be none, or after `timeout` (default: the client's; at most 60 s). With `once`,
+        a request whose response is lost is not sent again; in a trigger pool, that would be a second event."""
+        seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        if seconds is not None and not 0 < seconds <= _http.REQUEST_SECONDS_MAX:
+            raise ValueError(f"timeout must be above 0 and at most {_http.REQUEST_SECONDS_MAX} seconds, not {seconds}")
+        if once and idempotency_key:
+            raise TypeError("give either once or idempotency_key")
+        with _large.opened(value, content_type) as source:
+            if source.large:
+                raise TooLarge(f"{key}: the value of a call must be at most 64 MiB")
+            body, headers = Put(key, source.start, source.content_type, event_time=event_time, labels=labels)._request()
+        if not once:
+            headers["Idempotency-Key"] = idempotency_key or os.urandom(16).hex()
+        request = Request("POST", _http.path("call", key), {"result": result}, headers, body, writes=True, seconds=seconds or self._transport.timeout)
+        try:
+            return self._transport.call(request, lambda response: _from_headers(urllib.parse.unquote(response.headers.get("Sluice-Key", "")), response, response.read()))
+        except CallFailed as failed:
+            failed.idempotency_key = headers.get("Idempotency-Key")
+            raise
 
     def batch(self, writes: Iterable[Put | Patch | Delete], *, idempotency_key: str | None = None,
               ack: Ack | None = None) -> builtins.list[Object]:

@@ -129,6 +129,17 @@ class OutcomeUnknown(Error):
     idempotency_key: str | None = None
 
 
+class CallFailed(Error):
+    """A call's write was applied, but has no result. `lambda_name` is None unless the token may manage that lambda."""
+
+    code = "unprocessable"
+    reason: str = "failed"
+    """One of failed, skipped, disabled, no_result, overloaded, gone and timeout."""
+    lambda_name: str | None = None
+    idempotency_key: str | None = None
+    """After a timeout, a call with this key goes on waiting for the same result."""
+
+
 _BY_STATUS: dict[int, type[Error]] = {
     400: Invalid, 401: Unauthenticated, 403: Forbidden, 404: NotFound, 405: Invalid, 409: Conflict, 410: Gone,
     412: ConditionFailed, 413: TooLarge, 414: TooLarge, 415: Invalid, 422: Unprocessable, 429: Busy, 431: TooLarge,
@@ -142,6 +153,10 @@ def from_response(status: int, body: bytes) -> Error:
         problem = json.loads(body)
         code, detail, version = problem["code"], problem["detail"], problem.get("version")
         status = status or problem["status"]
+        if "reason" in problem:
+            failed = CallFailed(detail, code=code, status=status)
+            failed.reason, failed.lambda_name = problem["reason"], problem.get("lambda")
+            return failed
     except (ValueError, KeyError, TypeError):
         code, detail, version = f"http_{status}", f"HTTP status {status} {body[:200].decode(errors='replace')}".strip(), None
         if status == 413:

@@ -29,9 +29,8 @@ bool grants_enter(struct service_call *call)
            grants_restrict(call);
 }
 
-bool grants_restrict(struct service_call *call)
+static bool restrict_to(struct service_call *call, bool views)
 {
-    const bool views = call->operation->role != AUTH_ADMIN;
     const char *why;
     size_t count;
     /* The role metrics for all keys shows all pools and lambdas, but no key. */
@@ -52,6 +51,16 @@ bool grants_restrict(struct service_call *call)
     free(text);
     json_decref(grants);
     return good || service_no_memory(call);
+}
+
+bool grants_restrict(struct service_call *call)
+{
+    return restrict_to(call, call->operation->role != AUTH_ADMIN);
+}
+
+bool grants_restrict_to_owned(struct service_call *call)
+{
+    return restrict_to(call, false);
 }
 
 void grants_leave(struct sluice_client *client)

@@ -10,6 +10,8 @@
 bool grants_enter(struct service_call *call) SLUICE_MUST_CHECK;
 /* The same whatever the scope, for a handler whose answer names more than its target. */
 bool grants_restrict(struct service_call *call) SLUICE_MUST_CHECK;
+/* The same with the lambdas that the caller may manage, whatever role the operation needs. */
+bool grants_restrict_to_owned(struct service_call *call) SLUICE_MUST_CHECK;
 void grants_leave(struct sluice_client *client);
 
 #endif

@@ -1,0 +1,109 @@
+/* What the files of pipeline calls share. docs/design/calls.md explains the steps. */
+#ifndef CLIENT_CALL___H
+#define CLIENT_CALL___H
+
+#include "client/call/outcome.h"
+#include "client/client__.h"
+#include "client/lambda/pipeline.h"
+
+/* A version that a call's pipeline has written. It owns what `object` points to. */
+struct call_result {
+    struct list link;
+    uint64_t origin, arrived_ns;
+    struct sluice_object object;
+    char texts[];
+};
+
+struct call {
+    struct list link; /* calls->all */
+    struct calls *calls;
+    sluice_done done; /* NULL once it is answered. After a timeout, the call stays to count as load */
+    void *arg;
+    json_t *grants;
+    const char *key, *prefix;
+    size_t prefix_size;
+    uint64_t started_ns, deadline_ns;
+    struct timer deadline;
+    struct call_watch *watch; /* NULL: none yet, or it has ended */
+    struct job *held;         /* its write, until the watch is ready */
+    bool busy;                /* a write or a read will call back */
+    bool ended;               /* that callback only frees it */
+    bool overtaken;           /* a later call with the same prefix has got its result */
+    bool replayed;
+    uint64_t origin, time; /* of its write; 0 until that is acknowledged */
+
+    /* search.c. Times are the cluster's. */
+    struct call_result *candidate;
+    uint64_t searched;   /* no result is stored up to this time */
+    uint64_t search_end; /* without a candidate, the search goes this far */
+    bool gaps;           /* retention may have removed a result */
+    bool finished;       /* the pipeline is, although reports are missing */
+
+    /* poll.c */
+    json_t *reports;
+    uint64_t poll_ns;
+    uint64_t lambdas;  /* a digest of their versions at its start */
+    uint64_t journals; /* a digest of the last poll's replies */
+    uint64_t quiet;    /* the cluster time since which that has not changed */
+    uint64_t gone_ns;  /* a reported result that has not come by then is lost; 0: none is reported */
+    bool partial;      /* a node has dropped reports */
+    char texts[];
+};
+
+/* The calls of one client. */
+struct calls {
+    struct sluice_client *client;
+    struct list all; /* the oldest first */
+    struct list watches;
+    struct timer poll_timer;
+    bool polling, sweeping;
+    uint64_t horizon; /* all lambdas have finished their events before this cluster time */
+    struct {
+        uint64_t next_ns, horizon, map_epoch;
+        size_t index;
+        struct pipeline_progress progress;
+    } sweep;
+};
+
+#define CALLS_EACH(item, calls)                                                                                        \
+    for (struct list * (item) = (calls)->all.next, *following = (item)->next; (item) != &(calls)->all;                 \
+         (item) = following, following = (item)->next)
+
+/* call.c. A function that takes a call may free it, and no other. */
+void call__release_write(struct call *self);
+void call__answer(struct call *self, const struct sluice_answer *answer);
+void call__end(struct call *self);
+/* The first step of a callback. False: the call had ended, and is freed. */
+bool call__resume(struct call *self);
+/* When the client is closed: before its jobs end, and after. */
+void calls__close(struct calls *self);
+void calls__destroy(struct calls *self);
+
+/* results.c */
+struct call_result *call_result__create(const struct sluice_object *object);
+void call_result__destroy(struct call_result *self);
+/* Gives the call a watch, and releases its write once that is ready. False: no memory. */
+bool call_watch__attach(struct call *call);
+/* Takes the result that has come before the acknowledgement of the call's write; NULL: none has. */
+struct call_result *call_watch__take_early(struct call *call);
+bool call_watch__has_one_shard(const struct call_watch *self);
+
+/* search.c */
+/* Takes a result that the watch has delivered. */
+void call_search__offer(struct call *self, struct call_result *result);
+void call_search__advance(struct call *self);
+/* Answers with the candidate, after reading its value if need be. */
+void call_search__deliver(struct call *self);
+
+/* poll.c */
+uint64_t call_poll__lambdas(const struct map *map);
+void call_poll__schedule(struct call *call);
+void call_poll__due(struct timer *timer);
+
+/* failure.c. These answer the call, and do not end it. */
+void call_failure__report(struct call *self, const struct call_outcome *outcome);
+void call_failure__timeout(struct call *self);
+/* By the reports so far. */
+struct call_outcome call_failure__outcome(const struct call *self);
+
+#endif

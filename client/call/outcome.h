@@ -1,0 +1,41 @@
+/* Decides from the nodes' reports whether a call can still get a result. It does no I/O. */
+#ifndef CLIENT_CALL_OUTCOME_H
+#define CLIENT_CALL_OUTCOME_H
+
+#include <jansson.h>
+
+#include "protocol/lambda/call.h"
+#include "protocol/map/map.h"
+
+/* Why there is no result. Of several reasons, the last in this list is given. */
+enum call_reason {
+    REASON_NO_RESULT,
+    REASON_UNWATCHED,
+    REASON_FILTERED,
+    REASON_SUPERSEDED,
+    REASON_DISABLED,
+    REASON_OVERLOADED,
+    REASON_REFUSED,
+    REASON_FAILED,
+    REASON_GONE,
+};
+
+/* Borrows from the map and the reports. */
+struct call_outcome {
+    enum call_reason reason;
+    const char *lambda, *key, *text; /* of the reason; NULL: it has none */
+    const char *awaited;             /* a lambda that has not finished; NULL: none is known */
+    uint64_t fan_in_ns;              /* the longest timeout of a fan-in that may yet expire */
+    bool written;                    /* a result */
+    bool uncertain;                  /* the reports may lack writes */
+};
+
+/* The compiled patterns of the map's lambdas. It borrows from the map. NULL: no memory. */
+struct call_stages *call_stages_create(const struct map *map);
+void call_stages_destroy(struct call_stages *self);
+
+/* `reports` are those of WIRE_CALL_REPORTS from all nodes, or NULL. `key` is what the call wrote. */
+struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
+                                    const char *result);
+
+#endif

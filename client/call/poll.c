@@ -1,0 +1,217 @@
+/* Asks the nodes what has become of the calls that have no result yet. One request serves many calls. */
+#include <sys/param.h>
+
+#include "client/call/call__.h"
+#include "client/control__.h"
+
+#define PAUSE_MIN_NS (25 * NS_PER_MS) /* between a call's polls, which is otherwise a quarter of its age */
+#define PAUSE_MAX_NS (250 * NS_PER_MS)
+#define SPACING_NS   (5 * NS_PER_MS) /* between a client's polls */
+#define SWEEP_NS     NS_PER_S
+#define RESULT_NS    NS_PER_S /* from the report of a result until the watch or the search must have it */
+
+/* --- The horizon, for calls whose reports are lost --- */
+
+static void sweep_next(struct calls *self);
+
+static void progress_came(void *arg, const struct sluice_answer *answer)
+{
+    struct calls *self = arg;
+    self->sweeping = answer->status == SLUICE_OK;
+    if (!self->sweeping)
+        return;
+    if (!self->sweep.progress.stopped)
+        self->sweep.horizon = MIN(self->sweep.horizon, self->sweep.progress.oldest);
+    sweep_next(self);
+}
+
+static void sweep_next(struct calls *self)
+{
+    const struct map *map = self->client->map;
+    self->sweeping = map->epoch == self->sweep.map_epoch && self->sweep.horizon > self->horizon;
+    if (!self->sweeping)
+        return;
+    if (self->sweep.index == map->lambda_count) {
+        self->horizon = self->sweep.horizon;
+        self->sweeping = false;
+        return;
+    }
+    sluice__progress(self->client, &(struct sluice_call){.admin = true}, map->lambdas[self->sweep.index++].name,
+                     &self->sweep.progress, progress_came, self);
+}
+
+static void sweep(struct calls *self)
+{
+    const uint64_t now = clock_monotonic_ns();
+    if (self->sweeping || now < self->sweep.next_ns)
+        return;
+    self->sweep.next_ns = now + SWEEP_NS;
+    self->sweep.horizon = self->client->seen_time;
+    self->sweep.map_epoch = self->client->map->epoch;
+    self->sweep.index = 0;
+    sweep_next(self);
+}
+
+/* --- Polls --- */
+
+struct poll {
+    struct job job;
+    struct gather gather;
+    uint64_t horizon; /* before the requests were sent */
+    size_t count;
+    uint64_t origins[CALL_ORIGINS_MAX];
+};
+
+uint64_t call_poll__lambdas(const struct map *map)
+{
+    uint64_t digest = 0;
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
+        digest = digest * 31 + each->registered_ns + each->version + (each->canary != NULL ? each->canary->share : 0);
+    return digest;
+}
+
+static void wake_by(struct calls *self, uint64_t at_ns)
+{
+    if (!self->polling && (!self->poll_timer.armed || at_ns < self->poll_timer.at_ns))
+        timer__set(&self->client->timers, &self->poll_timer, at_ns);
+}
+
+void call_poll__schedule(struct call *call)
+{
+    const uint64_t now = clock_monotonic_ns();
+    call->poll_ns = now + MIN(MAX((now - call->started_ns) / 4, PAUSE_MIN_NS), PAUSE_MAX_NS);
+    wake_by(call->calls, call->poll_ns);
+}
+
+static uint64_t number(const json_t *object, const char *name)
+{
+    return (uint64_t)json_integer_value(json_object_get(object, name));
+}
+
+/* False: no node has replied, or one has a newer map, which may have other lambdas. */
+static bool merge_reports(const struct poll *poll, size_t index, struct call *call)
+{
+    const struct sluice_client *client = poll->job.client;
+    uint64_t journals = 0, map_epoch = 0;
+    if (call->reports == NULL)
+        call->reports = json_object();
+    for (size_t i = 0; i < poll->gather.count; i++) {
+        const json_t *reply = poll->gather.nodes[i].json;
+        const json_t *entry = json_array_get(json_object_get(reply, "calls"), index);
+        journals = journals * 31 + number(reply, "journal") + number(entry, "count");
+        map_epoch = MAX(map_epoch, number(reply, "map_epoch"));
+        if (json_is_object(entry) && (json_object_update(call->reports, json_object_get(entry, "reports")) != 0 ||
+                                      json_is_true(json_object_get(entry, "partial"))))
+            call->partial = true;
+    }
+    if (journals != call->journals)
+        call->quiet = client->seen_time;
+    call->journals = journals;
+    return map_epoch != 0 && map_epoch <= client->map->epoch;
+}
+
+/* Without all reports, a pipeline is finished if every lambda has passed the time of its last report, and none has
+ * reported anything since. */
+static void judge(const struct poll *poll, const struct call_stages *stages, struct call *call)
+{
+    const struct sluice_client *client = poll->job.client;
+    const struct call_outcome outcome = call_outcome_of(stages, call->reports, call->key, call->prefix);
+    const uint64_t quiet = call->quiet + HLC_AHEAD_MAX_NS + outcome.fan_in_ns;
+    /* The lambdas of a retry's first attempt may have been others, so its search ends first. */
+    const bool certain = !outcome.uncertain && !call->partial && call->lambdas == call_poll__lambdas(client->map) &&
+                         call->searched >= call->search_end;
+    if (outcome.written) {
+        /* The first such poll leaves the result to the watch. */
+        if (call->gone_ns == 0)
+            call->gone_ns = clock_monotonic_ns() + RESULT_NS;
+        else
+            call->search_end = client->seen_time;
+    } else if (certain && outcome.awaited == NULL) {
+        call_failure__report(call, &outcome);
+        call__end(call);
+        return;
+    } else if (poll->horizon > quiet) {
+        call->finished = true;
+        call->search_end = client->seen_time;
+    } else if (client->seen_time > quiet) {
+        sweep(call->calls);
+    }
+    call_search__advance(call);
+}
+
+static void gathered(struct gather *gather)
+{
+    struct poll *self = LIST__OF(gather, struct poll, gather);
+    struct call_stages *stages = call_stages_create(self->job.client->map);
+    CALLS_EACH(item, self->job.client->calls)
+    {
+        struct call *call = LIST__OF(item, struct call, link);
+        size_t index = 0;
+        while (index < self->count && self->origins[index] != call->origin)
+            index++;
+        if (index == self->count)
+            continue;
+        call_poll__schedule(call);
+        if (call->candidate != NULL || call->finished)
+            call_search__advance(call);
+        else if (merge_reports(self, index, call))
+            judge(self, stages, call);
+    }
+    call_stages_destroy(stages);
+    job__answer(&self->job, &(struct sluice_answer){.detail = ""});
+}
+
+static void poll_ended(void *arg, const struct sluice_answer *answer)
+{
+    struct calls *self = arg;
+    (void)answer;
+    self->polling = false;
+    wake_by(self, clock_monotonic_ns() + SPACING_NS);
+}
+
+static void poll_deinit(struct job *job)
+{
+    gather__deinit(&((struct poll *)job)->gather);
+}
+
+/* Takes the calls that are due by `until_ns`. */
+static void choose(struct poll *self, struct calls *calls, uint64_t until_ns)
+{
+    CALLS_EACH(item, calls)
+    {
+        struct call *call = LIST__OF(item, struct call, link);
+        if (call->origin != 0 && call->poll_ns <= until_ns && self->count < CALL_ORIGINS_MAX) {
+            self->origins[self->count++] = call->origin;
+            call_poll__schedule(call);
+        }
+    }
+}
+
+void call_poll__due(struct timer *timer)
+{
+    struct calls *calls = LIST__OF(timer, struct calls, poll_timer);
+    const uint64_t now = clock_monotonic_ns();
+    uint64_t first_ns = CLIENT_NEVER;
+    CALLS_EACH(item, calls)
+    {
+        const struct call *call = LIST__OF(item, struct call, link);
+        first_ns = call->origin != 0 ? MIN(first_ns, call->poll_ns) : first_ns;
+    }
+    if (first_ns > now) {
+        if (first_ns != CLIENT_NEVER)
+            wake_by(calls, first_ns);
+        return;
+    }
+    calls->polling = true;
+    struct poll *self =
+        job__create(calls->client, sizeof(*self), &(struct sluice_call){.admin = true}, poll_ended, calls, poll_deinit);
+    if (self == NULL)
+        return;
+    choose(self, calls, first_ns + (now - first_ns) / 2); /* those that have waited longest go first */
+    choose(self, calls, now);
+    self->horizon = calls->horizon;
+    self->gather.prompt = true;
+    if (!gather__start(&self->gather, &self->job, WIRE_CALL_REPORTS, self->origins, self->count * sizeof(uint64_t),
+                       gathered))
+        job__fail(&self->job, SLUICE_MEMORY, "no memory for the request");
+}

@@ -1,0 +1,20 @@
+#include "gateway/http/invoke.h"
+
+bool invoke__check(struct request *request)
+{
+    if (request->headers.if_match == NULL && request->headers.if_none_match == NULL)
+        return object__check_put(request);
+    reply__problem(request, SLUICE_INVALID, "a call takes no conditions; leave out If-Match and If-None-Match");
+    return false;
+}
+
+void invoke__headers(const struct request *request, struct MHD_Response *response, const struct sluice_object *object)
+{
+    struct emit key = {0};
+    emit_path(&key, object->key, object->key_size);
+    emit_char(&key, '\0');
+    if (!key.failed)
+        reply__header(response, "Sluice-Key", (const char *)key.out.data);
+    emit_free(&key);
+    reply__trace(request, response, object);
+}
