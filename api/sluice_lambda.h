@@ -81,6 +81,9 @@ struct sluice_event {
     uint64_t input_count;
     /* The labels of `object`: a `name=value` line for each, sorted by name, and a NUL. "" if it has none. */
     const char *labels;
+    /* 1 if this process may have missed the previous run of the key, so that what its variables hold about the key is
+     * absent or outdated. Also 1 for a replay, and 0 for a timer. */
+    uint64_t arrived;
 };
 
 #define SLUICE_EVENT_ID_BYTES 33u

@@ -343,6 +343,8 @@ class event : public object
         }
         if (raw.size > offsetof(sluice_event, labels) && raw.labels != nullptr)
             labels_ = raw.labels;
+        if (raw.size > offsetof(sluice_event, arrived))
+            arrived_ = raw.arrived != 0;
     }
     /* The same in every retry and replay, so the receiver of a call to the outside can drop duplicates. */
     std::string id() const
@@ -353,6 +355,8 @@ class event : public object
     }
     /* 1, and more when an earlier run failed. */
     unsigned attempt() const { return attempt_; }
+    /* This process may have missed the previous run of the key: reset what variables hold about it. */
+    bool arrived() const { return arrived_; }
     /* W3C trace contexts, as the header `traceparent` has them: of the change, and of this run, which what it writes
      * carries on. Empty: the change came without one. */
     std::string_view traceparent() const { return traceparent_; }
@@ -378,6 +382,7 @@ class event : public object
     const sluice_event *event_;
     uint64_t origin_ns_ = 0, origin_object_ns_ = 0, hops_ = 0;
     unsigned attempt_;
+    bool arrived_ = false;
     std::string_view traceparent_, run_traceparent_, labels_;
 };
 

@@ -1,8 +1,10 @@
 #include "core/base/cgroup.h"
 
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define ROOT "/sys/fs/cgroup/"
 
@@ -58,4 +60,27 @@ uint64_t cgroup_number(const struct cgroup *self, const char *file, const char *
         return otherwise;
     const uint64_t number = strtoull(line + strlen(start), &end, 10);
     return end == line + strlen(start) ? otherwise : number;
+}
+
+/* Version 2 has "QUOTA PERIOD" or "max PERIOD" in one file. Version 1 has two files, and a quota of -1 for none. */
+static uint64_t quota_cpus(const struct cgroup *self)
+{
+    char start[32];
+    const uint64_t quota = cgroup_number(self, "cpu.max", "", cgroup_number(self, "cpu.cfs_quota_us", "", UINT64_MAX));
+    (void)snprintf(start, sizeof(start), "%llu ", (unsigned long long)quota);
+    const uint64_t period = cgroup_number(self, "cpu.max", start, cgroup_number(self, "cpu.cfs_period_us", "", 0));
+    return quota == UINT64_MAX || period == 0 ? UINT64_MAX : (quota + period - 1) / period;
+}
+
+unsigned cgroup_cpus(void)
+{
+    cpu_set_t allowed;
+    struct cgroup each;
+    long cpus = sched_getaffinity(getpid(), sizeof(allowed), &allowed) == 0 ? CPU_COUNT(&allowed)
+                                                                            : sysconf(_SC_NPROCESSORS_ONLN);
+    for (bool more = cgroup_find(&each, 0, "cpu"); more; more = cgroup_up(&each)) {
+        const uint64_t quota = quota_cpus(&each);
+        cpus = quota < (uint64_t)cpus ? (long)quota : cpus;
+    }
+    return cpus < 1 ? 1 : (unsigned)cpus;
 }

@@ -20,5 +20,7 @@ bool cgroup_find(struct cgroup *self, pid_t pid, const char *controller);
 bool cgroup_up(struct cgroup *self);
 /* The number after `start` in the first line of the file that begins with it. "max" gives `otherwise` too. */
 uint64_t cgroup_number(const struct cgroup *self, const char *file, const char *start, uint64_t otherwise);
+/* The CPUs that this process can use, by its affinity and its quotas, rounded up. */
+unsigned cgroup_cpus(void);
 
 #endif

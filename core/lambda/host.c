@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/cgroup.h"
 #include "core/base/log/log.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/load/load__.h"
@@ -301,9 +302,9 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
 
 static void defaults(struct lambda_host_options *options)
 {
-    long processors = sysconf(_SC_NPROCESSORS_ONLN);
+    const unsigned cpus = cgroup_cpus();
     if (options->workers == 0)
-        options->workers = processors < 1 ? 1 : processors > 4 ? 4 : (uint32_t)processors;
+        options->workers = cpus < LANES_MAX ? cpus : LANES_MAX;
     if (options->deadline_ns == 0)
         options->deadline_ns = 5 * NS_PER_S;
     if (options->away_ns == 0) /* it may have to wait there */

@@ -18,12 +18,12 @@
 #include "core/base/pattern.h"
 #include "core/lambda/lambda.h"
 #include "core/lambda/load/code__.h"
+#include "core/lambda/slots/lanes__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
 
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */
-#define LAMBDA__GROWTH        4u               /* threads for each configured worker, at most */
 #define LAMBDA__EXTRA_IDLE_NS (5 * NS_PER_S)   /* an additional thread leaves after so long without work */
 #define LAMBDA__NEAR_NS       (1 * NS_PER_MS)  /* what runs for longer may go to any processor, see near.c */
 #define LAMBDA__TICK_NS       (10 * NS_PER_MS) /* of the keeper, while anything runs */
@@ -98,7 +98,6 @@ struct lambda {
     bool latest;                     /* its order is "latest", see latest.c */
     _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */
     struct lambda__process *loading; /* its first process, until that is ready; the loader's */
-    atomic_uint process_count;       /* idle, at work or starting */
     /* host->lock */
     struct lambda__process *idle; /* the one that was at work last is the first */
     enum lambda__state state;
@@ -107,13 +106,25 @@ struct lambda {
     unsigned ready;                                 /* so many */
     struct lambda *turn_next;                       /* lambdas with such events take turns */
     bool in_turn;
-    unsigned running;
+    unsigned running;                   /* events in workers' hands */
+    unsigned calling;                   /* those of them that hold a slot */
     unsigned overdue;                   /* runs past their deadline that have not returned */
     uint64_t selected;                  /* a mask of the other nodes that match its selector and can be reached */
     unsigned away[LAMBDA__NODES];       /* events that another node was asked to run, by node */
     uint64_t shunned_ns[LAMBDA__NODES]; /* it is not asked until then */
     struct lambda__trial trial;
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
+    /* See slots__.h. */
+    struct key_table *keys;
+    struct {
+        int lane;
+        uint64_t waited_ns;
+    } choice;                                 /* for the event that is being picked */
+    uint64_t process_lanes;                   /* a mask of the lanes that have a process: idle, at work or starting */
+    uint64_t warm_lanes;                      /* of the open lanes that have ended a run */
+    uint64_t sandbox_bytes;                   /* the peak memory of one sandbox */
+    uint64_t resource_bytes[DEVICES_MAX + 1]; /* by device, of the last run that used resources */
+    struct lanes lanes;
 };
 
 /* Of one run. */
@@ -252,6 +263,8 @@ struct lambda_host {
     unsigned threads, threads_stuck;
     unsigned held; /* events in workers' hands */
     uint64_t tickets;
+    uint64_t serials;                     /* of feeds and processes; see arrived.c */
+    uint64_t slots_due_ns, shrink_due_ns; /* see capacity.c */
     struct lambda__guest *guests;
     pthread_t keeper;
     uint64_t keeper_until_ns; /* sleeps, unless woken */

@@ -62,6 +62,7 @@ struct object {
     PyObject *traceparent, *run_traceparent; /* NULL: none */
     PyObject *final;                         /* NULL unless it was read by event time */
     bool is_event;
+    char arrived;
     char id[SLUICE_EVENT_ID_BYTES]; /* of an event */
     PyObject *labels;               /* NULL: an event without labels, or a read that did not ask for them */
 };
@@ -79,6 +80,7 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
     self->traceparent = self->run_traceparent = self->labels = self->final = NULL;
     self->is_event = false;
+    self->arrived = 0;
     self->key = PyUnicode_FromString(object->key);
     self->content_type =
         PyUnicode_DecodeUTF8(object->content_type, (Py_ssize_t)strlen(object->content_type), "replace");
@@ -112,6 +114,7 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
     }
     if (object != NULL) {
         self->is_event = true;
+        self->arrived = event->size > offsetof(struct sluice_event, arrived) && event->arrived != 0;
         sluice_event_id(event, self->id);
     }
     if (object != NULL && event->size > offsetof(struct sluice_event, labels) && event->labels != NULL &&
@@ -270,6 +273,8 @@ static PyMemberDef object_members[] = {
     {"time_ns", T_ULONGLONG, RAW(time_ns), READONLY, "platform time, nanoseconds since 1970"},
     {"object_time_ns", T_ULONGLONG, RAW(object_time_ns), READONLY, "the sensor's own time"},
     {"shard", T_UINT, RAW(shard), READONLY, NULL},
+    {"arrived", T_BOOL, offsetof(struct object, arrived), READONLY,
+     "of an event: this process may have missed the previous run of its key"},
     {"attempt", T_UINT, offsetof(struct object, attempt), READONLY, "of an event: 1, and more after a failure"},
     {"origin_time_ns", T_ULONGLONG, offsetof(struct object, origin_time_ns), READONLY,
      "of an event: the timestamp of the write that started its pipeline"},

@@ -353,6 +353,8 @@ void lambda__event_ready(struct lambda__event *event)
     event->state = LAMBDA__READY;
     event->list_next = NULL;
     lambda->ready++;
+    if (lambda->isolated)
+        event->listed_ns = clock_monotonic_ns();
     if (lambda->ready_last == NULL) {
         lambda->ready_first = lambda->ready_last = event;
     } else if (event->sending && !waits_for_older(event)) { /* first: it may go on where no further run is allowed */
@@ -424,12 +426,9 @@ void lambda__room_tell(struct lambda_host *self, bool told, uint64_t tag)
 /* --- Turns ----------------------------------------------------------------------------------------------------------
  */
 
-bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda)
+bool lambda__may_run(const struct lambda_host *self, struct lambda *lambda)
 {
-    /* What only has to be sent runs no code of the lambda's. */
-    bool sends = lambda->ready_first != NULL && lambda->ready_first->sending;
-    if (sends ? lambda->running < self->options.workers || lambda->running < lambda__slots(lambda)
-              : lambda->running < lambda__slots(lambda) && lambda->overdue < LAMBDA__OVERDUE_MAX)
+    if (lambda__slots_next(lambda) != NULL)
         return true;
     return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
 }
@@ -466,19 +465,33 @@ static struct lambda__event *before_run(struct lambda__event *event)
     return event;
 }
 
-/* Takes the first ready event of the first lambda that may run. */
+static void ready_unlink(struct lambda *lambda, const struct lambda__event *event)
+{
+    struct lambda__event *before = NULL, **link = &lambda->ready_first;
+    for (; *link != event; link = &before->list_next)
+        before = *link;
+    *link = event->list_next;
+    if (lambda->ready_last == event)
+        lambda->ready_last = before;
+    lambda->ready--;
+}
+
+/* Takes a ready event of the first lambda that may run. */
 static struct lambda__event *take_turn(struct lambda_host *self)
 {
     struct lambda *before = NULL;
     for (struct lambda *lambda = self->turn_first; lambda != NULL; before = lambda, lambda = lambda->turn_next) {
-        if (!lambda__may_run(self, lambda))
+        lambda->choice.lane = LANE_NONE;
+        struct lambda__event *event = lambda__slots_next(lambda);
+        if (event == NULL && (lambda->placement == LAMBDA_SPREAD || lambda->selects) &&
+            lambda__away_may_run(self, lambda))
+            event = lambda->ready_first;
+        if (event == NULL && lambda->isolated && !lambda->absent) /* in time, its key may move or a slot be added */
+            lambda__keeper_due(self, clock_monotonic_ns() + LAMBDA__SLOTS_TICK_NS);
+        if (event == NULL)
             continue;
-        struct lambda__event *event = lambda->ready_first;
-        ASSERT(event != NULL && event->state == LAMBDA__READY);
-        lambda->ready_first = event->list_next;
-        lambda->ready--;
-        if (lambda->ready_first == NULL)
-            lambda->ready_last = NULL;
+        ASSERT(event->state == LAMBDA__READY);
+        ready_unlink(lambda, event);
         /* Out of its place in the turn, and to its end if there is more to do. */
         if (before != NULL)
             before->turn_next = lambda->turn_next;
@@ -588,6 +601,7 @@ static void feed_enter(struct lambda_feed *feed)
         if (same_place(feed, other) && other->stop_seen && other->held > 0)
             feed->gated = true;
     feed->passed_seen = feed->durable;
+    feed->serial = ++host->serials;
     feed->next = host->feeds;
     host->feeds = feed;
     lambda__order_follow(feed); /* another version may have come since it was started */

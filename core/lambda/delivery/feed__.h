@@ -89,6 +89,7 @@ struct lambda__event {
     uint64_t stalled_ns;   /* since when it has been unable to go on; 0: it is not */
     uint64_t unsent_bytes; /* its part of the feed's */
     uint64_t entered_ns;   /* when it began to wait for a batch or a join */
+    uint64_t listed_ns;    /* when it entered the ready list of a sandboxed lambda */
     uint64_t batch_end;    /* the number of the last event of the batch that it runs; 0: it runs alone */
     uint32_t operation;
     uint32_t hash; /* of the key */
@@ -106,6 +107,7 @@ struct lambda__event {
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool parked;     /* now, or by a former leader */
     bool stays;      /* was away once, and runs on this node from now on, unless its lambda selects */
+    bool moved;      /* the previous run of its key may have been on another node */
     uint16_t node;   /* is away there; 0: it is not */
     uint64_t ticket; /* by which the answer finds it */
     bool sending;    /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
@@ -182,6 +184,7 @@ struct lambda_feed {
     _Atomic uint64_t skipped_at_most;          /* the same, where only an upper bound is known */
     /* host->lock */
     struct lambda_feed *next;      /* of the host */
+    uint64_t serial;               /* see arrived.c; 0 for a guest */
     enum lambda__order order;      /* of the version in service; a canary's is the same */
     enum lambda__order next_order; /* what it is to be, where it is BETWEEN; else the same */
     struct lambda__event *oldest, *newest;

@@ -96,6 +96,16 @@ static void watch_runs(struct lambda_host *self, uint64_t now, uint64_t *until)
         earlier(until, now + LAMBDA__TICK_NS);
 }
 
+static void watch_slots(struct lambda_host *self, uint64_t now, uint64_t *until)
+{
+    for (const struct lambda *lambda = self->turn_first; lambda != NULL; lambda = lambda->turn_next) {
+        if (!lambda->isolated || lambda->absent)
+            continue;
+        lambda__slots_refresh(self, now);
+        earlier(until, now + LAMBDA__SLOTS_TICK_NS);
+    }
+}
+
 /* --- Cursors --------------------------------------------------------------------------------------------------------
  */
 
@@ -312,6 +322,7 @@ static uint64_t keeper_look(struct lambda_host *self)
     lambda__intake_drain(self);
     wake_waiting(self, now, &until);
     watch_runs(self, now, &until);
+    watch_slots(self, now, &until);
     note_behind(self, &until);
     lambda__workers_grow(self);
     if (self->turn_first != NULL)

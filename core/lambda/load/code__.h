@@ -145,8 +145,9 @@ struct lambda__slot;
 enum sluice_status lambda__processes_start(struct lambda *self, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
 /* If that returned AGAIN and left self->loading set, this continues it, with the same results. */
 enum sluice_status lambda__processes_resume(struct lambda *self, char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
-/* One that has nothing to do, or a new one. NULL: `error` says why none can be had. `stopped` hurries it. */
-struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic_bool *stopped,
+/* The process of `lane`, or with LANE_NONE any idle one; it is started if necessary. NULL: `error` says why none can be
+ * had. `stopped` hurries it. */
+struct lambda__process *lambda__process_take(struct lambda *lambda, int lane, const atomic_bool *stopped,
                                              char error[LAMBDA__ERROR_BYTES]) SLUICE_MUST_CHECK;
 /* Handles context->event there, by context->call.deadline_ns; `stopped` hurries it. False: it failed or the process is
  * dead, context->error says how. */

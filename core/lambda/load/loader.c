@@ -16,6 +16,7 @@
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/permit__.h"
+#include "core/lambda/slots/slots__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/hex.h"
 
@@ -86,7 +87,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
                             &self->wanted[i].pattern, self->error, sizeof(self->error)) == SLUICE_MEMORY)
             goto fail;
     }
-    if (lambda__timed_adopt(self))
+    if (lambda__slots_init(self) && lambda__timed_adopt(self))
         return self;
 
 fail:
@@ -101,6 +102,7 @@ void lambda__free(struct lambda *self)
         pattern_destroy(self->wanted[i].pattern);
     }
     free(self->wanted);
+    free(self->keys);
     pattern_destroy(self->replays);
     pattern_destroy(self->timers);
     json_decref(self->permissions);

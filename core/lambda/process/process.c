@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -297,10 +298,8 @@ enum sluice_status lambda__processes_resume(struct lambda *self, char error[LAMB
     }
     self->loading = NULL;
     enum sluice_status status = process_await(first, NULL, error);
-    if (status == SLUICE_OK) {
-        atomic_store(&self->process_count, 1);
+    if (status == SLUICE_OK)
         (void)lambda__process_rest(self, first);
-    }
     return status;
 }
 
@@ -351,18 +350,45 @@ static void part(struct lambda__process *self)
         bury(self, words);
 }
 
+/* Under host->lock: the lane has no process any more, and its keys go to the others. */
+static void lane_close(struct lambda *lambda, int lane)
+{
+    lambda->process_lanes &= ~LANE_BIT(lane);
+    lambda->warm_lanes &= ~LANE_BIT(lane);
+    lambda->lanes.open &= ~LANE_BIT(lane);
+}
+
+/* Frees a process that has ended. Its lane stays open, so that a key that crashes it does not go on to the others. */
+static void process_forget(struct lambda *lambda, struct lambda__process *process)
+{
+    pthread_mutex_lock(&lambda->host->lock);
+    lambda->process_lanes &= ~LANE_BIT(process->lane);
+    pthread_mutex_unlock(&lambda->host->lock);
+    process_free(process);
+}
+
 bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process)
 {
     struct lambda_host *host = lambda->host;
     if (process->pid == 0) {
-        atomic_fetch_sub(&lambda->process_count, 1);
-        process_free(process);
+        process_forget(lambda, process);
         return false;
     }
     channel_trim(channel_given(process->channel), CHANNEL_GIVEN_BYTES, process->given);
     channel_trim(channel_taken(process->channel), CHANNEL_TAKEN_BYTES, process->taken);
     process->idle_since_ns = clock_monotonic_ns();
     pthread_mutex_lock(&host->lock);
+    const uint64_t peak_bytes = sandbox_peak_bytes(process->sandbox);
+    lambda->sandbox_bytes = MAX(peak_bytes, lambda->sandbox_bytes - lambda->sandbox_bytes / 64);
+    lambda->process_lanes |= LANE_BIT(process->lane);
+    lambda->lanes.open |= LANE_BIT(process->lane);
+    if (process->serial != 0 && (unsigned)__builtin_popcountll(lambda->lanes.open) > lambda->lanes.limit) {
+        lane_close(lambda, process->lane);
+        pthread_mutex_unlock(&host->lock);
+        process->next = NULL;
+        lambda__processes_kill(process);
+        return true;
+    }
     process->next = lambda->idle;
     lambda->idle = process;
     if (host->keeper_until_ns > process->idle_since_ns + HALT_NS)
@@ -371,18 +397,45 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
     return true;
 }
 
-/* Its place in process_count has been taken. */
-static struct lambda__process *process_add(struct lambda *lambda, const atomic_bool *stopped,
+/* Its bit in process_lanes has been set. */
+static struct lambda__process *process_add(struct lambda *lambda, int lane, const atomic_bool *stopped,
                                            char error[LAMBDA__ERROR_BYTES])
 {
     struct lambda__process *process;
-    if (process_launch(lambda, &process, error) == SLUICE_OK && process_await(process, stopped, error) == SLUICE_OK)
+    if (process_launch(lambda, &process, error) == SLUICE_OK && process_await(process, stopped, error) == SLUICE_OK) {
+        process->lane = lane;
         return process;
-    atomic_fetch_sub(&lambda->process_count, 1);
+    }
+    pthread_mutex_lock(&lambda->host->lock);
+    lane_close(lambda, lane);
+    pthread_mutex_unlock(&lambda->host->lock);
     return NULL;
 }
 
-struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic_bool *stopped,
+/* Under host->lock. */
+static struct lambda__process *idle_take(struct lambda *lambda, int lane)
+{
+    struct lambda__process **link = &lambda->idle;
+    while (*link != NULL && lane != LANE_NONE && (*link)->lane != lane)
+        link = &(*link)->next;
+    struct lambda__process *process = *link;
+    if (process != NULL)
+        *link = process->next;
+    return process;
+}
+
+/* Under host->lock: the lane in which the caller is to start a process, or LANE_NONE. */
+static int vacancy_take(struct lambda *lambda, int lane)
+{
+    if (lane == LANE_NONE && (unsigned)__builtin_popcountll(lambda->process_lanes) < lambda->limits.processes)
+        lane = __builtin_ctzll(~lambda->process_lanes);
+    if (lane == LANE_NONE || (lambda->process_lanes & LANE_BIT(lane)) != 0)
+        return LANE_NONE;
+    lambda->process_lanes |= LANE_BIT(lane);
+    return lane;
+}
+
+struct lambda__process *lambda__process_take(struct lambda *lambda, int lane, const atomic_bool *stopped,
                                              char error[LAMBDA__ERROR_BYTES])
 {
     struct lambda_host *host = lambda->host;
@@ -390,15 +443,11 @@ struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic
     struct lambda__process *process;
     for (uint64_t waited_ms = 0;;) {
         pthread_mutex_lock(&host->lock);
-        process = lambda->idle;
-        bool add = process == NULL && atomic_load(&lambda->process_count) < lambda->limits.processes;
-        if (add)
-            atomic_fetch_add(&lambda->process_count, 1);
-        if (process != NULL)
-            lambda->idle = process->next;
+        process = idle_take(lambda, lane);
+        const int vacancy = process == NULL ? vacancy_take(lambda, lane) : LANE_NONE;
         pthread_mutex_unlock(&host->lock);
-        if (add)
-            return process_add(lambda, stopped, error);
+        if (vacancy != LANE_NONE)
+            return process_add(lambda, vacancy, stopped, error);
         /* Runs are scheduled within the limit, but calls of a delta codec are not. */
         if (process == NULL &&
             (++waited_ms > lambda->limits.deadline_ms || (stopped != NULL && atomic_load(stopped)))) {
@@ -418,8 +467,7 @@ struct lambda__process *lambda__process_take(struct lambda *lambda, const atomic
         } else {
             break;
         }
-        atomic_fetch_sub(&lambda->process_count, 1);
-        process_free(process);
+        process_forget(lambda, process);
     }
     halt(process, false);
     return process;
@@ -433,7 +481,8 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
         uint64_t kept_ns = each->resource_count > 0 ? RESOURCE__PROCESS_IDLE_NS : LAMBDA__EXTRA_IDLE_NS;
         uint64_t limit = each->idle_since_ns + (each->halted ? kept_ns : HALT_NS);
         /* A lambda that has chosen their number keeps them, because it may be slow to load. */
-        bool extra = each != lambda->idle && lambda->options.limits.processes == 0;
+        bool extra = each != lambda->idle && lambda->options.limits.processes == 0 &&
+                     (lambda->lanes.busy & LANE_BIT(each->lane)) == 0;
         hear(each, lambda->slot); /* its threads may print between runs */
         if (each->halted && !extra) {
             link = &each->next;
@@ -443,7 +492,7 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
         } else if (!each->halted) {
             halt(each, true);
         } else {
-            atomic_fetch_sub(&lambda->process_count, 1);
+            lane_close(lambda, each->lane);
             *link = each->next;
             each->next = *surplus;
             *surplus = each;

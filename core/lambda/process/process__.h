@@ -13,6 +13,8 @@ struct lambda__process {
     struct channel *channel;
     struct sandbox *sandbox;
     pid_t pid;
+    int lane;
+    uint64_t serial; /* see arrived.c; 0 until its first run */
     uint64_t load_until_ns;
     bool has_devices;
     bool late;        /* killed at a deadline */

@@ -201,8 +201,12 @@ void lambda__resources_release(struct sluice_context *context, struct lambda__pr
     pthread_mutex_lock(&host->lock);
     if (process != NULL)
         resource__offers_close(process, context);
+    uint64_t *bytes = context->run->event->lambda->resource_bytes;
+    if (context->resource_count > 0)
+        memset(bytes, 0, sizeof(context->lambda->resource_bytes));
     while (context->resource_count > 0) {
         struct resource__entry *entry = context->resources[--context->resource_count];
+        bytes[entry->device] += entry->bytes;
         entry->users--;
         entry->used_ns = context->run->started_ns;
         if (entry->evicted)

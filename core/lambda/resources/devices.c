@@ -1,11 +1,13 @@
 /* The memories that resources can be placed in. */
 #include <jansson.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/run__.h"
 
 #define CPU_BUDGET_BYTES (UINT64_C(2) << 30)
+#define IN_USE_NS        (10 * NS_PER_S)
 
 void resource__devices_init(struct resource__cache *cache, struct lambda_host_options *options)
 {
@@ -51,6 +53,22 @@ int resource__device_choose(struct resource__request *request)
     return resource__fail(context, SLUICE_LAMBDA_INVALID,
                           "resource %s: this node has no device \"%s\"; its operator lists them with --device",
                           request->key, request->devices);
+}
+
+uint64_t lambda__resources_fit(const struct lambda *lambda, uint64_t now)
+{
+    const struct resource__cache *cache = lambda->host->resources;
+    uint64_t fit = UINT64_MAX;
+    for (unsigned i = 0; i < cache->device_count; i++) {
+        uint64_t left = cache->devices[i].device.budget_bytes;
+        if (lambda->resource_bytes[i] == 0)
+            continue;
+        for (const struct resource__entry *each = cache->newest; each != NULL; each = each->older)
+            if (each->device == i && each->lambda != lambda && (each->users > 0 || each->used_ns + IN_USE_NS > now))
+                left -= MIN(left, each->bytes);
+        fit = MIN(fit, left / lambda->resource_bytes[i]);
+    }
+    return fit;
 }
 
 json_t *lambda_host_devices(const struct lambda_host *self)

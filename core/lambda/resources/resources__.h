@@ -35,6 +35,8 @@ void lambda__resources_forget(struct lambda__process *process);
 void lambda__resources_unload(struct lambda *lambda);
 /* Under host->lock: the bytes that all versions of the lambda have cached. */
 uint64_t lambda__resources_bytes(const struct lambda__slot *slot);
+/* Under host->lock: how many of its sandboxes can hold a run's resources without evicting any that are in use. */
+uint64_t lambda__resources_fit(const struct lambda *lambda, uint64_t now);
 
 /* In a sandboxed process. `say` sends a request to the node, and returns its result. */
 typedef int (*child__say)(uint32_t operation, uint32_t count, uint64_t number, const void *bytes, uint64_t size);

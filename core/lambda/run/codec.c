@@ -44,7 +44,7 @@ enum sluice_status lambda_host_code(struct lambda_host *self, const char *name, 
         snprintf(words, words_size, "the delta codec %s: %s", name, why);
         return status;
     }
-    struct lambda__process *process = lambda__process_take(lambda, coding->stopped, error);
+    struct lambda__process *process = lambda__process_take(lambda, LANE_NONE, coding->stopped, error);
     status = SLUICE_UNAVAILABLE;
     if (process != NULL) {
         uint64_t until_ns = clock_monotonic_ns() + lambda__deadline_ns(lambda);

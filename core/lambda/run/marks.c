@@ -12,7 +12,7 @@
 #include "core/base/log/log.h"
 #include "core/lambda/run/crash__.h"
 
-#define THREADS_MAX 32u
+#define THREADS_MAX 256u
 #define ENDS_MAX    2u
 
 struct marks {

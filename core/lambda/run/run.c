@@ -65,6 +65,34 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
     event->attempts++;
     event->lambda->trial.runs++;
     feed->slot->statistics.runs++;
+    run->has_slot = true;
+    run->lane = LANE_NONE;
+    event->lambda->calling++;
+    if (event->lambda->isolated)
+        lambda__lane_take(run);
+    else
+        lambda__arrived_mark(run, LAMBDA__OWN_PROCESS);
+}
+
+/* Under the lock. */
+static inline void slot_release(struct lambda__run *run)
+{
+    if (!run->has_slot)
+        return;
+    run->has_slot = false;
+    run->event->lambda->calling--;
+    if (run->lane != LANE_NONE)
+        lambda__lane_release(run);
+}
+
+/* Under the lock: the next run may begin while this one's effects are sent. That does not pay after a quick run, and
+ * after one with state, the next would read what is about to change. */
+static void slot_release_early(struct lambda_host *host, struct lambda__run *run)
+{
+    if (!run->has_slot || run->event->outbox.states != NULL || run->ended_ns < run->started_ns + LAMBDA__NEAR_NS)
+        return;
+    slot_release(run);
+    lambda__worker_relieve(host, run->event->lambda);
 }
 
 static void run_unlist(struct lambda_host *host, struct lambda__run *run)
@@ -167,6 +195,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     lambda__origin_cut(&context->call, event);
     if ((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view))
         return false;
+    view.arrived = run->arrived && timer == NULL;
     if (run->batch != NULL)
         lambda__batch_open(run->batch, &view, context);
     if (lambda__joins(event->lambda))
@@ -177,6 +206,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
     if (event->lost && begun == LAMBDA__CALL) /* lambda__outbox_finish parks it */
         begun = LAMBDA__SKIP;
+    run->called = begun == LAMBDA__CALL;
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
         (timed && !lambda__timed_end(context, event, timer)) || !lambda__values_seal(context))
         return false;
@@ -232,6 +262,7 @@ void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run)
     if (!stopped && fresh == NULL)
         return; /* no memory: looked at again at the next tick */
     run->abandoned = true;
+    slot_release(run);
     feed->abandoned++;
     feed->held--;
     event->lambda->running--;
@@ -463,9 +494,14 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     struct lambda *lambda = run->event->lambda;
     struct lambda__process *process = NULL;
     if (lambda->isolated && !event->lost) {
-        process = lambda__process_take(lambda, &run->feed->stopped, context->error);
+        process = lambda__process_take(lambda, run->lane, &run->feed->stopped, context->error);
         if (process == NULL)
             return run_nowhere(host, run, context->error);
+        pthread_mutex_lock(&host->lock);
+        if (process->serial == 0)
+            process->serial = ++host->serials;
+        lambda__arrived_mark(run, process->serial);
+        pthread_mutex_unlock(&host->lock);
         run->started_ns = clock_monotonic_ns(); /* a new process takes a while to start */
         event->pause_ns = 0;
     }
@@ -496,6 +532,8 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     }
     if (good)
         note_took(lambda, run->ended_ns - run->started_ns);
+    if (!good || !run->called)
+        lambda__arrived_undo(run);
     event->sending = good;
     lambda->slot->statistics.crashes += crashed;
     *abandoned = !run_end(host, run);
@@ -543,6 +581,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     if (feed->guest != NULL) {
         if (!locked)
             pthread_mutex_lock(&host->lock);
+        slot_release(run);
         lambda__guest_end(host, event, status_of(event->lambda, outcome), context.error, abandoned);
         return;
     }
@@ -558,6 +597,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
         struct lambda__sent sent = {0};
         if (locked) {
             note_oldest(event);
+            slot_release_early(host, run);
             pthread_mutex_unlock(&host->lock);
         }
         outcome = lambda__send(host, event, &sent);
@@ -569,6 +609,7 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
     }
     if (!locked)
         pthread_mutex_lock(&host->lock);
+    slot_release(run);
     settle(host, run, outcome, status);
     lambda__unsent_release(feed);
     bool room = lambda__feed_room(feed);

@@ -3,7 +3,7 @@
 #define LAMBDA_RUN_INTERNAL_H
 
 #include "core/lambda/delivery/feed__.h"
-#include "core/lambda/run/slots__.h"
+#include "core/lambda/slots/slots__.h"
 
 /* One call of a lambda's callbacks, on its worker's stack. */
 struct lambda__run {
@@ -13,7 +13,12 @@ struct lambda__run {
     uint64_t started_ns;
     uint64_t ended_ns;           /* 0: that was a while ago */
     struct lambda__batch *batch; /* NULL: the event runs alone */
+    uint64_t unit;               /* the ID of the key or shard for which it holds its lane */
+    int lane;                    /* of a sandboxed lambda, while it has a slot */
     bool listed;                 /* in host->runs: its callbacks are running */
+    bool has_slot;
+    bool arrived; /* as in struct sluice_event */
+    bool called;  /* its handler */
     bool overdue;
     bool abandoned; /* the event was parked meanwhile; what comes of the run is discarded */
 };
@@ -36,10 +41,12 @@ void lambda__worker_wake(struct lambda_host *self);
 /* Any thread: has one nothing to do? */
 bool lambda__worker_idle(const struct lambda_host *self);
 void lambda__wait_wake(sem_t *wake);
+/* Under host->lock: the caller is about to work for `lambda`, and finds a thread for the next event. */
+void lambda__worker_relieve(struct lambda_host *self, const struct lambda *lambda);
 /* Under host->lock: starts one more thread if a lambda may run and all threads are busy. */
 void lambda__workers_grow(struct lambda_host *self);
 /* Under host->lock: is this lambda allowed one more thread? */
-bool lambda__may_run(const struct lambda_host *self, const struct lambda *lambda);
+bool lambda__may_run(const struct lambda_host *self, struct lambda *lambda);
 
 /* run.c */
 /* Under host->lock, with an event that was picked. `now`: what time it is, 0 if the caller does not know. */

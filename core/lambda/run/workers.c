@@ -95,15 +95,15 @@ static bool worker_sleep(struct lambda_host *self)
 
 static bool runnable(const struct lambda_host *self)
 {
-    for (const struct lambda *lambda = self->turn_first; lambda != NULL; lambda = lambda->turn_next)
+    for (struct lambda *lambda = self->turn_first; lambda != NULL; lambda = lambda->turn_next)
         if (lambda__may_run(self, lambda))
             return true;
     return false;
 }
 
-/* The caller is about to work for `lambda`, and finds a thread for the next event. Beside slow runs, one thread waits
- * for events that have yet to come. Beside quick ones, waking it would cost more than it saves. */
-static void find_relief(struct lambda_host *self, const struct lambda *lambda)
+/* Beside slow runs, one thread waits for events that have yet to come. Beside quick ones, waking it would cost more
+ * than it saves. */
+void lambda__worker_relieve(struct lambda_host *self, const struct lambda *lambda)
 {
     if (lambda__worker_idle(self)) {
         if (runnable(self))
@@ -139,7 +139,7 @@ static void *worker(void *arg)
         self->garbage = NULL;
         if (event != NULL) {
             lambda__run_begin(self, &run, event, now);
-            find_relief(self, event->lambda);
+            lambda__worker_relieve(self, event->lambda);
             woken = true;
         }
         if (event != NULL || garbage != NULL) {

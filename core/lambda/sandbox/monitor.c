@@ -104,6 +104,8 @@ static uint64_t sample(struct sandbox *self)
     if (limits->subprocesses > 0)
         add_subprocesses(self, &usage);
     self->bytes = usage.bytes;
+    if (usage.bytes > sandbox_peak_bytes(self))
+        atomic_store(&self->peak_bytes, usage.bytes);
     uint64_t scratch = scratch_bytes_if_due(self);
     if (usage.bytes > SANDBOX_MIB(limits->memory_mib))
         (void)snprintf(self->exceeded, size, "its memory limit of %u MiB (memory_mib)", limits->memory_mib);
@@ -169,6 +171,8 @@ static void *run(void *arg)
             uint64_t next_us = sample(each);
             pause_us = next_us < pause_us ? next_us : pause_us;
         }
+        if (running)
+            sandbox__room_measure(monitor.in_container ? &monitor.container : NULL);
         if (running && monitor.in_container) {
             uint64_t next_us = sample_container();
             pause_us = next_us < pause_us ? next_us : pause_us;
@@ -203,6 +207,7 @@ void sandbox_watch(struct sandbox *self, pid_t pid)
     if (!monitor.started)
         start();
     monitor.in_container = sandbox__container_find(&monitor.container);
+    sandbox__room_measure(monitor.in_container ? &monitor.container : NULL);
     self->pid = pid;
     self->next = monitor.first;
     monitor.first = self;
@@ -221,6 +226,11 @@ const char *sandbox_unwatch(struct sandbox *self)
     self->pid = 0;
     pthread_mutex_unlock(&monitor.lock);
     return self->exceeded[0] == '\0' ? NULL : self->exceeded;
+}
+
+uint64_t sandbox_peak_bytes(const struct sandbox *self)
+{
+    return atomic_load(&self->peak_bytes);
 }
 
 void sandbox_pause(struct sandbox *self, bool paused)

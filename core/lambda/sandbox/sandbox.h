@@ -40,6 +40,16 @@ void sandbox_pause(struct sandbox *self, bool paused);
 /* Adjusts how much memory that the node has mapped into the process does not count toward its limit. */
 void sandbox_exempt(struct sandbox *self, int64_t bytes);
 
+/* The most memory that a sample has found in it. Does not block. */
+uint64_t sandbox_peak_bytes(const struct sandbox *self);
+
+struct sandbox_room {
+    uint64_t spare_bytes; /* that further sandboxes may take */
+    bool is_short;        /* the node should give up a sandbox */
+};
+/* As of the last time that a sandbox was running. Does not block. */
+struct sandbox_room sandbox_room(void);
+
 /* What this kernel lacks for a complete sandbox, as a message for users; NULL: nothing. */
 const char *sandbox_warning(void);
 /* Removes the scratch folders that an earlier process of this node left behind. */

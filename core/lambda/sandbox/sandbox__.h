@@ -17,6 +17,7 @@ struct sandbox {
     uint64_t resolver_stamp, system_stamp;
     atomic_bool paused;
     _Atomic int64_t exempt_bytes;
+    _Atomic uint64_t peak_bytes;
     /* Under the monitor's lock. */
     struct sandbox *next;
     pid_t pid; /* 0: not watched */
@@ -33,6 +34,11 @@ void sandbox__environment_free(struct sandbox *self);
 bool sandbox__limits_take(struct lambda_limits *out);
 /* How many threads each numeric library should start. */
 uint32_t sandbox__pool_threads(const struct lambda_limits *limits);
+
+/* --- room.c --- */
+
+/* `container` is the result of sandbox__container_find, or NULL. */
+void sandbox__room_measure(const struct cgroup *container);
 
 /* --- scratch.c --- */
 

@@ -1,0 +1,71 @@
+/* sluice_event.arrived: may this process have missed the previous run of the event's key?
+ *
+ * It has not if it ran the version before. But lambdas skip versions, so it also counts if the process ran the key
+ * earlier in the same stay. A stay ends with the leader's feed, or with a run on another node. */
+#include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/run/run__.h"
+
+static void forget(const struct lambda *lambda, uint64_t id)
+{
+    struct key_record *key = lambda == NULL ? NULL : keys_find(lambda->keys, id);
+    if (key != NULL)
+        key->process = 0;
+}
+
+static inline bool arrives(const struct lambda *lambda, uint64_t id, uint64_t version, uint64_t process, uint64_t stay,
+                           bool moved)
+{
+    const struct lambda__slot *slot = lambda->slot;
+    struct key_record *key = keys_use(lambda->keys, id);
+    const bool follows = key->process == process && (key->version + 1 == version || (key->stay == stay && !moved));
+    key->process = process;
+    key->stay = stay;
+    key->version = version;
+    if (slot->canary != NULL)
+        forget(lambda == slot->canary ? slot->current : slot->canary, id);
+    return !follows;
+}
+
+static uint64_t id_of(const struct sluice_event *view)
+{
+    return key_id(view->object.key, strlen(view->object.key));
+}
+
+/* When a shard moves, all of its keys do. Its record numbers their stay. */
+__attribute__((noinline)) static void mark_by_shard(struct lambda__run *run, uint64_t process)
+{
+    const struct lambda__event *event = run->event;
+    const struct lambda *lambda = event->lambda;
+    struct key_record *shard = keys_use(lambda->keys, key_id_of_shard(run->feed->shard));
+    if (shard->version == 0 || shard->stay != run->feed->serial || event->moved)
+        shard->version = ++lambda->host->serials;
+    shard->stay = run->feed->serial;
+    const uint64_t stay = shard->version;
+    if (run->batch == NULL && !lambda__event_internal(event))
+        run->arrived = arrives(lambda, key_id(event->text, event->key_size), event->version, process, stay, false);
+    for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++) {
+        struct sluice_event *view = &run->batch->members[i].view;
+        view->arrived = arrives(lambda, id_of(view), view->object.version, process, stay, false);
+    }
+}
+
+void lambda__arrived_mark(struct lambda__run *run, uint64_t process)
+{
+    const struct lambda__event *event = run->event;
+    run->arrived = event->replays;
+    if (event->lambda->order == LAMBDA__BY_SHARD)
+        mark_by_shard(run, process);
+    else if (!lambda__event_internal(event))
+        run->arrived = arrives(event->lambda, key_id(event->text, event->key_size), event->version, process,
+                               run->feed->serial, event->moved);
+}
+
+void lambda__arrived_undo(const struct lambda__run *run)
+{
+    const struct lambda__event *event = run->event;
+    if (run->arrived)
+        forget(event->lambda, key_id(event->text, event->key_size));
+    for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++)
+        if (run->batch->members[i].view.arrived != 0)
+            forget(event->lambda, id_of(&run->batch->members[i].view));
+}

@@ -1,0 +1,78 @@
+/* Connects the ready events and the runs of a sandboxed lambda with its lanes. */
+#include "core/lambda/run/run__.h"
+#include "core/lambda/timers/timed__.h"
+
+#define SCAN_MAX 128U /* if so many events wait for busy lanes, the oldest moves to a free one */
+
+/* What stays in one process: a key with its timers, or a shard whose events run one after another. */
+static uint64_t unit_of(const struct lambda__event *event)
+{
+    struct lambda__timer timer;
+    if (event->lambda->order == LAMBDA__BY_SHARD)
+        return key_id_of_shard(event->item.feed->shard);
+    if (event->timer && lambda__timer_read(&timer, event->value, event->value_size))
+        return key_id(timer.key, timer.head.key_size);
+    return key_id(event->text, event->key_size);
+}
+
+static uint64_t waited_ns(const struct lambda__event *event, uint64_t now)
+{
+    return now > event->listed_ns ? now - event->listed_ns : 0;
+}
+
+static int choose(const struct lambda__event *event, uint64_t now)
+{
+    const struct lambda *lambda = event->lambda;
+    const int lane = lanes_choose(&lambda->lanes, keys_find(lambda->keys, unit_of(event)), waited_ns(event, now), now);
+    /* With no order, a key uses several lanes. One that comes from another node has nothing to lose. */
+    const bool unbound = lambda->order == LAMBDA__FREE || (event->moved && !event->timer);
+    return lane == LANE_NONE && unbound ? lanes_choose(&lambda->lanes, NULL, 0, now) : lane;
+}
+
+struct lambda__event *lambda__lanes_next(struct lambda *lambda)
+{
+    const uint64_t now = clock_monotonic_ns();
+    struct lambda__event *event = lambda->ready_first;
+    int lane = LANE_NONE;
+    for (unsigned seen = 0; event != NULL && seen < SCAN_MAX; seen++, event = event->list_next) {
+        if (event->sending)
+            return event;
+        lane = choose(event, now);
+        if (lane != LANE_NONE)
+            break;
+    }
+    if (lane == LANE_NONE) {
+        const struct key_record *key = event != NULL ? NULL : keys_find(lambda->keys, unit_of(lambda->ready_first));
+        event = lambda->ready_first;
+        lane = lanes_steal(&lambda->lanes, key, waited_ns(event, now), now);
+    }
+    lambda->choice.lane = lane;
+    lambda->choice.waited_ns = waited_ns(event, now);
+    return lane != LANE_NONE ? event : NULL;
+}
+
+void lambda__lane_take(struct lambda__run *run)
+{
+    struct lambda *lambda = run->event->lambda;
+    const uint64_t open = lambda->lanes.open;
+    run->lane = lambda->choice.lane;
+    lambda->choice.lane = LANE_NONE;
+    if (run->lane == LANE_NONE)
+        return;
+    run->unit = unit_of(run->event);
+    lanes_begin(&lambda->lanes, run->lane, keys_use(lambda->keys, run->unit), lambda->choice.waited_ns,
+                run->started_ns);
+    if (lambda->lanes.open != open) /* other lambdas must not count on the same memory */
+        lambda->host->slots_due_ns = 0;
+    lambda__slots_refresh(lambda->host, run->started_ns);
+}
+
+void lambda__lane_release(struct lambda__run *run)
+{
+    struct lambda *lambda = run->event->lambda;
+    const uint64_t now = clock_monotonic_ns();
+    lanes_end(&lambda->lanes, run->lane, keys_use(lambda->keys, run->unit),
+              now > run->started_ns ? now - run->started_ns : 0, now);
+    lambda->warm_lanes |= LANE_BIT(run->lane) & lambda->lanes.open;
+    lanes_balance(&lambda->lanes, lambda->keys, now);
+}

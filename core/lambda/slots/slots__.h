@@ -1,0 +1,50 @@
+/* How many runs of a lambda this node executes at once, and in which sandboxes. All functions need host->lock. */
+#ifndef LAMBDA_SLOTS_INTERNAL_H
+#define LAMBDA_SLOTS_INTERNAL_H
+
+#include "core/lambda/delivery/feed__.h"
+
+#define LAMBDA__SLOTS_TICK_NS (50 * NS_PER_MS) /* of the keeper, while events wait for a sandbox */
+
+struct lambda__run;
+
+/* capacity.c */
+/* The lambda's `processes`, or else the node's workers as far as memory allows. 0 if this node does not load it. */
+static inline unsigned lambda__slots(const struct lambda *lambda)
+{
+    return lambda->lanes.limit;
+}
+/* What sets that number: "workers", "processes" or "memory". */
+const char *lambda__slots_limit(const struct lambda *lambda);
+/* For a new version, whose limits are resolved. False: no memory. */
+bool lambda__slots_init(struct lambda *lambda) SLUICE_MUST_CHECK;
+/* Adapts the slots of all lambdas to the free memory, unless that was done a moment ago. */
+void lambda__slots_refresh(struct lambda_host *host, uint64_t now);
+
+/* slots.c */
+struct lambda__event *lambda__lanes_next(struct lambda *lambda);
+/* The first ready event that a worker can take now, or NULL. Sets lambda->choice. */
+static inline struct lambda__event *lambda__slots_next(struct lambda *lambda)
+{
+    struct lambda__event *first = lambda->ready_first;
+    /* Sending needs no slot, but writes that hang must not take a thread each. */
+    if (first == NULL || lambda->running - lambda->calling >= lambda->host->options.workers + lambda__slots(lambda))
+        return NULL;
+    if (first->sending)
+        return first;
+    if (lambda->calling >= lambda__slots(lambda) || lambda->overdue >= LAMBDA__OVERDUE_MAX)
+        return NULL;
+    return lambda->isolated ? lambda__lanes_next(lambda) : first;
+}
+/* The run takes the lane of lambda->choice, and gives it back. */
+void lambda__lane_take(struct lambda__run *run);
+void lambda__lane_release(struct lambda__run *run);
+
+/* arrived.c */
+#define LAMBDA__OWN_PROCESS UINT64_MAX
+/* Sets run->arrived, or `arrived` of each event of its batch. `process` is the serial number of a sandbox's. */
+void lambda__arrived_mark(struct lambda__run *run, uint64_t process);
+/* The handler has failed or was not called, so the keys that had arrived arrive again with their next run. */
+void lambda__arrived_undo(const struct lambda__run *run);
+
+#endif
