@@ -21,6 +21,10 @@ $(out)/sluice $(out)/sluiced: $(out)/commit.o
 $(out)/cli/lambda/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
 # `sluice lambda put` embeds these.
 $(out)/cli/lambda/bundle_wheels.c.o: cli/lambda/bundle_resolve.py cli/lambda/bundle_bytecode.py
+# `sluice lambda run` embeds the Python packages.
+python_sources := $(sort $(wildcard python/sluice*/*.py python/sluice*/*/*.py))
+$(out)/cli/lambda/run.c.o: cli/lambda/run_bootstrap.py $(python_sources)
+$(out)/cli/lambda/run.c.o: private CFLAGS += -DPYTHON_SOURCES='"$(python_sources)"'
 
 # --- libsluice.so ----------------------------------------------------------------------------------------------------
 
@@ -76,7 +80,7 @@ configurations := sluiced.conf gateway.env cameras.conf
 example_files := $(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*) \
                  $(filter-out %.pyc,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
 documents := README.md CHANGELOG.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* docs/*/*/*.* api/proto/*.proto)
-python_files := $(patsubst python/%,%,$(wildcard $(foreach f,*.py *.pyi py.typed,python/sluice*/$(f) python/sluice/*/$(f))))
+python_files := $(patsubst python/%,%,$(wildcard $(foreach f,*.py *.pyi py.typed,python/sluice*/$(f) python/sluice*/*/$(f))))
 python_metadata := sluice_store-$(version).dist-info
 remove_python = rm -rf $(call to,$(PYTHONDIR))/sluice $(call to,$(PYTHONDIR))/sluice_lambda $(call to,$(PYTHONDIR))/sluice_store-*.dist-info
 # $(call fill,TEMPLATE,TARGET)

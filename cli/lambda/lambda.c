@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "cli/lambda/run.h"
+
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
 
 error_t cli_lambda_parse(int key, char *arg, struct argp_state *state)
@@ -253,6 +255,7 @@ int cli_lambda(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
         {"new", "create a project in C, C++ or Python", cli_lambda_new},
+        {"run", "run a Python lambda here on a stored event, without committing", cli_lambda_run},
         {"ls", "list the lambdas", lambda_ls},
         {"get", "show a lambda's watches, counters and errors", lambda_get},
         {"put", "upload a lambda or a new version", cli_lambda_put},

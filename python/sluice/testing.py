@@ -1,4 +1,4 @@
-"""A throwaway store for tests. With pytest, use the fixture `sluice_store`."""
+"""A throwaway store for tests, and local runs of lambdas. With pytest, use the fixture `sluice_store`."""
 
 from __future__ import annotations
 
@@ -13,9 +13,14 @@ import tempfile
 import time
 import weakref
 
+from sluice_lambda._local.objects import Run, Write
+from sluice_lambda._local.running import load_lambda, run_lambda
+
 from ._client import Client
 from ._errors import NotFound
 from ._objects import Object
+
+__all__ = ["Run", "Store", "Write", "load_lambda", "run_lambda"]
 
 START_SECONDS = 60
 POLL_SECONDS = 0.02
@@ -54,6 +59,8 @@ def _stop(process: subprocess.Popen[bytes], directory: pathlib.Path, owner: int)
 
 class Store(Client):
     """Starts an empty store of one node on loopback, and is a client of it. `close` stops it and removes its data."""
+
+    run_lambda = run_lambda
 
     def __init__(self, program: str | os.PathLike[str] | None = None) -> None:
         program = self._program = _find_program(program)

@@ -1,15 +1,21 @@
 """The API of Python lambdas, for editors, type checkers and unit tests. The manual is docs/lambdas/reference.md.
 
-A node provides the real module. Here the decorators register nothing and return the function, so a test can import a
-lambda's file and call its helpers. To run the handlers, use `sluice.testing`.
+A node has its own version of this file and of _host.py, and shares the other modules beside them. Here the decorators
+record the handler and return the function, so that a test can import a lambda, and `sluice.testing` can run it.
 """
 
 from __future__ import annotations
 
 import builtins
+import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeAlias, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias, TypeVar, overload, runtime_checkable
+
+from . import _handlers, _host, _resources, _timers
+from ._host import Deadline as Deadline
+from ._host import Resource as Resource
+from ._resources import onnx_providers as onnx_providers
 
 if TYPE_CHECKING:
     import sluice
@@ -20,10 +26,7 @@ _T = TypeVar("_T")
 _Seconds: TypeAlias = float | timedelta
 
 
-class Deadline(BaseException):
-    """Raised in a run that takes too long."""
-
-
+@runtime_checkable
 class Object(Protocol):
     """One version of an object, or the event that starts a run."""
 
@@ -89,6 +92,7 @@ class _State(Protocol):
     def remove(self, name: str) -> None: ...
 
 
+@runtime_checkable
 class Context(Protocol):
     """A run's view of the store. Reads see one cut, and writes are applied once the run has succeeded."""
 
@@ -204,22 +208,10 @@ class Load(Protocol):
     device: str
 
 
-class Resource(Generic[_T]):
-    """A loader whose results the node caches."""
-
-    def get(self, context: Context, key: str | None = None) -> _T:
-        """What the loader made of the key's version at the run's cut. Raises LookupError if there is none."""
-        raise RuntimeError("resources are loaded only in a node; run the lambda with sluice.testing")
-
-
 _Handler = TypeVar("_Handler", bound=Callable[[Object, Context], object])
 _BatchHandler = TypeVar("_BatchHandler", bound=Callable[[list[Object], Context], object])
 _WindowHandler = TypeVar("_WindowHandler", bound=Callable[[Window, Context], object])
 _FanInHandler = TypeVar("_FanInHandler", bound=Callable[[Inputs, Context], object])
-
-
-def _unchanged(function: _T) -> _T:
-    return function
 
 
 @overload
@@ -228,7 +220,7 @@ def on_key(key: str, *, batch: Literal[False] = False) -> Callable[[_Handler], _
 def on_key(key: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
 def on_key(key: str, *, batch: bool = False) -> Any:
     """Calls the function with (event, context) for each change of the key, or with `batch` with (events, context)."""
-    return _unchanged
+    return _handlers.decorator(1, key, batch)
 
 
 @overload
@@ -237,7 +229,7 @@ def on_prefix(prefix: str, *, batch: Literal[False] = False) -> Callable[[_Handl
 def on_prefix(prefix: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
 def on_prefix(prefix: str, *, batch: bool = False) -> Any:
     """Like `on_key`, for each key that starts with the prefix."""
-    return _unchanged
+    return _handlers.decorator(2, prefix, batch)
 
 
 @overload
@@ -246,7 +238,7 @@ def on_glob(glob: str, *, batch: Literal[False] = False) -> Callable[[_Handler],
 def on_glob(glob: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
 def on_glob(glob: str, *, batch: bool = False) -> Any:
     """Like `on_key`, for each key that matches: `*` within a segment, `**` across segments."""
-    return _unchanged
+    return _handlers.decorator(3, glob, batch)
 
 
 @overload
@@ -255,39 +247,35 @@ def on_regex(regex: str, *, batch: Literal[False] = False) -> Callable[[_Handler
 def on_regex(regex: str, *, batch: Literal[True]) -> Callable[[_BatchHandler], _BatchHandler]: ...
 def on_regex(regex: str, *, batch: bool = False) -> Any:
     """Like `on_key`, for each key that the RE2 expression matches as a whole."""
-    return _unchanged
+    return _handlers.decorator(4, regex, batch)
 
 
 def on_timer(name: str) -> Callable[[_Handler], _Handler]:
     """Calls the function with (event, context) when a timer of this name is due."""
-    return _unchanged
+    return _timers.on_timer(name)
 
 
 def every(seconds: _Seconds) -> Callable[[_Handler], _Handler]:
     """Calls the function with (event, context) at each multiple of the period, once in the whole cluster."""
-    return _unchanged
+    return _timers.every(seconds)
 
 
 def on_window(prefix: str | None = None, *, size: _Seconds, step: _Seconds | None = None, key: str = "", glob: str = "",
               regex: str = "") -> Callable[[_WindowHandler], _WindowHandler]:
     """Calls the function with (window, context) once for each window of each key that has a version in it."""
-    return _unchanged
+    pattern = {kind: text for kind, text in (("key", key), ("glob", glob), ("regex", regex)) if text}
+    return _timers.on_window(prefix, size=size, step=step, **pattern)
 
 
 def on_all(prefixes: Iterable[str], *, timeout: _Seconds) -> Callable[[_FanInHandler], _FanInHandler]:
     """Calls the function with (inputs, context) once an origin has caused a write below every prefix, or after `timeout`."""
-    return _unchanged
+    return _timers.on_all(prefixes, timeout=timeout)
 
 
 def resource(key: str | None = None, *, device: str | None = None, exclusive: bool = False, size: Callable[[Any], int] | None = None,
              unload: Callable[[Any], object] | None = None) -> Callable[[Callable[[Load], _T]], Resource[_T]]:
     """Makes a Resource of a loader, which runs once for each version of the key."""
-    return lambda loader: Resource()
-
-
-def onnx_providers(device: str) -> list[Any]:
-    """The `providers` of an onnxruntime.InferenceSession on a Load's device. Outside a node, that is the CPU."""
-    return ["CPUExecutionProvider"]
+    return _resources.resource(key, device=device, exclusive=exclusive, size=size, unload=unload)
 
 
 def deltas(apply: Callable[[memoryview, memoryview], Any], diff: Callable[[memoryview, memoryview], Any] | None = None) -> None:
@@ -295,5 +283,6 @@ def deltas(apply: Callable[[memoryview, memoryview], Any], diff: Callable[[memor
 
 
 def config() -> dict[str, Any]:
-    """The upload's configuration; call it at module level. Outside a node it is empty."""
-    return {}
+    """The upload's configuration; call it at module level. Under a plain import it is empty."""
+    configuration: dict[str, Any] = json.loads(_host._config())
+    return configuration

@@ -1,4 +1,4 @@
-"""Sets up the imports of a lambda that is a bundle. Such a lambda has its process to itself."""
+"""Sets up the imports of a lambda that is a bundle. On a node, such a lambda has its process to itself."""
 
 import importlib.util
 import os
@@ -45,6 +45,16 @@ def _module_name(root: str, path: str) -> str:
     return os.path.relpath(path, root).removesuffix(".py").removesuffix("/__init__").replace("/", ".")
 
 
+def layout(directory: str, path: str) -> tuple[types.ModuleType, list[str], list[str]]:
+    """The entry's module, the folders to import from, and the module's name in each."""
+    roots = list(dict.fromkeys([_import_root(directory, path), directory]))
+    names = [_module_name(root, path) for root in roots]
+    # Only a name with a parent allows relative imports.
+    spec = importlib.util.spec_from_file_location(next((name for name in names if "." in name), names[0]), path)
+    assert spec is not None
+    return importlib.util.module_from_spec(spec), roots, names
+
+
 def prepare(directory: str, entry: str, packages: str | None) -> types.ModuleType:
     """Returns the entry's module, which has not run yet. With `packages`, the interpreter started without `site`."""
     if packages is not None:
@@ -52,16 +62,10 @@ def prepare(directory: str, entry: str, packages: str | None) -> types.ModuleTyp
         site.addsitedir(packages)
         if _includes_system_packages(packages):
             site.addsitepackages(None)
-    path = os.path.join(directory, entry)
-    roots = list(dict.fromkeys([_import_root(directory, path), directory]))
+    module, roots, names = layout(directory, os.path.join(directory, entry))
     for root in roots:
         _refuse_hidden_modules(root)
     sys.path[:0] = roots
-    names = [_module_name(root, path) for root in roots]
-    # Only a name with a parent allows relative imports.
-    spec = importlib.util.spec_from_file_location(next((name for name in names if "." in name), names[0]), path)
-    assert spec is not None
-    module = importlib.util.module_from_spec(spec)
     for name in names:  # a second import would register the handlers again
         sys.modules.setdefault(name, module)
     return module

@@ -11,10 +11,12 @@ from sluice_lambda._host import _timed
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
-    from typing import Any
+    from datetime import timedelta
+    from typing import Any, TypeAlias
 
+    Seconds: TypeAlias = float | timedelta
     Handler = Callable[[Any, Any], Any]
-    Decorator = Callable[[Handler], Handler]
+    Decorator = Callable[[Any], Any]
 
 PATTERN_KINDS = {"key": 1, "prefix": 2, "glob": 3, "regex": 4}  # as in api/sluice_lambda.h
 SECONDS_MAX = 366 * 86_400
@@ -64,7 +66,7 @@ def on_timer(name: str) -> Decorator:
     return _decorator(("timer", 0, name, 0, 0, ()))
 
 
-def every(seconds: float) -> Decorator:
+def every(seconds: Seconds) -> Decorator:
     """Calls the function with (event, context) at each multiple of the period, once in the whole cluster."""
     return _decorator(("every", 0, "", _nanoseconds("the period", seconds), 0, ()))
 
@@ -90,7 +92,7 @@ class Window:
         return (each for each in found if not each.deleted)
 
 
-def on_window(prefix: str | None = None, *, size: float, step: float | None = None, **pattern: str) -> Decorator:
+def on_window(prefix: str | None = None, *, size: Seconds, step: Seconds | None = None, **pattern: str) -> Decorator:
     """Calls the function with (window, context) once for each window of each key that has a version in it.
 
     Give a prefix, or one of key=, glob= and regex=. Windows are tumbling, or sliding with a step below their size."""
@@ -112,7 +114,7 @@ class Inputs(list):  # type: ignore[type-arg]
         self.event, self.complete = event, all(each is not None for each in self)
 
 
-def on_all(prefixes: Iterable[str], *, timeout: float) -> Decorator:
+def on_all(prefixes: Iterable[str], *, timeout: Seconds) -> Decorator:
     """Calls the function with (inputs, context) once for each origin: when it has caused a write below every prefix, or
     `timeout` seconds after the first of those writes."""
     if isinstance(prefixes, str):
@@ -120,7 +122,7 @@ def on_all(prefixes: Iterable[str], *, timeout: float) -> Decorator:
     return _decorator(("fan-in", 0, "", _nanoseconds("timeout", timeout), 0, tuple(prefixes)), Inputs)
 
 
-def set_timer(context: Any, name: str, after: float | None = None, *, at: Any = None, key: str | None = None) -> None:
+def set_timer(context: Any, name: str, after: Seconds | None = None, *, at: Any = None, key: str | None = None) -> None:
     """Sets or moves the timer of this name and key (by default the event's): to `after` seconds after the event's
     timestamp, or to the time `at`."""
     if (after is None) == (at is None):

@@ -1,0 +1,58 @@
+"""The configuration and options of a local run: those of the deployed lambda, or else those of its sluice.json."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections.abc import Mapping
+from typing import Any
+
+import sluice
+
+from .loading import Source
+
+
+def as_list(prefixes: Any) -> list[str]:
+    return [each.removeprefix("/") for each in ([prefixes] if isinstance(prefixes, str) else prefixes or ())]
+
+
+@dataclasses.dataclass
+class Settings:
+    options: dict[str, Any]
+    """A manifest, or a lambda's status, which has the same fields."""
+    description: str
+
+    @property
+    def state_prefix(self) -> str | None:
+        return f"_sluice/state/{self.options['name']}.{int(self.options['identity']):x}/" if "identity" in self.options else None
+
+    def allows(self, key: str, writes: bool) -> bool:
+        permissions = self.options.get("permissions") or {}
+        if not permissions.keys() & {"read", "write"}:
+            return True
+        return key.startswith((*as_list(permissions.get("write")), *as_list(None if writes else permissions.get("read"))))
+
+
+def _deployed(client: sluice.Client, name: str, key: str) -> dict[str, Any]:
+    """A lambda that runs only in graphs stands for its stage at the key."""
+    status = client.get_lambda(name)
+    if status.get("enabled", True):
+        return status
+    stages = [stage["name"] for graph in client.request("GET", "/v1/graphs")["graphs"] for vertex in graph["vertices"] for stage in graph["stages"]
+              if stage["vertex"] == vertex["name"] and vertex.get("lambda") == name and key.startswith(vertex["prefix"].removeprefix("/"))]
+    if len(stages) > 1:
+        raise ValueError(f"several stages run {name} on {key}; choose one with --name or name=: {', '.join(stages)}")
+    return client.get_lambda(stages[0]) if stages else status
+
+
+def find(client: sluice.Client, source: Source, key: str, name: str | None, overrides: Mapping[str, Any]) -> Settings:
+    found = Settings(source.manifest, f"local settings, because the store shows no lambda {source.name}")
+    # Without a given name, the lambda need not be deployed. With a configuration, the token need not see it.
+    ignored = () if name else (sluice.NotFound, sluice.Invalid, *([sluice.Forbidden] if "config" in overrides else []))
+    try:
+        with contextlib.suppress(*ignored):
+            status = _deployed(client, name or source.name, key)
+            found = Settings(status, f"the settings of {status['name']} version {status['version']}")
+    except sluice.Forbidden as error:
+        raise PermissionError(f"cannot read the lambda's settings ({error}); give --config or config=, without a name") from None
+    return Settings({**found.options, **overrides}, found.description)
