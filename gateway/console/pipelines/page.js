@@ -19,7 +19,8 @@ const uploadButton = () => h('button.primary', { onclick: () => act(() => openLa
 function firstSteps() {
   return h('section#welcome.welcome', {}, h('h1', {}, 'No lambdas yet'),
     h('p', {}, 'A lambda runs inside the store on each change. Save this one as double.py, upload it, and write a number under numbers/.'),
-    commands('from sluice_lambda import on_prefix', '', '@on_prefix("numbers/")', 'def double(event, context):',
+    commands('from sluice_lambda import Context, Object, on_prefix', '', '@on_prefix("numbers/")',
+      'def double(event: Object, context: Context) -> None:',
       '    print("got", event.key)', '    context.put("doubled/" + event.key, str(2 * float(bytes(event.value))))'),
     uploadButton());
 }
