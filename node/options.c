@@ -225,7 +225,7 @@ const struct option_row node_option_table[] = {
      .help = "Accept lambdas as C source, and compile them with cc in a sandbox (default: no)"},
     {.name = "lambda-workers", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.lambda_workers), .low = 1,
      .high = 64,
-     .help = "Threads that run lambdas (default: one per CPU, at most 4)"},
+     .help = "Runs of each lambda at a time, unless it sets processes (default: one per usable CPU)"},
     {.name = "lambda-nice", .kind = OPTION_CUSTOM, .argument = "N", .parse = parse_nice,
      .help = "Run user code with a nice value this much above the node's, 0 to 19 (default: 5)"},
     {.name = "lambda-deadline-ms", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.lambda_deadline_ms),

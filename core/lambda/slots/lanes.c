@@ -11,10 +11,11 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 
-#define PATIENCE_NS      (250 * NS_PER_MS) /* an event waits for its lane this long ... */
+#define PATIENCE_NS      (1 * NS_PER_S) /* an event waits for its lane this long ... */
 #define PATIENCE_RUNS    4U /* ... or for this many of its key's runs, or twice as many in a queue that moves */
-#define PERIOD_NS        (1 * NS_PER_S) /* a period lasts this long ... */
-#define PERIOD_RUNS      10U            /* ... or for this many runs */
+#define UNUSED_LANE_NS   (250 * NS_PER_MS) /* or this long beside a lane that no key uses */
+#define PERIOD_NS        (1 * NS_PER_S)    /* a period lasts this long ... */
+#define PERIOD_RUNS      10U               /* ... or for this many runs */
 #define TURN_PERIODS_MAX 10U
 #define TURNS            10U /* a turn lasts this fraction of the overload so far */
 
@@ -82,9 +83,8 @@ int lanes_steal(const struct lanes *self, const struct key_record *key, uint64_t
 {
     if (key == NULL || waited_ns > patience_ns(self, key, 2 * PATIENCE_RUNS))
         return any_free(self);
-    if (waited_ns <= PATIENCE_NS)
+    if (waited_ns <= UNUSED_LANE_NS)
         return LANE_NONE;
-    /* However long its runs are, a key does not wait beside a lane that no other key uses. */
     for (uint64_t rest = self->open & ~self->busy; rest != 0; rest &= rest - 1)
         if (since(self->each[__builtin_ctzll(rest)].began_ns, now) > period_ns(self))
             return __builtin_ctzll(rest);
@@ -148,7 +148,7 @@ struct period {
         unsigned keys;
         double demand; /* the mean number of keys that ran or waited */
     } each[LANES_MAX];
-    uint64_t saturated, sources, changed, uneven; /* masks of lanes; a source may give up a key */
+    uint64_t saturated, stuck, sources, changed, uneven; /* masks of lanes; a source may give up a key */
     bool unfair;
 };
 
@@ -179,6 +179,8 @@ static void measure(struct period *self)
             count_busy(lanes, i, self->end_ns);
         lane->load = (double)lane->busy_ns / (double)NS_PER_US / self->length_us;
         lane->busy_ns = 0;
+        if (since(lane->began_ns, self->end_ns) > period_ns(lanes) / 2)
+            self->stuck |= LANE_BIT(i) & lanes->busy;
         if (lane->load >= SATURATED)
             self->saturated |= LANE_BIT(i);
         if (self->each[i].demand > lane->load + NEGLIGIBLE)
@@ -210,7 +212,8 @@ static int extreme(const struct period *self, uint64_t mask, double sign)
 
 static int target(const struct period *self, int source)
 {
-    const int open = extreme(self, self->lanes->open & ~LANE_BIT(source), -1), fresh = lane_to_open(self->lanes);
+    const int open = extreme(self, self->lanes->open & ~self->stuck & ~LANE_BIT(source), -1);
+    const int fresh = lane_to_open(self->lanes);
     return fresh == LANE_NONE || (open != LANE_NONE && self->lanes->each[open].load < NEGLIGIBLE) ? open : fresh;
 }
 

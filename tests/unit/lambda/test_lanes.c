@@ -155,9 +155,9 @@ Test(lanes, a_run_that_hangs_does_not_hold_up_the_other_keys_of_its_lane)
     simulate(site, 5);
     site->cameras[0].run_ms = 60000;
     simulate(site, 5);
-    cr_expect_leq(site->wait_ms_max, 400);
+    cr_expect_leq(site->wait_ms_max, 1150);
     for (unsigned i = 1; i < site->count; i++)
-        cr_expect_geq(site->cameras[i].runs, 40);
+        cr_expect_geq(site->cameras[i].runs, 35);
     free(site);
 }
 
