@@ -1465,7 +1465,7 @@ paths:
             schema: {$ref: "#/components/schemas/MirrorDefinition"}
             example: {prefix: barn/, into: sites/north/, to: "https://centre.example:8080", bandwidth: 500kB}
       responses:
-        "200": {description: The mirror., content: {application/json: {schema: {$ref: "#/components/schemas/Mirror"}}}}
+        "200": {description: The mirror., content: {application/json: {schema: {anyOf: [{$ref: "#/components/schemas/Mirror"}, {$ref: "#/components/schemas/MirrorDryRun"}]}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1682,10 +1682,10 @@ paths:
             schema: {description: "The file itself, with `?name=`."}
       responses:
         "201":
-          description: It is running.
+          description: It is running, or a dry run has found it valid.
           content:
             application/json:
-              schema: {$ref: "#/components/schemas/Lambda"}
+              schema: {anyOf: [{$ref: "#/components/schemas/Lambda"}, {$ref: "#/components/schemas/LambdaDryRun"}]}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1720,6 +1720,34 @@ paths:
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
+    patch:
+      tags: [lambdas]
+      operationId: patchLambda
+      summary: Creates a new version with the same file, and changes only the named members of its manifest.
+      description: >-
+        `null` restores a default. `config` is replaced as a whole, and `permissions` member by member. `name`, `object`,
+        `canary` and `identity` need an upload. A disabled lambda stays disabled.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object}
+            example: {order: latest, network: null}
+      responses:
+        "200": {description: The new version., content: {application/json: {schema: {anyOf: [{$ref: "#/components/schemas/Lambda"}, {$ref: "#/components/schemas/LambdaDryRun"}]}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
     delete:
       tags: [lambdas]
       operationId: deleteLambda
@@ -2222,6 +2250,60 @@ paths:
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
+  /v1/preview:
+    parameters:
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      tags: [cluster]
+      operationId: preview
+      summary: Checks a list of changes without making them, each as if the earlier ones had been made. Needs cluster level 6.
+      description: >-
+        `sluice apply` uses this. Each entry needs the role of its change. A preview runs no code, and does not look at
+        stored objects.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [entries]
+              additionalProperties: false
+              properties:
+                entries:
+                  type: array
+                  maxItems: 2000
+                  items:
+                    type: object
+                    required: [kind, name, value]
+                    additionalProperties: false
+                    properties:
+                      kind: {enum: [quota, pool, object, lambda, graph]}
+                      name: {description: "The prefix, key or name, without slashes around it.", type: string}
+                      value: {description: "A quota's limits, a pool's policy, `{}` for an object, or the `settings` of a lambda's dry run. A graph has those for each vertex that runs a lambda, with that lambda's name as `image`.", type: object}
+            example: {entries: [{kind: pool, name: cams, value: {retention: {age: 1h}}}]}
+      responses:
+        "200":
+          description: Either `pools`, or `refused` and `detail`.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  pools: {description: "The pools of the entries, as they would be.", type: array, items: {$ref: "#/components/schemas/Pool"}}
+                  refused: {description: The index of an entry that would be refused., type: integer}
+                  detail: {description: The reason., type: string}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
   /v1/cluster:
     get:
       tags: [operation]
@@ -2787,6 +2869,7 @@ components:
         ca: {description: "CA certificates to trust for the URL, in PEM. The default is the system's.", type: string, maxLength: 16384, writeOnly: true}
         resume: {description: "Accept a target prefix that has objects of the same source. As the only member, it starts an existing mirror again after a restore, and the target keeps the keys that a restored source lacks.", type: boolean, default: false}
         paused: {description: "Store a new mirror without calling the other cluster, as a restore does. Needs cluster level 5.", type: boolean, default: false}
+        dry_run: {description: "Check the definition, and if it differs from the stored one, that the other gateway accepts the token. Change nothing.", type: boolean, default: false}
         replaces: {description: "With `paused`: the other cluster's end, NAME@ID, that resuming removes.", type: string, writeOnly: true}
         history: {description: "If false, begin with the present objects.", type: boolean, default: true}
         glob: {description: Only source keys that match., type: string}
@@ -2800,6 +2883,13 @@ components:
         heartbeat: {description: "How often an idle mirror calls the other cluster, from 100 ms to 1 hour.", type: string, default: 1s}
         hold_age: {description: The source keeps unsent history up to this age in spite of its retention., type: string, default: 7d}
         hold_bytes: {description: The source keeps up to this much unsent history in each pool., type: [integer, string], minimum: 0, default: 10GiB}
+    MirrorDryRun:
+      type: object
+      required: [name, changes, options]
+      properties:
+        name: {type: string}
+        changes: {description: What differs from the stored mirror., type: array, items: {enum: [url, token, ca, options]}}
+        options: {type: object, additionalProperties: true}
     Mirror:
       type: object
       required: [name, role, prefix, into, state, lag_seconds, versions, bytes, gap_count, gaps, options]
@@ -3269,6 +3359,7 @@ components:
       properties:
         name: {$ref: "#/components/schemas/LambdaName"}
         permissions: {$ref: "#/components/schemas/Permissions"}
+        dry_run: {description: "Validate the upload, but change nothing. `POST /v1/preview` checks the rules of the cluster map.", type: boolean, default: false}
         bundle_defaults: {description: "Take the fields that this manifest lacks from the bundle's sluice.json.", type: boolean, default: true}
         object:
           description: "Take the code from this object instead of from a file. The lambda keeps a copy, so later changes to the object do not affect it. An object that is missing or has another hash is refused with 422."
@@ -3451,6 +3542,15 @@ components:
       properties:
         prefix: {type: string}
         deleted: {type: boolean}
+    LambdaDryRun:
+      type: object
+      required: [name, settings, current, registrations]
+      properties:
+        name: {type: string}
+        settings: {description: "The manifest with all defaults, and the file's `sha256`.", type: object, additionalProperties: true}
+        current: {description: "The same for the version in service. If both are equal, no node has validated the upload again.", type: [object, "null"], additionalProperties: true}
+        registrations: {description: "Its watches, timers and codecs.", type: array, items: {type: object, properties: {kind: {type: integer}, pattern: {type: string}}}}
+        warning: {type: string}
     LambdaEnabled:
       type: object
       properties:
@@ -3512,6 +3612,7 @@ components:
       properties:
         name: {type: string}
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
+        reset: {description: "Only in the response to an upload: the former values of the options that it has changed without naming them. That of `config` is null.", type: object, additionalProperties: true}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}

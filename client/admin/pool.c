@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/pool__.h"
 #include "client/admin/pool_health__.h"
 #include "client/control__.h"
 #include "client/grants__.h"
@@ -97,6 +98,13 @@ static json_t *shared_json(const struct map *map, const struct map_shared_pool *
     return json_object_update(document, own) == 0 ? json_incref(document) : NULL;
 }
 
+json_t *pool__document(const struct map *map, const char *prefix)
+{
+    const struct map_pool *pool = map_pool_find(map, prefix, strlen(prefix));
+    const struct map_shared_pool *shared = map_shared_find(map, prefix);
+    return pool != NULL ? pool_json(map, pool) : shared != NULL ? shared_json(map, shared) : NULL;
+}
+
 static const struct map_shared_pool *shared_of(const struct pool_job *self)
 {
     return map_shared_find(self->job.client->map, self->prefix);
@@ -110,12 +118,9 @@ static const struct map_pool *pool_of(const struct pool_job *self)
 /* False: there is no such pool. */
 static bool answer_pool(struct pool_job *self)
 {
-    const struct map *map = self->job.client->map;
-    const struct map_pool *pool = pool_of(self);
-    const struct map_shared_pool *shared = shared_of(self);
-    if (pool == NULL && shared == NULL)
+    if (pool_of(self) == NULL && shared_of(self) == NULL)
         return false;
-    job__answer_document(&self->job, pool != NULL ? pool_json(map, pool) : shared_json(map, shared));
+    job__answer_document(&self->job, pool__document(self->job.client->map, self->prefix));
     return true;
 }
 
@@ -513,6 +518,15 @@ static bool take_prefix(struct pool_job *self, const char *prefix)
     return false;
 }
 
+void pool__normalize(json_t *policy)
+{
+    /* A change of the map takes the lateness only in nanoseconds. */
+    const char *lateness = json_string_value(json_object_get(policy, "lateness"));
+    uint64_t ns = 0;
+    if (lateness != NULL && duration_parse_stored(lateness, DURATION_NEEDS_UNIT, &ns))
+        json_object_set_new(policy, "lateness", number_text(ns));
+}
+
 static void start_with_policy(struct pool_job *self, const char *prefix, const char *policy_json,
                               void (*go)(struct job *job))
 {
@@ -525,11 +539,7 @@ static void start_with_policy(struct pool_job *self, const char *prefix, const c
                     where.line, where.column, self->policy == NULL ? where.text : "got another type");
         return;
     }
-    /* A change of the map takes the lateness only in nanoseconds. */
-    const char *lateness = json_string_value(json_object_get(self->policy, "lateness"));
-    uint64_t ns = 0;
-    if (lateness != NULL && duration_parse_stored(lateness, DURATION_NEEDS_UNIT, &ns))
-        json_object_set_new(self->policy, "lateness", number_text(ns));
+    pool__normalize(self->policy);
     job__later(&self->job, go);
 }
 

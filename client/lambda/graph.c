@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/grants__.h"
+#include "client/lambda/graph_check.h"
 #include "client/lambda/lambda__.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
@@ -20,10 +21,10 @@ struct graph_job {
     struct timer again;
     struct job *preparing; /* a stage, while that is under way */
     struct graph *graph;
-    size_t at;                  /* the vertex that is looked at */
-    json_t *stages;             /* of the change */
-    json_t *identities;         /* of the stages by vertex, from a backup; NULL: the map chooses them */
-    uint64_t batching, joining; /* vertices with batches and with a fan-in, as the bits of masks */
+    size_t at;          /* the vertex that is looked at */
+    json_t *stages;     /* of the change */
+    json_t *identities; /* of the stages by vertex, from a backup; NULL: the map chooses them */
+    struct graph_check check;
     uint64_t settled_by_ns;
 };
 
@@ -303,32 +304,12 @@ static void put_done(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
 }
 
-/* Does the pattern match keys below the prefix alone? */
-static bool within(int kind, const char *text, const char *prefix)
-{
-    char error[256];
-    size_t size;
-    struct pattern *pattern = NULL;
-    if (pattern_compile(kind, text, strlen(text), &pattern, error, sizeof(error)) != SLUICE_OK)
-        return false; /* though the node has compiled it before */
-    const char *begins = pattern_prefix(pattern, &size);
-    bool good = size >= strlen(prefix) && memcmp(begins, prefix, strlen(prefix)) == 0;
-    pattern_destroy(pattern);
-    return good;
-}
-
 /* Ends the job where a stage watches what is not its vertex's: the drawing would not be what happens. */
-static bool check_watch(struct graph_job *self, const struct graph_vertex *vertex, int kind, const char *text)
+static bool check_watch(struct graph_job *self, int kind, const char *text)
 {
-    char words[CLIENT_DETAIL_BYTES];
-    if (text != NULL && map_watch_is_fan_in(kind, text))
-        self->joining |= UINT64_C(1) << self->at;
-    if (text != NULL && (kind >= MAP_WATCH_DELTAS || within(kind, text, vertex->prefix)))
+    if (graph_check_watch(&self->check, self->graph, self->at, kind, text))
         return true;
-    snprintf(words, sizeof(words),
-             "vertices[%zu].prefix is \"%.100s\", but %.48s watches \"%.100s\" with this config: make them agree",
-             self->at, vertex->prefix, vertex->lambda, text == NULL ? "" : text);
-    job__fail(&self->job, SLUICE_UNPROCESSABLE, words);
+    job__fail(&self->job, SLUICE_UNPROCESSABLE, self->check.error);
     return false;
 }
 
@@ -350,7 +331,7 @@ static void prepared(void *arg, const struct sluice_answer *answer)
     const json_t *watch;
     json_array_foreach(json_object_get(stage, "watches"), i, watch)
     {
-        if (check_watch(self, vertex, (int)json_integer_value(json_object_get(watch, "kind")),
+        if (check_watch(self, (int)json_integer_value(json_object_get(watch, "kind")),
                         json_string_value(json_object_get(watch, "pattern"))))
             continue;
         json_decref(stage);
@@ -410,24 +391,6 @@ static bool runs(const struct map_lambda *stage, const struct map_lambda *image,
            permissions_equal(stage->permissions, image->permissions) && has_overrides(stage, overrides);
 }
 
-/* Fails the job if a batch feeds a fan-in. All writes of a batch have one origin, so only one event would be joined. */
-static bool check_batches(struct graph_job *self)
-{
-    char words[CLIENT_DETAIL_BYTES];
-    for (size_t i = 0; i < self->graph->vertex_count; i++) {
-        uint64_t joins = (self->batching >> i & 1) == 0 ? 0 : graph_downstream(self->graph, i) & self->joining;
-        if (joins == 0)
-            continue;
-        snprintf(words, sizeof(words),
-                 "vertices[%zu], \"%s\", runs in batches, so the fan-in \"%s\" would join only one event of each "
-                 "batch; give the vertex \"batch\": 1",
-                 i, self->graph->vertices[i].name, self->graph->vertices[__builtin_ctzll(joins)].name);
-        job__fail(&self->job, SLUICE_UNPROCESSABLE, words);
-        return false;
-    }
-    return true;
-}
-
 static void send_put(struct graph_job *self)
 {
     char *text = graph_text(self->graph);
@@ -465,7 +428,7 @@ static void next_stage(struct graph_job *self)
         }
         struct lambda_options options = image->options;
         graph_stage_options(self->graph, vertex, &options);
-        self->batching |= (uint64_t)(options.batch > 1) << self->at;
+        self->check.batching |= (uint64_t)(options.batch > 1) << self->at;
         json_t *overrides = overrides_of(self, vertex, image, stage, &options);
         if (overrides == NULL) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
@@ -485,13 +448,15 @@ static void next_stage(struct graph_job *self)
         }
         json_decref(overrides);
         for (size_t i = 0; i < stage->watch_count; i++)
-            if (!check_watch(self, vertex, stage->watches[i].kind, stage->watches[i].pattern))
+            if (!check_watch(self, stage->watches[i].kind, stage->watches[i].pattern))
                 return;
         json_array_append_new(self->stages, json_pack("{s:s, s:I, s:s}", "name", name, "version",
                                                       (json_int_t)stage->version, "image", vertex->lambda));
     }
-    if (check_batches(self))
+    if (graph_check_batches(&self->check, self->graph))
         send_put(self);
+    else
+        job__fail(&self->job, SLUICE_UNPROCESSABLE, self->check.error);
 }
 
 static bool has_lambda(const struct graph *graph)

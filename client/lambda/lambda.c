@@ -10,6 +10,7 @@
 #include "client/grants__.h"
 #include "client/lambda/lambda_job__.h"
 #include "client/lambda/lambda_object__.h"
+#include "client/lambda/lambda_settings__.h"
 #include "client/lambda/lambda_status__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/bundle.h"
@@ -34,6 +35,9 @@ static void lambda_deinit(struct job *job)
     json_decref(self->config);
     json_decref(self->watches);
     json_decref(self->overrides);
+    json_decref(self->patch);
+    json_decref(self->manifest);
+    json_decref(self->reset);
     json_decref(self->permissions);
     json_decref(self->warning);
     sluice_value_unref(self->file);
@@ -224,10 +228,10 @@ void sluice__lambda_crashed(struct sluice_client *client, const struct sluice_ca
 
 static void uploaded_answer(struct lambda_job *self, const char *state)
 {
-    job__answer_document(&self->job,
-                         json_pack("{s:s, s:I, s:s, s:s, s:O*, s:o*}", "name", self->job.name, "version",
-                                   (json_int_t)self->version, "sha256", self->sha256, "state", state, "warning",
-                                   self->warning, LAMBDA_PINS, lambda_pins_show(self->pinning.pins)));
+    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s, s:O*, s:O*, s:o*}", "name", self->job.name,
+                                               "version", (json_int_t)self->version, "sha256", self->sha256, "state",
+                                               state, "warning", self->warning, "reset", self->reset, LAMBDA_PINS,
+                                               lambda_pins_show(self->pinning.pins)));
 }
 
 /* What a node says of the version that was uploaded. */
@@ -341,7 +345,7 @@ static void kept(void *arg, const struct sluice_answer *answer)
          json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
         (self->pinning.pins != NULL && json_object_set(document, LAMBDA_PINS, self->pinning.pins) != 0) ||
         (self->identity[0] != '\0' && json_object_set_new(document, "identity", json_string(self->identity)) != 0) ||
-        (self->idle && json_object_set_new(document, "enabled", json_false()) != 0) ||
+        ((self->idle || self->paused) && json_object_set_new(document, "enabled", json_false()) != 0) ||
         (self->share != 0 && json_object_set_new(document, "share", json_integer(self->share)) != 0) ||
         (self->signature[0] != '\0' && json_object_set_new(document, "signature", json_string(self->signature)) != 0) ||
         (again && json_object_set_new(document, "after", json_integer((json_int_t)self->made_of_version)) != 0)) {
@@ -485,6 +489,8 @@ static void checked(struct ask *ask, const struct reply *reply)
     if (self->isolation[0] == '\0')
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
     warn_if_leaving_sandbox(self);
+    json_decref(self->reset);
+    self->reset = lambda_settings__reset(self);
     if (self->watches == NULL)
         job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
     else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self) ||
@@ -496,6 +502,8 @@ static void checked(struct ask *ask, const struct reply *reply)
         job__fail(&self->job, SLUICE_UNPROCESSABLE,
                   "the nodes run lambdas only in sandboxes: use \"isolation\":\"process\" or omit it, or start the "
                   "nodes with allow-inprocess = yes");
+    else if (self->dry_run)
+        lambda_settings__respond(self);
     else if (self->share != 0)
         keep_both(self);
     else
@@ -568,9 +576,13 @@ void lambda_job__validate(struct lambda_job *self)
     char words[256];
     const char *why = words;
     /* The file is stored under the name before the map judges the change. */
-    if ((self->job.grants != NULL && change__renew(&self->change, &self->job, upload_go)) ||
+    if (((self->job.grants != NULL || self->dry_run) && change__renew(&self->change, &self->job, upload_go)) ||
         !lambda_job__name_permitted(self))
         return;
+    if (self->dry_run && lambda_settings__unchanged(self)) {
+        lambda_settings__respond(self);
+        return;
+    }
     enum sluice_status status =
         map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
     if (status == SLUICE_OK && self->order[0] != '\0')
@@ -597,7 +609,7 @@ void lambda_job__validate(struct lambda_job *self)
         job__fail(&self->job, status, why);
         return;
     }
-    if (!pinning__resolve(&self->pinning, &self->job, self->permissions, upload_go))
+    if (self->dry_run || !pinning__resolve(&self->pinning, &self->job, self->permissions, upload_go))
         choose_validator(self);
 }
 

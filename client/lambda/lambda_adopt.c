@@ -2,8 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/deploy.h"
 #include "client/grants__.h"
-#include "client/lambda/lambda_job__.h"
+#include "client/lambda/lambda_settings__.h"
 #include "protocol/bom.h"
 
 static void fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
@@ -36,10 +37,13 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
 {
     *version = lambda->version;
     if (self->reconfig != NULL) {
-        json_t *same = json_pack("{s:o, s:s, s:s, s:s*, s:s*, s:O*}", "config", json_loads(self->reconfig, 0, NULL),
-                                 "placement", lambda->placement, "isolation", lambda->isolation, "signature",
-                                 lambda->signature, "order", lambda->order, "permissions", lambda->permissions);
+        const char *config = self->patch != NULL ? lambda->config : self->reconfig;
+        json_t *same =
+            json_pack("{s:o, s:s, s:s, s:s*, s:s*, s:O*}", "config", json_loads(config, 0, NULL), "placement",
+                      lambda->placement, "isolation", lambda->isolation, "signature", lambda->signature, "order",
+                      map_lambda_order(lambda), "permissions", lambda->permissions);
         if (lambda_options_write(&lambda->options, true, same) &&
+            (self->patch == NULL || lambda_settings__patch(same, lambda, self->patch)) &&
             (self->overrides == NULL || json_object_update(same, self->overrides) == 0))
             return same;
         json_decref(same);
@@ -77,7 +81,7 @@ static void adopt_go(struct job *job)
         return;
     }
     char words[256];
-    if (!self->unnamed &&
+    if (!self->unnamed && self->patch == NULL &&
         map_upload_admit(job->client->map, self->job.name, false, words, sizeof(words)) != SLUICE_OK) {
         job__fail(job, SLUICE_CONFLICT, words);
         return;
@@ -88,6 +92,7 @@ static void adopt_go(struct job *job)
     }
     uint64_t version;
     self->made_of_version = lambda->version;
+    self->paused = self->patch != NULL && !lambda->enabled && json_object_get(self->patch, "enabled") == NULL;
     json_t *manifest = adopted_manifest(self, lambda, &version);
     char *text = manifest == NULL ? NULL : json_dumps(manifest, JSON_COMPACT);
     json_decref(manifest);
@@ -123,6 +128,25 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
     else
         job__later(&self->job, adopt_go);
     json_decref(config);
+}
+
+void sluice__lambda_patch(struct sluice_client *client, const struct sluice_call *call, const char *name, json_t *patch,
+                          sluice_done done, void *arg)
+{
+    static const char *const fixed[] = {"name", "object", "canary", "identity"};
+    struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
+    if (self == NULL)
+        return;
+    for (size_t i = 0; i < sizeof(fixed) / sizeof(fixed[0]); i++)
+        if (json_object_get(patch, fixed[i]) != NULL) {
+            job__refuse(&self->job, SLUICE_INVALID, "\"%s\" can be given only in an upload", fixed[i]);
+            return;
+        }
+    self->patch = json_incref(patch);
+    if (adopt(self, name, ""))
+        job__later(&self->job, adopt_go);
+    else
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
 }
 
 struct job *lambda__prepare(const struct job *graph, const struct sluice_call *call, const char *image,

@@ -22,6 +22,9 @@ struct lambda_job {
     json_t *config;   /* its text */
     json_t *watches;
     json_t *overrides;   /* of the manifest of `made_of`; NULL: none */
+    json_t *patch;       /* of the settings in service; NULL: none */
+    json_t *manifest;    /* with a bundle's defaults */
+    json_t *reset;       /* see lambda_settings__reset */
     json_t *permissions; /* NULL: unrestricted */
     struct lambda_options options;
     struct pinning pinning;
@@ -38,6 +41,8 @@ struct lambda_job {
     uint32_t share; /* as a canary, of the keys; 0: it is none */
     bool idle;      /* kept for graphs: it is loaded on trial, but neither initialised nor run */
     bool unnamed;   /* the map is not changed: the answer is the change */
+    bool dry_run;   /* it ends after validation */
+    bool paused;    /* the new version is disabled, like the one that it patches */
     char *crashed;  /* how `version` has */
     struct sluice_value *file;
     struct sluice_value *former; /* of the version in service, while a canary comes */

@@ -185,6 +185,13 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
     if (!good)
         job__refuse(&self->job, SLUICE_INVALID, "the manifest must be a JSON object: line %d, column %d: %s",
                     where.line, where.column, manifest == NULL ? where.text : "got another type");
+    const json_t *dry_run = json_object_get(manifest, "dry_run");
+    if (dry_run != NULL && !json_is_boolean(dry_run)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"dry_run\" must be true or false");
+        good = false;
+    }
+    self->dry_run = json_is_true(dry_run);
+    json_object_del(manifest, "dry_run");
     if (good && self->file != NULL)
         good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest);
     json_object_foreach(manifest, name, value)
@@ -218,6 +225,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
            take_text(self, manifest, "order", self->share == 0 ? "key" : "", self->order, sizeof(self->order)) &&
            take_options(self, manifest) && take_limits(self) && lambda_job__take_permissions(self, manifest) &&
            take_signature(self, manifest) && take_config(self, manifest);
-    json_decref(manifest);
+    json_decref(self->manifest);
+    self->manifest = manifest;
     return good;
 }

@@ -82,10 +82,10 @@ refused:
 }
 
 /* It takes the place of the version in service, which can be gone back to; its cursors go on. */
-static enum sluice_status promote(struct map_lambda *lambda)
+static enum sluice_status promote(const struct map *map, struct map_lambda *lambda)
 {
     struct map_lambda *canary = lambda->canary;
-    canary->before = change__lambda_text(lambda);
+    canary->before = change__lambda_rollback(map, lambda, canary);
     if (canary->before == NULL)
         return SLUICE_MEMORY;
     canary->registered_ns = lambda->registered_ns;
@@ -134,7 +134,7 @@ enum sluice_status change__canary(struct edit *edit, const char *what)
     } else if (strcmp(what, "share") == 0) {
         (void)(is_meant(edit, lambda) && read_share(edit, &lambda->canary->share));
     } else if (strcmp(what, "promote") == 0) {
-        return is_meant(edit, lambda) ? promote(lambda) : SLUICE_OK;
+        return is_meant(edit, lambda) ? promote(edit->next, lambda) : SLUICE_OK;
     } else if (strcmp(what, "drop") != 0) {
         change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"lambda_canary_%.64s\"", what);
     } else if (is_meant(edit, lambda)) {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/text.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/healing__.h"
@@ -12,6 +13,7 @@
 #include "core/cluster/shared_pools__.h"
 #include "protocol/map/mirror.h"
 #include "protocol/map/pool_patch.h"
+#include "protocol/map/preview.h"
 #include "protocol/map/quota.h"
 
 #define MAP_TEXT_BYTES_MAX (14u << 20)
@@ -66,6 +68,47 @@ static enum sluice_status apply_bootstrap(struct edit *edit)
 
 /* ---- The whole ---- */
 
+static enum sluice_status dispatch(struct edit *edit);
+
+/* The message may have been cut within a character. */
+static char *refusal_text(size_t index, char *words)
+{
+    for (char *at = text_utf8_valid(words, strlen(words)) ? NULL : words; at != NULL && *at != '\0'; at++)
+        *at = (unsigned char)*at < 0x80 ? *at : '?';
+    json_auto_t *refusal = json_pack("{s:I, s:s}", "refused", (json_int_t)index, "detail", words);
+    return json_dumps(refusal, JSON_COMPACT);
+}
+
+static enum sluice_status preview(struct edit *edit)
+{
+    const json_t *changes = json_object_get(edit->document, "changes");
+    struct change change = {.map = edit->change->map, .time = edit->change->time};
+    size_t count = 0;
+    while (count < json_array_size(changes) && change.outcome == SLUICE_OK && edit->next != NULL) {
+        struct edit step = {.change = &change, .next = edit->next, .document = json_array_get(changes, count++)};
+        enum sluice_status status = dispatch(&step);
+        edit->next = step.next;
+        free(change.reply);
+        change.reply = NULL;
+        if (status != SLUICE_OK)
+            return status;
+        /* A client finishes one pool before it begins the next. */
+        const char *prefix = step.next != NULL ? text_of(&step, "prefix") : NULL;
+        const struct map_pool *pool = prefix != NULL ? map_pool_find(step.next, prefix, strlen(prefix)) : NULL;
+        if (pool != NULL)
+            step.next->pools[pool - step.next->pools].state = MAP_POOL_LIVE;
+    }
+    if (edit->next == NULL) {
+        change__refuse(edit, SLUICE_INVALID, "this change has no preview");
+        return SLUICE_OK;
+    }
+    edit->next->epoch++;
+    edit->change->reply = change.outcome == SLUICE_OK ? map_format(edit->next) : refusal_text(count - 1, change.words);
+    map_destroy(edit->next);
+    edit->next = NULL;
+    return edit->change->reply != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
 static enum sluice_status dispatch(struct edit *edit)
 {
     const char *name = text_of(edit, "change");
@@ -79,6 +122,8 @@ static enum sluice_status dispatch(struct edit *edit)
         change__refuse(edit, SLUICE_UNAVAILABLE, "the cluster has not been bootstrapped yet; try again");
         return SLUICE_OK;
     }
+    if (strcmp(name, PREVIEW_CHANGE) == 0 && edit->next->level >= PREVIEW_LEVEL)
+        return preview(edit);
     if (strcmp(name, "node_register") == 0)
         return membership__register(edit);
     if (strcmp(name, "node_add") == 0)

@@ -61,10 +61,11 @@ void change__canary_drop(struct map_lambda *lambda);
 /* lambdas.c: the changes "lambda_delete" and "lambda_enable". */
 enum sluice_status change__lambda_delete(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status change__lambda_enable(struct edit *edit) SLUICE_MUST_CHECK;
-/* What edit->document says of a lambda; `lambda` is to be cleared whatever came of it. And what one is, for the one
- * that takes its place. NULL: no memory. */
+/* What edit->document says of a lambda; `lambda` is to be cleared whatever came of it. */
 enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lambda) SLUICE_MUST_CHECK;
-char *change__lambda_text(const struct map_lambda *lambda);
+/* What a rollback restores once `fresh` has replaced `old`: an identical version keeps the earlier target. On the heap;
+ * NULL: no memory. */
+char *change__lambda_rollback(const struct map *map, const struct map_lambda *old, const struct map_lambda *fresh);
 /* A lambda as edit->document says; and one that goes. */
 enum sluice_status change__lambda_put(struct edit *edit) SLUICE_MUST_CHECK;
 void change__lambda_remove(struct map *map, struct map_lambda *lambda);

@@ -11,9 +11,10 @@
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/run.h"
 
-#define LAMBDAS_MAX 256u
+#define LAMBDAS_MAX          256u
+#define KEEPS_ROLLBACK_LEVEL 6U
 
-char *change__lambda_text(const struct map_lambda *lambda)
+static char *lambda_text(const struct map_lambda *lambda)
 {
     json_t *before = json_pack("{s:I, s:s, s:s, s:s, s:b, s:s*, s:s*, s:O*}", "version", (json_int_t)lambda->version,
                                "config", lambda->config, "placement", lambda->placement, "isolation", lambda->isolation,
@@ -23,6 +24,23 @@ char *change__lambda_text(const struct map_lambda *lambda)
     char *text = good ? json_dumps(before, JSON_COMPACT) : NULL;
     json_decref(before);
     return text;
+}
+
+char *change__lambda_rollback(const struct map *map, const struct map_lambda *old, const struct map_lambda *fresh)
+{
+    if (map->level < KEEPS_ROLLBACK_LEVEL || old->before == NULL || strcmp(old->sha256, fresh->sha256) != 0)
+        return lambda_text(old);
+    json_error_t old_error = {0}, error = {0};
+    json_auto_t *old_config = json_loads(old->config, 0, &old_error), *config = json_loads(fresh->config, 0, &error);
+    if ((old_config == NULL && json_error_code(&old_error) <= json_error_out_of_memory) ||
+        (config == NULL && json_error_code(&error) <= json_error_out_of_memory))
+        return NULL;
+    const bool same =
+        json_equal(old_config, config) && strcmp(old->placement, fresh->placement) == 0 &&
+        strcmp(old->isolation, fresh->isolation) == 0 && strcmp(map_lambda_order(old), map_lambda_order(fresh)) == 0 &&
+        (old->watch_count > 0) == (fresh->watch_count > 0) && permissions_equal(old->permissions, fresh->permissions) &&
+        memcmp(&old->options, &fresh->options, sizeof(old->options)) == 0;
+    return same ? strdup(old->before) : lambda_text(old);
 }
 
 static enum sluice_status lambda_watches(struct map_lambda *lambda, const json_t *list)
@@ -218,7 +236,7 @@ enum sluice_status change__lambda_put(struct edit *edit)
         } else if (fresh.version <= lambda->version) {
             change__refuse(edit, SLUICE_CONFLICT, "version %llu of %s was uploaded meanwhile",
                            (unsigned long long)lambda->version, name);
-        } else if (lambda->image == NULL && (fresh.before = change__lambda_text(lambda)) == NULL) {
+        } else if (lambda->image == NULL && (fresh.before = change__lambda_rollback(map, lambda, &fresh)) == NULL) {
             status = SLUICE_MEMORY;
         } else {
             if (runs_everywhere(lambda) == runs_everywhere(&fresh) && fresh.from_ns == 0) {

@@ -60,7 +60,7 @@ static bool read_expiry_limit(struct edit *edit, const char *name, const json_t 
 bool change__retention(struct edit *edit, const json_t *policy, struct map_limits *out)
 {
     const json_t *retention = json_object_get(policy, "retention");
-    const char *name;
+    const char *name, *wrong = "retention";
     json_t *value;
     *out = (struct map_limits){0};
     if (retention == NULL || json_is_null(retention))
@@ -69,6 +69,7 @@ bool change__retention(struct edit *edit, const json_t *policy, struct map_limit
     bool takes_units = edit->next->level >= MAP_LEVEL_EXPIRY; /* nodes of earlier releases refuse them */
     json_object_foreach((json_t *)(uintptr_t)retention, name, value)
     {
+        wrong = good ? name : wrong;
         if (strcmp(name, "count") == 0)
             good = good && change__number(value, &out->count);
         else if (strcmp(name, "bytes") == 0)
@@ -83,8 +84,10 @@ bool change__retention(struct edit *edit, const json_t *policy, struct map_limit
     if (!good)
         change__refuse(
             edit, SLUICE_INVALID,
+            "\"%.32s\" is not valid; "
             "\"retention\" must be an object with any of \"count\" (versions of each object), \"age\" (nanoseconds, or "
-            "a text such as \"36h\" or \"30d\"), \"bytes\", \"ttl\" and \"max_bytes\"; 0 is no limit");
+            "a text such as \"36h\" or \"30d\"), \"bytes\", \"ttl\" and \"max_bytes\"; 0 is no limit",
+            wrong);
     return good;
 }
 

@@ -267,6 +267,44 @@ static bool check_pause(struct local_store *store, const json_t *paused, const j
            local__fail(store, SLUICE_INVALID, "replaces needs paused, and must be a name like NAME@ID");
 }
 
+/* Asks for a page of an end that does not exist. The other gateway says so only after it has accepted the token. */
+static bool probe_remote(struct local_store *store, const struct map_mirror *end)
+{
+    json_auto_t *document = json_deep_copy(end->document);
+    struct map_mirror absent = *end;
+    absent.document = document;
+    if (json_object_set_new(json_object_get(document, "remote"), "name", json_string("dry-run@0")) != 0)
+        return local__no_memory(store);
+    json_auto_t *response = remote__call(store, &absent, "page", NULL);
+    return response != NULL || store->status == SLUICE_CONFLICT;
+}
+
+static bool dry_run(struct local_store *store, struct mirror_task *task, const struct map_mirror *end)
+{
+    static const char *const members[] = {"url", "token", "ca"};
+    const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
+    if (known != NULL && !same_route(store, end, known))
+        return false;
+    const json_t *before = known != NULL ? mirror_remote(known) : NULL;
+    json_auto_t *changes = json_array();
+    bool good = true;
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++)
+        if (strcmp(member_text(before, members[i]), member_text(mirror_remote(end), members[i])) != 0)
+            good = good && json_array_append_new(changes, json_string(members[i])) == 0;
+    if (known != NULL &&
+        !json_equal(json_object_get(known->document, "options"), json_object_get(end->document, "options")))
+        good = good && json_array_append_new(changes, json_string("options")) == 0;
+    if (!good)
+        return local__no_memory(store);
+    if (json_array_size(changes) > 0 && known != NULL && mirror_is_paused(known) &&
+        !member_flag(end->document, "resume"))
+        return local__fail(store, SLUICE_CONFLICT, "the mirror %s is paused; changing it needs \"resume\"", end->name);
+    return (known != NULL || ends__admits(store, end->prefix, end->target, end->document)) &&
+           (json_array_size(changes) == 0 || probe_remote(store, end)) &&
+           status__respond(task, json_pack("{s:s, s:O, s:O}", "name", end->name, "changes", changes, "options",
+                                           json_object_get(end->document, "options")));
+}
+
 bool admin__put(struct local_store *store, struct mirror_task *task)
 {
     json_error_t error;
@@ -276,15 +314,22 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
         return local__fail(store, SLUICE_INVALID, "the definition is not valid JSON at line %d, column %d", error.line,
                            error.column);
     drop_nulls(definition);
+    const json_t *dry = json_object_get(definition, "dry_run");
+    if (dry != NULL && !json_is_boolean(dry))
+        return local__fail(store, SLUICE_INVALID, "dry_run must be true or false");
+    const bool is_dry = json_is_true(dry);
+    json_object_del(definition, "dry_run");
     const char *name = member_text(task->arguments, "name");
     json_auto_t *paused = json_incref(json_object_get(definition, "paused"));
     json_auto_t *replaces = json_incref(json_object_get(definition, "replaces"));
     const bool stored = json_object_size(definition) == 1 && member_flag(definition, "resume");
     bool good = check_pause(store, paused, replaces) && (!stored || complete(store, name, definition)) &&
                 read_definition(store, name, definition, &end) &&
-                (json_is_true(paused) ? add_paused(store, &end, replaces) : add(store, &end, stored));
+                (is_dry                 ? dry_run(store, task, &end)
+                 : json_is_true(paused) ? add_paused(store, &end, replaces)
+                                        : add(store, &end, stored));
     json_decref(end.document);
-    return good && status__get(store, task);
+    return good && (is_dry || status__get(store, task));
 }
 
 /* The end stays if a copy of this cluster uses it. */

@@ -58,7 +58,7 @@ static bool check_empty(struct local_store *store, const char *prefix, bool tomb
                                          prefix));
 }
 
-static bool admits(struct local_store *store, const char *prefix, bool target, const json_t *request)
+bool ends__admits(struct local_store *store, const char *prefix, bool target, const json_t *request)
 {
     if (member_flag(request, "linked") && ends__linked(store, prefix, target))
         return ends__refuse_cycle(store);
@@ -78,7 +78,7 @@ bool ends__open(struct local_store *store, const char *name, const char *prefix,
         return false;
     settings__free(&settings);
     if (!create_pool(store) ||
-        (mirror_find(sluice__map(store->client), name) == NULL && !admits(store, prefix, target, request)))
+        (mirror_find(sluice__map(store->client), name) == NULL && !ends__admits(store, prefix, target, request)))
         return false;
     json_t *end = json_pack("{s:s, s:s, s:s, s:b, s:I, s:I, s:I, s:I, s:I, s:O, s:s*, s:O*}", "name", name, "prefix",
                             prefix, "peer_prefix", peer_prefix, "target", target, "id", (json_int_t)(random_os() >> 11),

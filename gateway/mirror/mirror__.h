@@ -100,6 +100,8 @@ bool ends__restored(const struct local_store *store);
 bool ends__hides_restated(const struct local_store *store);
 bool ends__is_foreign_name(const char *name);
 bool ends__refuse_cycle(struct local_store *store);
+/* May a new end have this prefix? */
+bool ends__admits(struct local_store *store, const char *prefix, bool target, const json_t *request);
 bool ends__close(struct local_store *store, const struct map_mirror *end);
 /* MIRROR_CALL_TARGET and MIRROR_CALL_SOURCE. */
 bool ends__serve(struct local_store *store, struct mirror_task *task);

@@ -27,6 +27,8 @@ void pool__put(struct service_call *call);
 void pool__patch(struct service_call *call);
 void pool__delete(struct service_call *call);
 
+void preview__run(struct service_call *call);
+
 void hold__get(struct service_call *call);
 void hold__put(struct service_call *call);
 void hold__delete(struct service_call *call);
@@ -38,6 +40,7 @@ void mirror__delete(struct service_call *call);
 void lambda__get(struct service_call *call);
 void lambda__upload(struct service_call *call);
 void lambda__configure(struct service_call *call);
+void lambda__patch(struct service_call *call);
 void lambda__delete(struct service_call *call);
 void lambda__enable(struct service_call *call);
 void lambda__disable(struct service_call *call);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/deploy.h"
 #include "gateway/service/admin/handlers__.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/lambda_name.h"
@@ -72,6 +73,16 @@ void lambda__configure(struct service_call *call)
 {
     sluice_lambda_configure(HANDLER_CLIENT(call), service_text(call, "name"), service_text(call, "config"),
                             HANDLER_DONE(call));
+}
+
+void lambda__patch(struct service_call *call)
+{
+    const char *text = service_text(call, "manifest");
+    json_auto_t *patch = service_object(call, "the manifest", text, strlen(text));
+    if (patch != NULL)
+        sluice__lambda_patch(HANDLER_CLIENT(call), service_text(call, "name"), patch, HANDLER_DONE(call));
+    else
+        service_fail(call, HANDLER_DONE(call));
 }
 
 void lambda__delete(struct service_call *call)

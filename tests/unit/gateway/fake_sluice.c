@@ -8,6 +8,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "client/admin/deploy.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
@@ -856,6 +857,20 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
 {
     (void)request;
     lambda(client, name, config_json, done, arg);
+}
+
+void sluice__lambda_patch(struct sluice_client *client, const struct sluice_call *request, const char *name,
+                          json_t *patch, sluice_done done, void *arg)
+{
+    (void)request;
+    (void)patch;
+    lambda(client, name, "{}", done, arg);
+}
+
+void sluice__preview(struct sluice_client *client, const struct sluice_call *request, json_t *entries, sluice_done done,
+                     void *arg)
+{
+    sluice__lambda_patch(client, request, "preview", entries, done, arg);
 }
 
 void sluice_graph_put(struct sluice_client *client, const struct sluice_call *request, const char *name,

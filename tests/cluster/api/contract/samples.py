@@ -11,6 +11,7 @@ BY_OPERATION = {
     "putMany": {"records": [(KEY, b"x")]},
     "pipeline": {"pipeline": {"puts": [{"key": KEY, "data": ""}]}},
     "watch": {"prefix": f"{KEY}/"},
+    "preview": {"preview": {"entries": []}},
     "putPool": {"policy": {"kind": "volatile", "shards": 1}},
     "uploadLambda": {"name": "sample", "file": b"\x00"},
     "getConsoleFile": {"file": "app.js"},

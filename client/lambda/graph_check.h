@@ -1,0 +1,18 @@
+/* The rules of a graph that depend on what its stages register. `sluice apply` checks them ahead of the gateway. */
+#ifndef CLIENT_GRAPH_CHECK_H
+#define CLIENT_GRAPH_CHECK_H
+
+#include "protocol/lambda/graph.h"
+
+/* Zero-initialize it. A function that returns false has set `error`. */
+struct graph_check {
+    uint64_t batching, joining; /* vertices with batches and with a fan-in, as the bits of masks */
+    char error[GRAPH_ERROR_BYTES];
+};
+
+/* A stage may watch only the keys of its vertex. This also notes a fan-in. */
+bool graph_check_watch(struct graph_check *self, const struct graph *graph, size_t vertex, int kind, const char *text);
+/* A batch must not feed a fan-in. All writes of a batch have one origin, so only one event would be joined. */
+bool graph_check_batches(struct graph_check *self, const struct graph *graph);
+
+#endif

@@ -1,0 +1,116 @@
+#include <string.h>
+
+#include "client/lambda/lambda_settings__.h"
+
+static const struct map_lambda *in_service(const struct lambda_job *self)
+{
+    return map_lambda_find(self->job.client->map, self->job.name);
+}
+
+/* As a manifest's "enabled": a lambda that an operator has paused still counts. */
+static bool runs_alone(const struct map_lambda *lambda)
+{
+    return lambda->enabled || lambda->watch_count > 0;
+}
+
+static json_t *time_json(uint64_t ns)
+{
+    return ns == 0 ? NULL : json_sprintf("%llu", (unsigned long long)ns);
+}
+
+/* An upload without "from" continues a backfill, so it does not differ in that. */
+static json_t *current_settings(const struct lambda_job *self)
+{
+    const struct map_lambda *lambda = in_service(self);
+    if (lambda == NULL)
+        return NULL;
+    json_auto_t *settings =
+        json_pack("{s:s, s:o, s:s, s:s, s:s, s:b, s:s*, s:O*, s:o*}", "sha256", lambda->sha256, "config",
+                  lambda__config_json(lambda), "placement", lambda->placement, "isolation", lambda->isolation, "order",
+                  map_lambda_order(lambda), "enabled", runs_alone(lambda), "signature", lambda->signature,
+                  "permissions", lambda->permissions, "from", time_json(self->from_ns != 0 ? lambda->from_ns : 0));
+    return lambda_options_write(&lambda->options, true, settings) ? json_incref(settings) : NULL;
+}
+
+static const char *text_or(const char *text, const json_t *current, const char *name)
+{
+    return text[0] != '\0' ? text : json_string_value(json_object_get(current, name));
+}
+
+static json_t *new_settings(const struct lambda_job *self, const json_t *current)
+{
+    json_auto_t *settings =
+        json_pack("{s:s, s:o, s:s*, s:s*, s:s*, s:b, s:s*, s:O*, s:o*}", "sha256", self->sha256, "config",
+                  json_loads(json_string_value(self->config), 0, NULL), "placement",
+                  text_or(self->placement, current, "placement"), "isolation",
+                  text_or(self->isolation, current, "isolation"), "order", text_or(self->order, current, "order"),
+                  "enabled", !self->idle, "signature", self->signature[0] != '\0' ? self->signature : NULL,
+                  "permissions", self->permissions, "from", time_json(self->from_ns));
+    return lambda_options_write(&self->options, true, settings) ? json_incref(settings) : NULL;
+}
+
+bool lambda_settings__unchanged(const struct lambda_job *self)
+{
+    json_auto_t *current = current_settings(self), *settings = new_settings(self, current);
+    return json_equal(current, settings);
+}
+
+json_t *lambda_settings__reset(const struct lambda_job *self)
+{
+    if (self->made_of != NULL || in_service(self) == NULL)
+        return NULL;
+    json_auto_t *current = current_settings(self), *settings = new_settings(self, current), *reset = json_object();
+    const char *name;
+    json_t *value;
+    json_object_del(current, "sha256");
+    json_object_del(current, "signature");
+    if (strcmp(self->isolation, "process") == 0) /* the nodes or another option have asked for it */
+        json_object_del(current, "isolation");
+    json_object_foreach(current, name, value)
+    {
+        if (settings != NULL && json_object_get(self->manifest, name) == NULL &&
+            !json_equal(value, json_object_get(settings, name)))
+            json_object_set(reset, name, strcmp(name, "config") == 0 ? json_null() : value);
+    }
+    return json_object_size(reset) > 0 ? json_incref(reset) : NULL;
+}
+
+static json_t *all_watches(const struct map_lambda *lambda)
+{
+    json_auto_t *watches = json_array();
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (json_array_append_new(watches, json_pack("{s:i, s:s}", "kind", lambda->watches[i].kind, "pattern",
+                                                     lambda->watches[i].pattern)) != 0)
+            return NULL;
+    return json_incref(watches);
+}
+
+void lambda_settings__respond(struct lambda_job *self)
+{
+    json_auto_t *current = in_service(self) != NULL ? current_settings(self) : json_null();
+    job__answer_document(&self->job,
+                         json_pack("{s:s, s:o, s:O, s:o, s:O*}", "name", self->job.name, "settings",
+                                   new_settings(self, current), "current", current, "registrations",
+                                   self->watches != NULL ? json_incref(self->watches) : all_watches(in_service(self)),
+                                   "warning", self->warning));
+}
+
+bool lambda_settings__patch(json_t *manifest, const struct map_lambda *lambda, json_t *patch)
+{
+    const char *name;
+    json_t *value;
+    if (strcmp(lambda->isolation, "inprocess") == 0) /* an option that needs a sandbox then gets one */
+        json_object_del(manifest, "isolation");
+    bool good = json_object_set(manifest, "enabled", json_boolean(runs_alone(lambda))) == 0;
+    json_object_foreach(patch, name, value)
+    {
+        if (strcmp(name, "permissions") == 0 && json_is_object(value) && lambda->permissions != NULL)
+            good = good && json_object_update_missing(value, lambda->permissions) == 0;
+        /* A null with an unknown name stays, so that the manifest is refused. */
+        if (json_is_null(value) && (json_object_get(manifest, name) != NULL || strcmp(name, "isolation") == 0))
+            json_object_del(manifest, name);
+        else
+            good = good && json_object_set(manifest, name, value) == 0;
+    }
+    return good;
+}
