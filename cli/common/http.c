@@ -507,7 +507,8 @@ static long buffered_upload_s(const struct http_request *request)
  */
 static long loading_s(const struct http_request *request)
 {
-    bool changes = strcmp(request->method, "POST") == 0 || strcmp(request->method, "PUT") == 0;
+    bool changes = strcmp(request->method, "POST") == 0 || strcmp(request->method, "PUT") == 0 ||
+                   strcmp(request->method, "PATCH") == 0;
     bool loads = strncmp(request->path, "/v1/lambdas", 11) == 0 || strncmp(request->path, "/v1/graphs", 10) == 0;
     return changes && loads && request->silence_s == 0 ? 2 * (LAMBDA_TIME_MS_MAX / 1000) : 0;
 }

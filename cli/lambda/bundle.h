@@ -6,9 +6,10 @@
 #include "protocol/lambda/bundle.h"
 
 struct cli_bundle {
-    const char *path;        /* a folder, or one Python file */
-    const char *environment; /* replaces that of the manifest; or NULL */
-    const char *secret;      /* a file that must not be packed, or NULL */
+    const char *path;            /* a folder, or one Python file */
+    const char *environment;     /* replaces that of the manifest; or NULL */
+    const char *secret;          /* a file that must not be packed, or NULL */
+    const json_t *private_files; /* a list of more such files, or NULL */
 };
 
 /* Resolves the requirements, stores the wheels, and makes the archive. */

@@ -20,7 +20,7 @@ struct packer {
     const struct cli_common *common;
     const char *folder;
     json_t *manifest;
-    struct stat secret; /* all zero: none */
+    const struct cli_bundle *bundle;
     zip_t *zip;
     uint64_t files, bytes;
     char largest[BUNDLE_NAME_BYTES];
@@ -93,6 +93,20 @@ bool cli_folder_holds(const char *folder, const char *name)
     return snprintf(path, sizeof(path), "%s/%s", folder, name) < PATH_MAX && access(path, F_OK) == 0;
 }
 
+static bool is_file(const char *path, const struct stat *facts)
+{
+    struct stat other;
+    return path != NULL && stat(path, &other) == 0 && other.st_dev == facts->st_dev && other.st_ino == facts->st_ino;
+}
+
+static bool is_private(const struct cli_bundle *bundle, const struct stat *facts)
+{
+    for (size_t i = 0; i < json_array_size(bundle->private_files); i++)
+        if (is_file(json_string_value(json_array_get(bundle->private_files, i)), facts))
+            return true;
+    return is_file(bundle->secret, facts);
+}
+
 static bool add_folder(struct packer *self, const char *prefix, unsigned depth);
 
 static bool add_entry(struct packer *self, const char *prefix, const char *last, unsigned depth)
@@ -108,7 +122,7 @@ static bool add_entry(struct packer *self, const char *prefix, const char *last,
         cli_complain(self->common, "%s/%s: %s", self->folder, name, strerror(errno));
         return false;
     }
-    if ((facts.st_dev == self->secret.st_dev && facts.st_ino == self->secret.st_ino) ||
+    if (is_private(self->bundle, &facts) ||
         (S_ISDIR(facts.st_mode) && (cli_folder_holds(path, "pyvenv.cfg") || cli_folder_holds(path, "conda-meta"))))
         return true;
     if (++self->files > BUNDLE_FILES_MAX - 2) {
@@ -231,7 +245,7 @@ static bool finish(struct packer *self, zip_source_t *source, struct bytes *out)
 
 int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bundle, struct bytes *archive)
 {
-    struct packer self = {.common = common, .folder = bundle->path};
+    struct packer self = {.common = common, .folder = bundle->path, .bundle = bundle};
     struct stat facts;
     json_t *lock = NULL;
     if (stat(bundle->path, &facts) != 0) {
@@ -241,8 +255,6 @@ int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bu
     const char *entry = S_ISDIR(facts.st_mode) ? NULL : basename(bundle->path);
     if ((self.manifest = manifest_make(common, bundle, entry)) == NULL)
         return CLI_ERROR;
-    if (bundle->secret != NULL)
-        (void)stat(bundle->secret, &self.secret);
     zip_source_t *source = cli_must(zip_source_buffer_create(NULL, 0, 0, NULL));
     self.zip = cli_must(zip_open_from_source(source, ZIP_TRUNCATE, NULL));
     zip_source_keep(source);

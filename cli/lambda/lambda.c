@@ -259,6 +259,7 @@ int cli_lambda(int argc, char **argv)
         {"ls", "list the lambdas", lambda_ls},
         {"get", "show a lambda's watches, counters and errors", lambda_get},
         {"put", "upload a lambda or a new version", cli_lambda_put},
+        {"set", "change some options of a lambda", cli_lambda_set},
         {"config", "change a lambda's configuration", cli_lambda_config},
         {"canary", "inspect, promote or drop a canary", cli_lambda_canary},
         {"rollback", "restore the previous version", lambda_rollback},

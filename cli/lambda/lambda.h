@@ -30,6 +30,7 @@ enum {
     OPTION_WRITE,
     OPTION_OWNER,
     OPTION_PIN,
+    OPTION_RESET,
     OPTION_TABLE /* and the following ones: the rows of lambda_option_table */
 };
 
@@ -66,6 +67,7 @@ void cli_lambda_read_pin(const struct argp_state *state, struct lambda *self, co
 void cli_lambda_show_pins(const struct lambda *self, const char *name, const json_t *response);
 
 int cli_lambda_put(int argc, char **argv);
+int cli_lambda_set(int argc, char **argv);
 int cli_lambda_config(int argc, char **argv);
 int cli_lambda_parked(int argc, char **argv);
 int cli_lambda_replay(int argc, char **argv);

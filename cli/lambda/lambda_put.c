@@ -1,4 +1,4 @@
-/* lambda put, lambda config: a new version of a lambda. */
+/* lambda put, lambda set, lambda config: a new version of a lambda. */
 #include <ctype.h>
 #include <libgen.h>
 #include <stdlib.h>
@@ -6,9 +6,9 @@
 
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/lambda.h"
+#include "cli/lambda/upload.h"
 #include "core/base/clock.h"
 #include "protocol/bom.h"
-#include "protocol/hex.h"
 #include "protocol/lambda/lambda_name.h"
 
 /* --- put --------------------------------------------------------------------------------------------------------- */
@@ -143,7 +143,7 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
                         : json_string_nocheck(arg);
     if (option->kind == LAMBDA_OPTION_FILTER || option->kind == LAMBDA_OPTION_PREFIXES) {
         json_t *earlier = json_object_get(self->given, option->name);
-        json_t *list = earlier != NULL ? json_incref(earlier) : json_array();
+        json_t *list = json_is_array(earlier) ? json_incref(earlier) : json_array();
         value = json_array_append_new(list, value) == 0 ? list : NULL;
     }
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
@@ -237,14 +237,27 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     }
 }
 
-static void add_part(curl_mime *mime, const char *name, const char *type, const char *file_name, const void *data,
-                     size_t size)
+/* An option that was given with its default value is not in the manifest, but is no surprise either. */
+static void tell_resets(const struct lambda *self, json_t *reset)
 {
-    curl_mimepart *part = cli_must(curl_mime_addpart(mime));
-    if (curl_mime_name(part, name) != CURLE_OK || curl_mime_type(part, type) != CURLE_OK ||
-        (file_name != NULL && curl_mime_filename(part, file_name) != CURLE_OK) ||
-        curl_mime_data(part, data, size) != CURLE_OK)
-        cli_must(NULL);
+    struct bytes list = {0};
+    const char *name;
+    json_t *old;
+    json_object_foreach(reset, name, old)
+    {
+        if (json_object_get(self->given, name) != NULL)
+            continue;
+        char *text = cli_must(json_dumps(old, JSON_ENCODE_ANY | JSON_COMPACT));
+        cli_must_status(bytes_printf(&list, "%s%s", list.size > 0 ? ", " : "", name));
+        if (!json_is_null(old))
+            cli_must_status(bytes_printf(&list, " (was %s)", json_is_string(old) ? json_string_value(old) : text));
+        free(text);
+    }
+    if (list.size > 0)
+        cli_complain(&self->common,
+                     "warning: this reset %s; an upload keeps no options, so repeat them or use `sluice lambda set`",
+                     cli_text(&list));
+    bytes_free(&list);
 }
 
 /* What came of an upload; NULL: nothing that can be read. Returns an exit code. */
@@ -256,6 +269,7 @@ static int show_upload(const struct lambda *self, const char *name, const json_t
     else if (json != NULL)
         printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
     cli_lambda_warn(self, json);
+    tell_resets(self, json_object_get(json, "reset"));
     cli_lambda_show_pins(self, name, json);
     if (json != NULL && !self->common.json && self->object != NULL)
         printf("from version %s of the object, SHA-256 %s\n",
@@ -275,11 +289,36 @@ static json_t *object_json(const struct lambda *self)
 
 static bool sign(const struct lambda *self, const char *name, struct bytes *file, struct bytes *out)
 {
-    uint8_t digest[SHA256_DIGEST_LENGTH];
-    char sha256[sizeof(self->sha256)];
-    if (self->object == NULL)
-        hex_write(cli_must(SHA256((const uint8_t *)cli_text(file), file->size, digest)), sizeof(digest), sha256);
-    return cli_sign_lambda(&self->common, self->sign, name, self->object == NULL ? sha256 : self->sha256, out);
+    return self->object == NULL ? cli_lambda_sign_file(&self->common, self->sign, name, file, out)
+                                : cli_sign_lambda(&self->common, self->sign, name, self->sha256, out);
+}
+
+static void add_settings(const struct lambda *self, json_t *manifest)
+{
+    if (self->config != NULL)
+        json_object_set(manifest, "config", self->config);
+    if (self->permissions != NULL)
+        json_object_set(manifest, "permissions", self->permissions);
+    if (self->isolation != NULL)
+        json_object_set_new(manifest, "isolation", json_string(self->isolation));
+    if (self->placement != NULL)
+        json_object_set_new(manifest, "placement", json_string(self->placement));
+    if (self->order != NULL)
+        json_object_set_new(manifest, "order", json_string(self->order));
+    if (self->from[0] != '\0')
+        json_object_set_new(manifest, "from", json_string(self->from));
+    if (self->pins != NULL)
+        json_object_set(manifest, "pins", self->pins);
+}
+
+static int follow_backfill(const struct lambda *self, const char *name)
+{
+    struct bytes path = {0};
+    cli_lambda_path(&path, name, NULL);
+    int code =
+        self->from[0] != '\0' && !self->no_wait ? cli_follow_backfill(&self->common, name, cli_text(&path)) : CLI_OK;
+    bytes_free(&path);
+    return code;
 }
 
 static int upload(const struct lambda *self, const char *name, struct bytes *file)
@@ -297,20 +336,7 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     if (self->sign != NULL)
         json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
     bytes_free(&signature);
-    if (self->config != NULL)
-        json_object_set(manifest, "config", self->config);
-    if (self->permissions != NULL)
-        json_object_set(manifest, "permissions", self->permissions);
-    if (self->isolation != NULL)
-        json_object_set_new(manifest, "isolation", json_string(self->isolation));
-    if (self->placement != NULL)
-        json_object_set_new(manifest, "placement", json_string(self->placement));
-    if (self->order != NULL)
-        json_object_set_new(manifest, "order", json_string(self->order));
-    if (self->from[0] != '\0')
-        json_object_set_new(manifest, "from", json_string(self->from));
-    if (self->pins != NULL)
-        json_object_set(manifest, "pins", self->pins);
+    add_settings(self, manifest);
     if (!lambda_options_write(&self->options, false, manifest))
         cli_must(NULL);
     if (bundle_is(file->data, file->size) && self->given != NULL)
@@ -319,32 +345,17 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
         json_object_set_new(manifest, "canary", json_real(self->canary));
     if (self->for_graphs)
         json_object_set_new(manifest, "enabled", json_false());
-    char *text = cli_must(json_dumps(manifest, JSON_COMPACT));
-    struct http_request request = {.method = "POST", .path = "/v1/lambdas", .what = name};
+    struct http_request request = {.what = name};
     /* A bundle can have a load timeout that this manifest does not show. */
     if (self->object == NULL && !bundle_is(file->data, file->size))
         request.silence_s =
             (self->common.timeout_ms + 2L * self->options.limits.load_timeout_ms + TRIAL_TIMEOUT_MS) / 1000;
-    struct http_answer answer = {0};
-    request.mime = cli_must(curl_mime_init(http_handle()));
-    add_part(request.mime, "manifest", "application/json", NULL, text, strlen(text));
-    if (self->object == NULL)
-        add_part(request.mime, "file", "application/octet-stream", "lambda.so", cli_text(file), file->size);
-    int code = http_call(&self->common, &request, &answer);
-    json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    json_auto_t *json = NULL;
+    int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK)
         code = show_upload(self, name, json);
-    if (code == CLI_OK && self->from[0] != '\0' && !self->no_wait) {
-        struct bytes path = {0};
-        cli_lambda_path(&path, name, NULL);
-        code = cli_follow_backfill(&self->common, name, cli_text(&path));
-        bytes_free(&path);
-    }
-    json_decref(json);
     json_decref(manifest);
-    free(text);
-    http_answer_free(&answer);
-    return code;
+    return code == CLI_OK ? follow_backfill(self, name) : code;
 }
 
 static int read_source(struct lambda *self, struct bytes *file)
@@ -378,13 +389,28 @@ static char *choose_name(const struct lambda *self, const struct bytes *file)
     return cli_must(name);
 }
 
-int cli_lambda_put(int argc, char **argv)
+#define PUT_OPTIONS (sizeof(put_options) / sizeof(put_options[0]))
+
+static void add_table_options(struct argp_option *options)
 {
-    struct argp_option options[LAMBDA_OPTION_COUNT + sizeof(put_options) / sizeof(put_options[0])];
     for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
         const struct lambda_option *option = &lambda_option_table[i];
         options[i] = (struct argp_option){option->flag, OPTION_TABLE + (int)i, option->argument, 0, option->help, 0};
     }
+}
+
+static void free_settings(struct lambda *self)
+{
+    json_decref(self->given);
+    json_decref(self->pins);
+    json_decref(self->permissions);
+    json_decref(self->config);
+}
+
+int cli_lambda_put(int argc, char **argv)
+{
+    struct argp_option options[LAMBDA_OPTION_COUNT + PUT_OPTIONS];
+    add_table_options(options);
     memcpy(options + LAMBDA_OPTION_COUNT, put_options, sizeof(put_options));
     const struct argp argp = {
         .options = options,
@@ -422,12 +448,85 @@ int cli_lambda_put(int argc, char **argv)
     char *name = choose_name(&self, &file);
     if (code == CLI_OK)
         code = upload(&self, name, &file);
-    json_decref(self.given);
-    json_decref(self.pins);
-    json_decref(self.permissions);
-    json_decref(self.config);
+    free_settings(&self);
     bytes_free(&file);
     free(name);
+    return code;
+}
+
+/* --- set --------------------------------------------------------------------------------------------------------- */
+
+/* Sends the settings of `set` or the configuration of `config`. */
+static int send_update(const struct lambda *self, const char *method, const char *action, const json_t *body)
+{
+    struct bytes path = {0};
+    struct http_answer answer = {0};
+    char *text = cli_must(json_dumps(body, JSON_COMPACT));
+    cli_lambda_path(&path, self->argument, action);
+    struct http_request request = {.method = method,
+                                   .path = cli_text(&path),
+                                   .what = self->argument,
+                                   .repeatable = self->from[0] == '\0',
+                                   .quiet = {405}};
+    http_add_json(&self->common, &request, text);
+    int code = http_call(&self->common, &request, &answer);
+    json_auto_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    if (answer.status == 405)
+        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or upload the lambda again");
+    if (code == CLI_OK)
+        code = show_upload(self, self->argument, json);
+    http_answer_free(&answer);
+    bytes_free(&path);
+    free(text);
+    return code == CLI_OK ? follow_backfill(self, self->argument) : code;
+}
+
+static error_t parse_set(int key, char *arg, struct argp_state *state)
+{
+    struct lambda *self = state->input;
+    if (key != OPTION_RESET)
+        return key == ARGP_KEY_END ? cli_lambda_parse(key, arg, state) : parse_put(key, arg, state);
+    const char *name = arg + strspn(arg, "-");
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++)
+        if (strcmp(name, lambda_option_table[i].flag) == 0)
+            name = lambda_option_table[i].name;
+    if (json_object_set(self->given, name, json_null()) != 0)
+        argp_error(state, "--reset: expected the name of an option, such as network");
+    return 0;
+}
+
+static bool needs_upload(int key)
+{
+    return key == OPTION_NAME || key == OPTION_ENVIRONMENT || key == OPTION_OBJECT || key == OPTION_VERSION ||
+           key == OPTION_SHA256 || key == OPTION_SIGN || key == OPTION_CANARY || key == OPTION_FOR_GRAPHS;
+}
+
+int cli_lambda_set(int argc, char **argv)
+{
+    struct argp_option options[1 + LAMBDA_OPTION_COUNT + PUT_OPTIONS] = {
+        {"reset", OPTION_RESET, "OPTION", 0, "Return an option, such as network, to its default; repeatable", 0}};
+    add_table_options(options + 1);
+    for (size_t i = 0, count = 1 + LAMBDA_OPTION_COUNT; i < PUT_OPTIONS; i++)
+        if (!needs_upload(put_options[i].key))
+            options[count++] = put_options[i];
+    const struct argp argp = {.options = options,
+                              .parser = parse_set,
+                              .children = cli_common_child,
+                              .args_doc = "NAME",
+                              .doc = "Changes the options that you name, and keeps the lambda's code and all its other "
+                                     "options. If validation fails, nothing changes. No events are lost.\v"
+                                     "Examples:\n"
+                                     "  sluice lambda set detect --order latest\n"
+                                     "  sluice lambda set notify --retry-ms 10m --reset network\n" CLI_EXIT_DOC};
+    struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "NAME", .given = cli_must(json_object())};
+    int code = CLI_USAGE;
+    cli_parse(&argp, argc, argv, &self);
+    add_settings(&self, self.given);
+    if (json_object_size(self.given) > 0)
+        code = send_update(&self, "PATCH", NULL, self.given);
+    else
+        cli_complain(&self.common, "name an option to change, such as --order latest");
+    free_settings(&self);
     return code;
 }
 
@@ -455,25 +554,12 @@ int cli_lambda_config(int argc, char **argv)
                                             "  sluice lambda config cows '{\"watch\":\"farm/*/photo\"}'\n"
                                             "  sluice lambda config cows @cows.json\n" CLI_EXIT_DOC};
     struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "NAME"};
-    struct bytes path = {0};
-    struct http_answer answer = {0};
     cli_parse(&argp, argc, argv, &self);
     if (self.config == NULL) {
         cli_complain(&self.common, "expected a configuration after the name: a JSON object, or @FILE");
         return CLI_USAGE;
     }
-    char *text = cli_must(json_dumps(self.config, JSON_COMPACT));
-    cli_lambda_path(&path, self.argument, "config");
-    struct http_request request = {.method = "PUT", .path = cli_text(&path), .what = self.argument, .repeatable = true};
-    http_add_json(&self.common, &request, text);
-    int code = http_call(&self.common, &request, &answer);
-    json_t *json = code == CLI_OK ? http_json(&self.common, &answer) : NULL;
-    if (code == CLI_OK)
-        code = show_upload(&self, self.argument, json);
-    json_decref(json);
-    json_decref(self.config);
-    http_answer_free(&answer);
-    bytes_free(&path);
-    free(text);
+    int code = send_update(&self, "PUT", "config", self.config);
+    free_settings(&self);
     return code;
 }

@@ -1,0 +1,14 @@
+/* What `sluice lambda put` and `sluice apply` share. */
+#ifndef CLI_LAMBDA_UPLOAD_H
+#define CLI_LAMBDA_UPLOAD_H
+
+#include "cli/common/http.h"
+
+/* Completes and sends `request`. `file` is NULL if the manifest names an object. Returns an exit code. */
+int cli_lambda_upload(const struct cli_common *common, struct http_request *request, const json_t *manifest,
+                      struct bytes *file, json_t **out);
+/* Like cli_sign_lambda, for the file itself. */
+bool cli_lambda_sign_file(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,
+                          struct bytes *out);
+
+#endif

@@ -1,0 +1,55 @@
+"""What a new version of a lambda keeps of the previous one."""
+
+import json
+
+import pytest
+from harness import BUILD, Cluster
+
+CONFIG = {"from": "in/", "to": "out/"}
+
+
+@pytest.fixture(scope="module")
+def store():
+    with Cluster(nodes=1) as cluster:
+        yield cluster
+
+
+def put(store, name, *options, config=CONFIG):
+    return store.cli("lambda", "put", BUILD / "lambdas/relay.so", "--name", name, "--config", json.dumps(config), *options)
+
+
+def settings(store, name, *fields):
+    status = store.http().call("GET", "/v1/lambdas/" + name).json
+    return [status[field] for field in fields]
+
+
+def test_an_identical_version_keeps_the_rollback(store):
+    put(store, "same", "--max-hops", 1)
+    put(store, "same", "--max-hops", 2)
+    put(store, "same", "--max-hops", 2, config=dict(reversed(CONFIG.items())))
+    store.cli("lambda", "config", "same", json.dumps(CONFIG))
+    store.cli("lambda", "set", "same", "--max-hops", 2)
+    put(store, "same", "--max-hops", 2, "--canary", 0.5)
+    assert store.http().call("POST", "/v1/lambdas/same/promote").status == 200
+    for expected in 1, 2:
+        store.cli("lambda", "rollback", "same")
+        assert settings(store, "same", "max_hops") == [expected]
+
+
+def test_an_upload_names_the_options_that_it_resets(store):
+    put(store, "reset", "--order", "latest", "--retry-ms", "1m", "--max-hops", 5, "--deadline-ms", 9000)
+    assert "this reset order (was latest), retry_ms (was 60000);" in put(store, "reset", "--max-hops", 0, "--deadline-ms", 8000).stderr
+    assert put(store, "reset", "--deadline-ms", 8000).stderr == ""
+
+
+def test_set_changes_only_what_it_names(store):
+    put(store, "set", "--order", "latest", "--retry-ms", 500, "--max-hops", 5)
+    store.cli("lambda", "disable", "set")
+    store.cli("lambda", "set", "set", "--read", "in/", "--write", "out/", "--reset", "retry-ms")
+    store.cli("lambda", "set", "set", "--write", "other/")
+    assert "nonsense" in store.cli("lambda", "set", "set", "--reset", "nonsense", status=1).stderr
+    store.cli("lambda", "set", "set", status=2)
+    store.cli("lambda", "set", "missing", "--order", "key", status=3)
+    assert settings(store, "set", "config", "order", "retry_ms", "max_hops", "isolation", "enabled", "permissions") == [
+        CONFIG, "latest", 0, 5, "process", False, {"read": ["in/"], "write": ["other/"]}]
+    store.cli("lambda", "enable", "set")
