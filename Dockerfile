@@ -52,6 +52,7 @@ RUN apt-get update \
         libssl3 \
         libstdc++6 \
         libswscale6 \
+        libyaml-0-2 \
         libzip4 \
         libzstd1 \
         python3 \

@@ -391,6 +391,8 @@ $(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show 
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
 $(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell convert date read_csv read_lines survey table write_csv))
 $(out)/sluice $(out)/fuzz_table: LDLIBS += -lcsv
+$(out)/fuzz_site: $(patsubst %,$(out)/cli/%.c.o,common/common common/show apply/document apply/source)
+$(out)/sluice $(out)/fuzz_site: LDLIBS += -lyaml
 $(out)/fuzz_scrub: $(out)/core/shard/scrub/message.c.o
 $(out)/fuzz_options: $(out)/node/options.c.o
 $(out)/fuzz_peer $(out)/fuzz_reference: $(out)/core/shard/replication/peer.c.o

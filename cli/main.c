@@ -3,6 +3,7 @@
 
 #include "cli/admin/mirror.h"
 #include "cli/admin/quota.h"
+#include "cli/apply/command.h"
 #include "cli/bench/command.h"
 #include "cli/bridge/command.h"
 #include "cli/common/http.h"
@@ -71,6 +72,7 @@ static const struct cli_command commands[] = {
     {"backup", "write all objects, or their history, to a file", cli_backup},
     {"restore", "restore backups into an empty store", cli_restore},
     {"mirror", "replicate a prefix to or from another cluster", cli_mirror},
+    {"apply", "set up pools, models, lambdas and mirrors from a YAML file", cli_apply},
     {"pool", "manage pools and their policies", cli_pool},
     {"quota", "limit the storage and request rate of a prefix", cli_quota},
     {"hold", "keep timestamps readable despite retention", cli_hold},

@@ -1,0 +1,175 @@
+/* sluice apply: reads a site file, checks all of it, and then makes the changes in order. */
+#include "cli/apply/command.h"
+
+#include <strings.h>
+#include <unistd.h>
+
+#include "cli/apply/site.h"
+
+enum { OPTION_DIFF = 256, OPTION_VAR, OPTION_VARS };
+
+static void read_variables(struct site *self, const char *path)
+{
+    struct bytes text = {0};
+    if (!cli_read_up_to(&self->common, path, SOURCE_BYTES_MAX, &text))
+        exit(CLI_ERROR);
+    const bool good = document_read_variables(&self->document, &text);
+    bytes_free(&text);
+    if (!good)
+        exit(site_document_error(self, path));
+}
+
+static error_t parse(int key, char *arg, struct argp_state *state)
+{
+    struct site *self = state->input;
+    if (key == OPTION_VARS || key == ARGP_KEY_ARG)
+        json_array_append_new(self->private_files, cli_must(json_string_nocheck(arg)));
+    switch (key) {
+    case OPTION_DIFF:
+        self->diff = true;
+        return 0;
+    case 'y':
+        self->yes = true;
+        return 0;
+    case OPTION_VAR:
+        if (!document_set_variable(&self->document, arg))
+            argp_error(state, "--var: %s", self->document.error.text);
+        return 0;
+    case OPTION_VARS:
+        read_variables(self, arg);
+        return 0;
+    case ARGP_KEY_ARG:
+        if (self->path != NULL)
+            argp_error(state, "expected one FILE; got another: %s", arg);
+        self->path = arg;
+        return 0;
+    case ARGP_KEY_NO_ARGS:
+        argp_error(state, "expected a FILE, such as site.yaml");
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+enum step { READ, INSPECT, PLAN };
+
+/* The step READ goes on after an error, so that one run reports the mistakes of all entries. */
+static int run_step(struct site *self, enum step step)
+{
+    int code = CLI_OK;
+    for (size_t i = 0; i < self->count && (code == CLI_OK || step == READ); i++) {
+        const struct site_section *section = self->entries[i].section;
+        typeof(section->read) run = step == READ ? section->read : step == INSPECT ? section->inspect : section->plan;
+        site_focus(self, &self->entries[i], "");
+        const int result = run != NULL ? run(self, &self->entries[i]) : CLI_OK;
+        code = code != CLI_OK ? code : result;
+    }
+    return code;
+}
+
+static int check(struct site *self)
+{
+    int code = site_read(self);
+    code = code == CLI_OK ? run_step(self, READ) : code;
+    /* An empty preview checks the release and the token, and brings the gateway's map up to date. */
+    code = code == CLI_OK ? site_preview(self, 0) : code;
+    code = code == CLI_OK ? run_step(self, INSPECT) : code;
+    code = code == CLI_OK ? site_preview(self, self->count) : code;
+    code = code == CLI_OK ? run_step(self, PLAN) : code;
+    return code == CLI_OK ? site_preview(self, self->count) : code;
+}
+
+static int confirm(struct site *self)
+{
+    const bool asks = isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+    char answer[16] = "";
+    int code = CLI_OK;
+    for (size_t i = 0; !self->yes && i < self->count; i++) {
+        site_focus(self, &self->entries[i], "");
+        if (self->entries[i].deletes)
+            code = site_error(self->entries[i].fields, "retention", "a shorter retention deletes data permanently%s",
+                              asks ? "" : "; confirm it with --yes");
+    }
+    if (code == CLI_OK || !asks)
+        return code;
+    (void)fputs("Apply these changes? [y/N] ", stderr);
+    if (fgets(answer, sizeof(answer), stdin) == NULL)
+        return CLI_ERROR;
+    return strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0 ? CLI_OK : CLI_ERROR;
+}
+
+/* A shorter retention comes last: it cannot be undone, and a new pool, backfill or mirror may be meant to keep what it
+ * deletes. */
+static int apply_all(struct site *self, size_t total)
+{
+    size_t done = 0;
+    for (size_t i = 0; i < 2 * self->count; i++) {
+        struct site_entry *entry = &self->entries[i % self->count];
+        if (i < self->count ? !site_changes(entry) : !entry->deletes)
+            continue;
+        site_focus(self, entry, "");
+        const int code = i < self->count ? entry->section->apply(self, entry) : site_put(self, entry);
+        if (code != CLI_OK) {
+            site_focus(self, NULL, "");
+            (void)site_error(NULL, NULL, "stopped after %zu of %zu changes; run it again to continue", done, total);
+            return code;
+        }
+        done += i >= self->count || !entry->deletes;
+    }
+    return CLI_OK;
+}
+
+static int run(struct site *self)
+{
+    size_t total = 0;
+    int code = check(self);
+    for (size_t i = 0; code == CLI_OK && i < self->count; i++) {
+        if (!site_changes(&self->entries[i]))
+            continue;
+        site_show(self, &self->entries[i]);
+        total++;
+    }
+    if (code == CLI_OK && !self->diff)
+        code = confirm(self);
+    if (code != CLI_OK) {
+        site_focus(self, NULL, "");
+        (void)site_error(NULL, NULL, "nothing was changed");
+        return code;
+    }
+    code = self->diff ? CLI_OK : apply_all(self, total);
+    if (code == CLI_OK && !self->common.json)
+        printf("%zu %s, %zu unchanged\n", total, self->diff ? "to change" : "changed", self->count - total);
+    return code;
+}
+
+int cli_apply(int argc, char **argv)
+{
+    static const struct argp_option options[] = {
+        {"diff", OPTION_DIFF, NULL, 0, "Check the file and show the changes, but do not make them", 0},
+        {"var", OPTION_VAR, "NAME=VALUE", 0, "Set a variable of the file; repeatable", 0},
+        {"vars", OPTION_VARS, "FILE", 0, "Set variables from a YAML mapping; repeatable, and the last value counts", 0},
+        {"yes", 'y', NULL, 0, "Confirm a shorter retention, which deletes data", 0},
+        {0},
+    };
+    static const struct argp argp = {
+        .options = options,
+        .parser = parse,
+        .children = cli_common_child,
+        .args_doc = "FILE",
+        .doc =
+            "Creates or updates the quotas, pools, objects, lambdas, graphs and mirrors that a YAML file declares. It "
+            "checks the whole file first, and leaves alone what the file does not name. The default timeout is 60 "
+            "seconds for each request.\v"
+            "Each section maps names to the fields of the REST API:\n"
+            "  pools: {cams: {retention: {age: 1h}}}\n"
+            "  objects: {models/detector.onnx: {file: detector.onnx}}\n"
+            "  lambdas: {detect: {file: detect/, order: latest}}\n"
+            "Examples:\n"
+            "  sluice apply site.yaml --diff\n"
+            "  sluice apply site.yaml --vars north.yaml --var keep=7d\n" CLI_EXIT_DOC};
+    struct site self = {.common.timeout_ms = CLI_PATIENCE_MS, .private_files = cli_must(json_array())};
+    cli_parse(&argp, argc, argv, &self);
+    const int code = run(&self);
+    site_deinit(&self);
+    return code;
+}

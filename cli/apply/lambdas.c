@@ -1,0 +1,154 @@
+/* The section "lambdas". */
+#include <errno.h>
+#include <unistd.h>
+
+#include "cli/apply/site.h"
+#include "cli/lambda/bundle.h"
+#include "cli/lambda/upload.h"
+#include "protocol/map/map.h"
+
+static bool runs_in_graph(const struct site *site, const char *name)
+{
+    for (const struct site_entry *entry = site->entries; entry < site->entries + site->count; entry++) {
+        const json_t *vertices = entry->section == &site_graphs ? json_object_get(entry->fields, "vertices") : NULL;
+        for (size_t i = 0; i < json_array_size(vertices); i++) {
+            const char *lambda = site_text(json_array_get(vertices, i), "lambda");
+            if (lambda != NULL && strcmp(lambda, name) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+static int read_lambda(struct site *site, struct site_entry *entry)
+{
+    char error[LAMBDA_OPTION_ERROR_BYTES];
+    if (site_forbid(entry->fields, "name, object, canary, identity, dry_run") != CLI_OK ||
+        site_expect_texts(entry->fields, "file, environment, sign") != CLI_OK ||
+        site_convert_units(entry->fields) != CLI_OK)
+        return CLI_ERROR;
+    const char *why = map_lambda_name_error(entry->name);
+    if (why != NULL || !lambda_options_read(&(struct lambda_options){0}, entry->fields, error, sizeof(error))) {
+        cli_complain(&site->common, "%s", why != NULL ? why : error);
+        return CLI_ERROR;
+    }
+    if (site_text(entry->fields, "file") == NULL)
+        return site_error(NULL, NULL, "expected \"file\", the path of its code or folder");
+    if (json_object_get(entry->fields, "enabled") == NULL && runs_in_graph(site, entry->name)) {
+        if (json_object_get(entry->fields, "config") != NULL)
+            return site_error(entry->fields, "config",
+                              "a graph's stage takes its config from its vertex; move it there, or add enabled: true "
+                              "to run the lambda outside the graph too");
+        json_object_set(entry->fields, "enabled", json_false());
+    }
+    char *path = site_path(site, site_text(entry->fields, "file"));
+    const int code =
+        access(path, R_OK) == 0 ? CLI_OK : site_error(entry->fields, "file", "%s: %s", path, strerror(errno));
+    free(path);
+    return code;
+}
+
+/* Reads or packs the code, and signs it. */
+static int load(struct site *site, struct site_entry *entry)
+{
+    char *path = site_path(site, site_text(entry->fields, "file"));
+    char *key = site_text(entry->fields, "sign") != NULL ? site_path(site, site_text(entry->fields, "sign")) : NULL;
+    const struct cli_bundle bundle = {.path = path,
+                                      .environment = site_text(entry->fields, "environment"),
+                                      .secret = key,
+                                      .private_files = site->private_files};
+    struct bytes signature = {0};
+    int code = CLI_OK;
+    if (cli_folder_holds(path, ".") || bundle.environment != NULL)
+        code = cli_bundle_pack(&site->common, &bundle, &entry->content);
+    else if (!cli_read_file(&site->common, path, &entry->content))
+        code = CLI_ERROR;
+    if (code == CLI_OK && key != NULL) {
+        code = cli_lambda_sign_file(&site->common, key, entry->name, &entry->content, &signature) ? CLI_OK : CLI_ERROR;
+        json_object_set_new(entry->fields, "signature", json_string(cli_text(&signature)));
+    }
+    bytes_free(&signature);
+    free(key);
+    free(path);
+    return code;
+}
+
+static int upload(struct site *site, struct site_entry *entry, json_t *fields, bool dry_run, json_t **out)
+{
+    json_auto_t *manifest = cli_must(json_pack("{s:s, s:b}", "name", entry->name, "dry_run", dry_run));
+    json_object_update(manifest, fields);
+    json_object_del(manifest, "file");
+    json_object_del(manifest, "environment");
+    json_object_del(manifest, "sign");
+    return cli_lambda_upload(&site->common, &(struct http_request){.repeatable = dry_run}, manifest, &entry->content,
+                             out);
+}
+
+int site_check_lambda(struct site *self, const char *name, json_t *settings, json_t **out)
+{
+    struct site_entry *entry = site_find(self, &site_lambdas, name);
+    json_auto_t *manifest =
+        cli_must(json_pack("{s:b, s:o*}", "dry_run", true, "bundle_defaults", entry != NULL ? json_false() : NULL));
+    json_object_update(manifest, settings);
+    json_object_del(manifest, "sha256");
+    return entry != NULL ? upload(self, entry, manifest, true, out)
+                         : site_request(self, "PATCH", "lambdas", name, manifest, out);
+}
+
+/* It stays so, since an operator or a crash has stopped it. */
+static int warn_if_stopped(struct site *site, const struct site_entry *entry)
+{
+    json_auto_t *status = NULL;
+    const int code = site_request(site, "GET", "lambdas", entry->name, NULL, &status);
+    const char *state = site_text(status, "state");
+    if (state != NULL && (strcmp(state, "disabled") == 0 || strcmp(state, "failed") == 0))
+        (void)site_error(NULL, NULL, "warning: its state is %s; see `sluice lambda get %s`", state, entry->name);
+    return code;
+}
+
+static int plan_lambda(struct site *site, struct site_entry *entry)
+{
+    json_auto_t *response = NULL;
+    int code = load(site, entry);
+    if (code == CLI_OK)
+        code = upload(site, entry, entry->fields, true, &response);
+    if (code != CLI_OK)
+        return code;
+    if (site_text(response, "warning") != NULL)
+        (void)site_error(NULL, NULL, "warning: %s", site_text(response, "warning"));
+    json_t *current = json_object_get(response, "current");
+    entry->current = json_is_object(current) ? json_incref(current) : NULL;
+    entry->wanted = json_incref(json_object_get(response, "settings"));
+    site_compare(entry, "", entry->current, entry->current != NULL ? entry->wanted : entry->fields);
+    if (json_equal(json_object_get(current, "from"), json_object_get(entry->wanted, "from"))) {
+        json_object_del(entry->fields, "from"); /* an upload with it would repeat the backfill */
+        json_object_del(entry->fields, "pins");
+    }
+    if (site_changes(entry))
+        entry->preview = json_incref(entry->wanted);
+    else if (json_is_true(json_object_get(entry->wanted, "enabled")))
+        code = warn_if_stopped(site, entry);
+    return code;
+}
+
+int site_check_loaded(const json_t *response)
+{
+    const char *state = site_text(response, "state");
+    return state == NULL || strcmp(state, "failed") != 0
+               ? CLI_OK
+               : site_error(NULL, NULL, "it was stored, but a node could not load it; see `sluice lambda ls`");
+}
+
+static int apply_lambda(struct site *site, struct site_entry *entry)
+{
+    json_auto_t *response = NULL;
+    const int code = upload(site, entry, entry->fields, false, &response);
+    return code == CLI_OK ? site_check_loaded(response) : code;
+}
+
+const struct site_section site_lambdas = {.name = "lambdas",
+                                          .kind = "lambda",
+                                          .has_file = true,
+                                          .read = read_lambda,
+                                          .plan = plan_lambda,
+                                          .apply = apply_lambda};

@@ -1,0 +1,194 @@
+/* The section "objects". */
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "api/sluice_labels.h"
+#include "cli/apply/site.h"
+#include "cli/remote/remote.h"
+
+#define COMPARE_BYTES  (UINT64_C(8) << 20)
+#define TYPE_BYTES_MAX 255U
+
+struct local_value {
+    int fd; /* -1: the entry has the value */
+    uint64_t size;
+};
+
+static void close_value(const struct local_value *value)
+{
+    if (value->fd >= 0)
+        (void)close(value->fd);
+}
+
+/* The caller closes it, also after a failure. */
+static int open_value(const struct site *site, const struct site_entry *entry, struct local_value *out)
+{
+    struct stat about = {0};
+    *out = (struct local_value){.fd = -1, .size = entry->content.size};
+    if (site_text(entry->fields, "file") == NULL)
+        return CLI_OK;
+    char *path = site_path(site, site_text(entry->fields, "file"));
+    out->fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const char *why = out->fd < 0 || fstat(out->fd, &about) != 0         ? strerror(errno)
+                      : !S_ISREG(about.st_mode)                          ? "it is not a regular file"
+                      : (uint64_t)about.st_size > SLUICE_LARGE_BYTES_MAX ? "it is over the limit of 16 GiB"
+                                                                         : NULL;
+    const int code = why == NULL ? CLI_OK : site_error(entry->fields, "file", "%s: %s", path, why);
+    out->size = (uint64_t)about.st_size;
+    free(path);
+    return code;
+}
+
+static int read_labels(const struct site_entry *entry, struct sluice_labels *out)
+{
+    json_t *labels = json_object_get(entry->fields, "labels"), *value;
+    const char *name;
+    if (labels != NULL && !json_is_object(labels))
+        return site_error(entry->fields, "labels", "labels must be a mapping, such as {stage: test}");
+    json_object_foreach(labels, name, value)
+    {
+        char scratch[CLI_NUMBER_BYTES];
+        const char *text = cli_member(labels, name, scratch), *why = "put its value in quotes";
+        if (json_is_string(value) || json_is_integer(value))
+            why = sluice_labels_add(out, &(struct sluice_label){name, strlen(name), text, strlen(text)});
+        if (why != NULL)
+            return site_error(labels, name, "label %s: %s", name, why);
+    }
+    return CLI_OK;
+}
+
+/* With 15 digits if those keep every number, so that 0.8 is not stored as 0.80000000000000004. */
+static void write_json(const json_t *value, struct bytes *out)
+{
+    const size_t flags = JSON_ENCODE_ANY | JSON_COMPACT;
+    char *brief = cli_must(json_dumps(value, flags | JSON_REAL_PRECISION(15))),
+         *exact = cli_must(json_dumps(value, flags));
+    json_auto_t *again = json_loads(brief, JSON_DECODE_ANY, NULL);
+    cli_must_status(bytes_printf(out, "%s", json_equal(again, value) ? brief : exact));
+    free(brief);
+    free(exact);
+}
+
+static const char *type_of(const struct site_entry *entry)
+{
+    if (site_text(entry->fields, "content_type") != NULL)
+        return site_text(entry->fields, "content_type");
+    if (site_text(entry->fields, "file") != NULL)
+        return cli_content_type(site_text(entry->fields, "file"));
+    return site_text(entry->fields, "value") != NULL ? "text/plain" : "application/json";
+}
+
+static bool is_media_type(const char *text)
+{
+    const size_t size = strlen(text);
+    for (size_t i = 0; i < size; i++)
+        if (text[i] < ' ' || text[i] > '~')
+            return false;
+    return size <= TYPE_BYTES_MAX && strchr(text, '/') != NULL && text[0] != ' ' && text[size - 1] != ' ';
+}
+
+static int read_object(struct site *site, struct site_entry *entry)
+{
+    const json_t *given = json_object_get(entry->fields, "value");
+    struct sluice_labels labels = {0};
+    struct local_value value;
+    if (site_allow(entry->fields, "file, value, content_type, labels") != CLI_OK ||
+        site_expect_texts(entry->fields, "file, content_type") != CLI_OK || read_labels(entry, &labels) != CLI_OK)
+        return CLI_ERROR;
+    if ((given == NULL) == (site_text(entry->fields, "file") == NULL) || json_is_null(given))
+        return site_error(NULL, NULL, "expected either a file or a value");
+    if (!is_media_type(type_of(entry)))
+        return site_error(entry->fields, "content_type",
+                          "expected a media type of at most 255 bytes, such as image/png");
+    if (json_is_string(given))
+        cli_must_status(bytes_append(&entry->content, json_string_value(given), json_string_length(given)));
+    else if (given != NULL)
+        write_json(given, &entry->content);
+    entry->wanted = cli_must(json_pack("{s:s, s:s}", "content_type", type_of(entry), "labels", labels.text));
+    entry->preview = cli_must(json_object());
+    const int code = open_value(site, entry, &value);
+    close_value(&value);
+    return code;
+}
+
+/* The request has reported its failure. */
+static int exit_code(const struct remote *remote, int error)
+{
+    return error == 0 ? CLI_OK : remote->down ? CLI_UNAVAILABLE : CLI_ERROR;
+}
+
+/* The store keeps no digest, so this reads the value up to its first difference. Returns an errno value. */
+static int compare_value(struct remote *remote, const struct site_entry *entry, const struct local_value *value,
+                         const struct remote_object *object, bool *same)
+{
+    uint8_t *stored = cli_must(malloc(2 * COMPARE_BYTES)), *local = stored + COMPARE_BYTES;
+    int error = 0;
+    *same = object->size == value->size && object->encoding == NULL;
+    for (uint64_t at = 0; *same && at < value->size; at += COMPARE_BYTES) {
+        const size_t size = MIN(COMPARE_BYTES, value->size - at);
+        error = remote_read(remote, entry->name, object, at, size, stored);
+        *same = error == 0 && (value->fd < 0 || pread(value->fd, local, size, (off_t)at) == (ssize_t)size) &&
+                memcmp(stored, value->fd < 0 ? entry->content.data + at : local, size) == 0;
+    }
+    free(stored);
+    return error;
+}
+
+static void compare_metadata(struct site_entry *entry, const char *name, const char *stored)
+{
+    if (json_object_get(entry->fields, name) != NULL &&
+        strcmp(stored != NULL ? stored : "", site_text(entry->wanted, name)) != 0)
+        site_change(entry, "%s: changed", name);
+}
+
+static int plan_object(struct site *site, struct site_entry *entry)
+{
+    struct remote remote = {.common = &site->common};
+    struct remote_object object = {0};
+    struct local_value value;
+    char size[CLI_NUMBER_BYTES];
+    bool same = false;
+    int error = open_value(site, entry, &value) == CLI_OK ? remote_stat(&remote, entry->name, 0, 0, &object) : EIO;
+    if (error == 0) {
+        entry->current = json_true();
+        compare_metadata(entry, "content_type", object.type);
+        compare_metadata(entry, "labels", object.labels);
+        error = compare_value(&remote, entry, &value, &object, &same);
+    }
+    cli_size_text(value.size, size);
+    if (!same)
+        site_change(entry, "value: %s", size);
+    remote_object_free(&object);
+    close_value(&value);
+    return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
+}
+
+static int apply_object(struct site *site, struct site_entry *entry)
+{
+    struct remote remote = {.common = &site->common};
+    const char *labels = site_text(entry->wanted, "labels");
+    const struct remote_object metadata = {.type = (char *)site_text(entry->wanted, "content_type"),
+                                           .labels = labels[0] != '\0' ? (char *)labels : NULL};
+    const struct remote_write write = {.key = entry->name, .facts = &metadata};
+    struct remote_object written = {0};
+    struct local_value value;
+    int code = open_value(site, entry, &value);
+    if (code == CLI_OK)
+        code = exit_code(&remote, value.fd >= 0
+                                      ? remote_put_file(&remote, &write, NULL, value.fd, value.size, &written)
+                                      : remote_put(&remote, &write, cli_text(&entry->content), value.size, &written));
+    remote_object_free(&written);
+    close_value(&value);
+    return code;
+}
+
+const struct site_section site_objects = {.name = "objects",
+                                          .kind = "object",
+                                          .is_path = true,
+                                          .has_file = true,
+                                          .read = read_object,
+                                          .plan = plan_object,
+                                          .apply = apply_object};

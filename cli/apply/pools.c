@@ -1,0 +1,173 @@
+/* The section "pools". */
+#include "cli/apply/site.h"
+#include "core/base/text.h"
+
+static int read_pool(struct site *site, struct site_entry *entry)
+{
+    const char *name;
+    json_t *value;
+    (void)site;
+    /* The API ignores these, and unknown members of "deltas". */
+    if (site_forbid(entry->fields, "prefix, state, misplaced_replicas, missing_replicas") != CLI_OK ||
+        site_allow(json_object_get(entry->fields, "deltas"), "codecs, lambda, chain") != CLI_OK)
+        return CLI_ERROR;
+    if (json_is_array(json_object_get(entry->fields, "shards")))
+        return site_error(entry->fields, "shards", "shards must be a number");
+    json_object_foreach(entry->fields, name, value)
+    {
+        if (site_convert_units(value) != CLI_OK)
+            return CLI_ERROR;
+    }
+    entry->preview = json_incref(entry->fields);
+    return site_convert_units(entry->fields);
+}
+
+static const char *prefix_of(const json_t *pool)
+{
+    const char *prefix = site_text(pool, "prefix");
+    return prefix != NULL ? prefix : "";
+}
+
+static bool is_live(const json_t *pool)
+{
+    return site_text(pool, "state") != NULL && strcmp(site_text(pool, "state"), "live") == 0;
+}
+
+static bool is_shared(const json_t *pool)
+{
+    return json_is_true(json_object_get(pool, "shared"));
+}
+
+/* The store's innermost pool around a key; NULL: the token may not see it. */
+static json_t *pool_around(const struct site *site, const char *key)
+{
+    for (size_t i = json_array_size(site->pools); i-- > 0;) {
+        json_t *pool = json_array_get(site->pools, i);
+        if (is_live(pool) && text_prefix_holds(prefix_of(pool), strlen(prefix_of(pool)), key, strlen(key)))
+            return pool;
+    }
+    return NULL;
+}
+
+/* Looks in the first page of a listing or of a range for a value that a new pool would take over. */
+static int find_version(const struct site *site, const char *prefix, const char *route, const char *member, bool *found)
+{
+    json_auto_t *folder = cli_must(json_sprintf("%s/", prefix)), *page = NULL;
+    struct bytes path = {0};
+    cli_must_status(bytes_printf(&path, "%s", route));
+    cli_query(&path, "prefix", json_string_value(folder));
+    const int code = http_get_json(&site->common, cli_text(&path), NULL, &page);
+    bytes_free(&path);
+    const json_t *versions = json_object_get(page, member);
+    for (size_t i = 0; !*found && i < json_array_size(versions); i++) {
+        const json_t *version = json_array_get(versions, i);
+        const char *key = site_text(version, "key");
+        *found = key != NULL && !json_is_true(json_object_get(version, "deleted")) &&
+                 strlen(prefix_of(pool_around(site, key))) < strlen(prefix);
+    }
+    return code;
+}
+
+/* A prefix that has versions can only become a shared pool. */
+static int inspect_new(struct site *site, struct site_entry *entry)
+{
+    bool used = false;
+    int code = find_version(site, entry->name, "/v1/objects", "objects", &used);
+    if (code == CLI_OK && !used)
+        code = find_version(site, entry->name, "/v1/history", "versions", &used);
+    if (code != CLI_OK || !used || is_shared(entry->fields))
+        return code;
+    if (json_object_get(entry->fields, "shared") != NULL ||
+        !json_is_object(json_object_get(entry->fields, "retention")))
+        return site_error(
+            NULL, NULL,
+            "the prefix has versions, so it can get only a retention; give it one, or choose another prefix");
+    json_object_set(entry->fields, "shared", json_true());
+    return CLI_OK;
+}
+
+static int inspect_pool(struct site *site, struct site_entry *entry)
+{
+    json_auto_t *list = NULL;
+    int code = site_request(site, "GET", "pools", entry->name, NULL, &entry->current);
+    if (code != CLI_OK || is_live(entry->current))
+        return code;
+    json_decrefp(&entry->current); /* a put finishes an interrupted creation */
+    if (site->pools == NULL) {
+        code = http_get_json(&site->common, "/v1/pools", NULL, &list);
+        site->pools = json_incref(json_object_get(list, "pools"));
+    }
+    return code == CLI_OK ? inspect_new(site, entry) : code;
+}
+
+/* 0: there is no limit. The age of history defaults to the TTL. */
+static uint64_t limit_of(const json_t *pool, const char *name)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    const uint64_t limit = strtoull(cli_member(json_object_get(pool, "retention"), name, scratch), NULL, 10);
+    return limit == 0 && strcmp(name, "age") == 0 ? limit_of(pool, "ttl") : limit;
+}
+
+static bool is_lower(const json_t *before, const json_t *after, const char *name)
+{
+    return limit_of(after, name) != 0 &&
+           (limit_of(before, name) == 0 || limit_of(after, name) < limit_of(before, name));
+}
+
+static bool shortens(const json_t *before, const json_t *after)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(json_object_get(after, "retention"), name, value)
+    {
+        if (is_lower(before, after, name))
+            return true;
+    }
+    return is_lower(before, after, "age");
+}
+
+/* Without what describes its state, or comes from the enclosing pool. */
+static json_t *policy_of(json_t *pool)
+{
+    if (is_shared(pool))
+        return cli_must(json_pack("{s:O*}", "retention", json_object_get(pool, "retention")));
+    json_t *policy = json_copy(pool);
+    json_object_del(policy, "misplaced_replicas");
+    json_object_del(policy, "missing_replicas");
+    return policy;
+}
+
+static int plan_pool(struct site *site, struct site_entry *entry)
+{
+    json_auto_t *current = policy_of(entry->current), *wanted = policy_of(entry->wanted);
+    site_compare(entry, "", current, current != NULL ? wanted : entry->fields);
+    if (current != NULL || is_shared(entry->wanted))
+        entry->deletes = shortens(current != NULL ? current : pool_around(site, entry->name), wanted);
+    return CLI_OK;
+}
+
+/* This leaves a shorter retention to a later put. */
+static int apply_pool(struct site *site, struct site_entry *entry)
+{
+    json_auto_t *policy = cli_must(json_copy(entry->fields));
+    json_t *before =
+        json_object_get(entry->current != NULL ? entry->current : pool_around(site, entry->name), "retention");
+    if (entry->deletes)
+        json_object_set(policy, "retention", before != NULL ? before : json_null());
+    /* Versions that the plan has not seen must not come under the new limits without a confirmation. */
+    if (entry->current == NULL && !is_shared(entry->wanted) && !site->yes)
+        json_object_set(policy, "shared", json_false());
+    const bool resizes =
+        entry->current != NULL && !is_shared(entry->current) &&
+        !json_equal(json_object_get(entry->current, "replicas"), json_object_get(entry->wanted, "replicas"));
+    const int code = resizes ? site_request(site, "PATCH", "pools", entry->name, policy, NULL) : CLI_OK;
+    return code == CLI_OK ? site_request(site, "PUT", "pools", entry->name, policy, NULL) : code;
+}
+
+const struct site_section site_pools = {.name = "pools",
+                                        .kind = "pool",
+                                        .is_path = true,
+                                        .read = read_pool,
+                                        .inspect = inspect_pool,
+                                        .plan = plan_pool,
+                                        .apply = apply_pool};

@@ -1,0 +1,225 @@
+/* From a site file to its entries. */
+#include "cli/apply/site.h"
+
+#include <errno.h>
+
+#include "core/base/clock.h"
+#include "protocol/map/preview.h"
+#include "protocol/size.h"
+
+#define SECRET_BYTES_MAX (64U << 10)
+
+/* Each can depend on the earlier ones. */
+static const struct site_section *const sections[] = {&site_quotas,  &site_pools,  &site_objects,
+                                                      &site_lambdas, &site_graphs, &site_mirrors};
+
+char *site_path(const struct site *self, const char *path)
+{
+    const char *slash = strrchr(self->path, '/');
+    const int folder = slash == NULL || path[0] == '/' ? 0 : (int)(slash - self->path) + 1;
+    char *result = NULL;
+    return cli_must(
+        asprintf(&result, "%.*s%s", folder, self->path, strcmp(path, "-") == 0 ? "./-" : path) < 0 ? NULL : result);
+}
+
+const char *site_text(const json_t *object, const char *name)
+{
+    return json_string_value(json_object_get(object, name));
+}
+
+struct site_entry *site_find(const struct site *self, const struct site_section *section, const char *name)
+{
+    for (size_t i = 0; i < self->count; i++)
+        if (self->entries[i].section == section && strcmp(self->entries[i].name, name) == 0)
+            return &self->entries[i];
+    return NULL;
+}
+
+/* --- Fields --- */
+
+static bool is_among(const char *name, const char *names)
+{
+    for (size_t size; *names != '\0'; names += size + strspn(names + size, ", ")) {
+        size = strcspn(names, ",");
+        if (size == strlen(name) && memcmp(name, names, size) == 0)
+            return true;
+    }
+    return false;
+}
+
+int site_allow(const json_t *object, const char *names)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)object, name, value)
+    {
+        if (!is_among(name, names))
+            return site_error(object, name, "unknown field \"%s\"; expected one of %s", name, names);
+    }
+    return CLI_OK;
+}
+
+int site_forbid(const json_t *object, const char *names)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)object, name, value)
+    {
+        if (is_among(name, names))
+            return site_error(object, name, "a site file cannot set \"%s\"", name);
+    }
+    return CLI_OK;
+}
+
+int site_expect_texts(const json_t *object, const char *names)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)object, name, value)
+    {
+        if (is_among(name, names) && json_string_length(value) == 0)
+            return site_error(object, name, "%s must be a text that is not empty", name);
+    }
+    return CLI_OK;
+}
+
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+bool site_is_duration(const char *name)
+{
+    return is_among(name, "age, ttl, lateness, every, heartbeat") || ends_with(name, "_age");
+}
+
+int site_convert_units(json_t *object)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(object, name, value)
+    {
+        const char *text = json_is_string(value) ? json_string_value(value) : "";
+        char duration[DURATION_TEXT_BYTES];
+        uint64_t number = 0;
+        if (site_is_duration(name) && !json_is_null(value) &&
+            (!json_is_integer(value) || json_integer_value(value) != 0)) {
+            /* The API would take 7 as nanoseconds. */
+            if (!duration_parse(text, DURATION_NEEDS_UNIT, &number) || number % NS_PER_MS != 0)
+                return site_error(object, name, "%s: expected " DURATION_EXPECTED ", with its unit", name);
+            json_object_set_new(object, name, cli_must(json_string(cli_duration_text(text, duration))));
+        } else if (ends_with(name, "_ms") && duration_parse_count(text, NS_PER_MS, &number)) {
+            json_object_set_new(object, name, cli_must(json_integer((json_int_t)number)));
+        } else if (ends_with(name, "_mib") && size_parse(text, strlen(text), &number) && number >> 20 != 0) {
+            json_object_set_new(object, name, cli_must(json_integer((json_int_t)(number >> 20))));
+        }
+    }
+    return CLI_OK;
+}
+
+/* --- Entries --- */
+
+/* Without the slashes that a key or a prefix may have around it. */
+static char *entry_name(const struct site_section *section, const char *given)
+{
+    char *name = cli_must(strdup(given + (section->is_path && given[0] == '/')));
+    if (section->is_path && !section->has_file && ends_with(name, "/"))
+        name[strlen(name) - 1] = '\0';
+    return name;
+}
+
+static int add_entry(struct site *self, const struct site_section *section, const json_t *all, const char *name)
+{
+    json_t *value = json_object_get(all, name);
+    if (self->count == PREVIEW_ENTRIES_MAX)
+        return site_error(all, name, "a site file has at most %u entries", PREVIEW_ENTRIES_MAX);
+    struct site_entry *entry = &self->entries[self->count++];
+    const size_t line = document_line(&self->document, all, name);
+    *entry = (struct site_entry){
+        .section = section,
+        .name = entry_name(section, name),
+        .line = line != 0 ? line : document_line(&self->document, self->document.sections, section->name),
+        .fields = section->has_file && json_is_string(value) ? json_pack("{s:O}", "file", value) : json_incref(value),
+        .changes = cli_must(json_array())};
+    /* With a field that lacks its indentation, an entry without a value would make that field another entry. */
+    if (!json_is_object(entry->fields) || name[0] == '\0')
+        return site_error(all, name, "%s %s: expected a name with indented fields below it, or with {}", section->kind,
+                          name);
+    return site_find(self, section, entry->name) == entry ? CLI_OK : site_error(all, name, "%s is given twice", name);
+}
+
+static int by_name(const void *left, const void *right)
+{
+    return strcmp(((const struct site_entry *)left)->name, ((const struct site_entry *)right)->name);
+}
+
+static int add_section(struct site *self, const struct site_section *section)
+{
+    json_t *all = json_object_get(self->document.sections, section->name), *value;
+    const size_t first = self->count;
+    const char *name;
+    if (all != NULL && !json_is_null(all) && !json_is_object(all))
+        return site_error(self->document.sections, section->name, "%s must map names to fields, as in NAME: {...}",
+                          section->name);
+    json_object_foreach(all, name, value)
+    {
+        if (add_entry(self, section, all, name) != CLI_OK)
+            return CLI_ERROR;
+    }
+    if (section == &site_pools) /* an enclosing pool comes first */
+        qsort(self->entries + first, self->count - first, sizeof(*self->entries), by_name);
+    return CLI_OK;
+}
+
+/* Messages leave out the path, since a user may have written the secret itself in its place. */
+static bool read_secret(void *arg, const char *relative, struct bytes *out, struct source_error *error)
+{
+    struct site *self = arg;
+    char *path = site_path(self, relative);
+    json_array_append_new(self->private_files, cli_must(json_string_nocheck(path)));
+    FILE *file = fopen(path, "re");
+    cli_must_status(bytes_reserve(out, SECRET_BYTES_MAX + 1));
+    out->size = file != NULL ? fread(out->data, 1, SECRET_BYTES_MAX + 1, file) : 0;
+    const bool good =
+        (file != NULL && !ferror(file)) || source_fail(error, 1, "its file cannot be read: %s", strerror(errno));
+    if (file != NULL)
+        (void)fclose(file);
+    free(path);
+    return good && (out->size <= SECRET_BYTES_MAX || source_fail(error, 1, "its file is over the limit of 64 KiB"));
+}
+
+int site_read(struct site *self)
+{
+    struct bytes text = {0};
+    int code = cli_read_up_to(&self->common, self->path, SOURCE_BYTES_MAX, &text) ? CLI_OK : CLI_ERROR;
+    self->document.read_secret = read_secret;
+    self->document.arg = self;
+    self->entries = cli_must(calloc(PREVIEW_ENTRIES_MAX, sizeof(*self->entries)));
+    site_focus(self, NULL, "");
+    if (code == CLI_OK && !document_read(&self->document, &text))
+        code = site_document_error(self, self->path);
+    bytes_free(&text);
+    if (code == CLI_OK)
+        code =
+            site_allow(self->document.sections, "variables, secrets, quotas, pools, objects, lambdas, graphs, mirrors");
+    for (size_t i = 0; code == CLI_OK && i < sizeof(sections) / sizeof(sections[0]); i++)
+        code = add_section(self, sections[i]);
+    return code;
+}
+
+void site_deinit(struct site *self)
+{
+    for (struct site_entry *entry = self->entries; entry < self->entries + self->count; entry++) {
+        free(entry->name);
+        json_decref(entry->fields);
+        json_decref(entry->current);
+        json_decref(entry->wanted);
+        json_decref(entry->changes);
+        json_decref(entry->preview);
+        bytes_free(&entry->content);
+    }
+    free(self->entries);
+    json_decref(self->pools);
+    json_decref(self->private_files);
+    document_deinit(&self->document);
+}

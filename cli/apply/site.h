@@ -1,0 +1,95 @@
+/* The entries of a site file, and what applying them would change. Functions that return an int give an exit code, and
+ * have reported a failure. */
+#ifndef CLI_APPLY_SITE_H
+#define CLI_APPLY_SITE_H
+
+#include "cli/apply/document.h"
+#include "cli/common/http.h"
+
+struct site;
+
+struct site_entry {
+    const struct site_section *section;
+    char *name;
+    size_t line;
+    json_t *fields;       /* from the file */
+    json_t *current;      /* in the store; NULL: it is new */
+    json_t *wanted;       /* in the same form, with the defaults */
+    json_t *changes;      /* a list of texts for people */
+    json_t *preview;      /* its value in POST /v1/preview; NULL: it has none */
+    bool deletes;         /* it shortens a retention */
+    struct bytes content; /* a lambda's file, or an object's value */
+};
+
+/* Each step runs for all entries before the next begins, and only `apply` changes the store. Any may be NULL. */
+struct site_section {
+    const char *name, *kind;
+    bool is_path;                                                /* its names are keys or prefixes */
+    bool has_file;                                               /* a text alone stands for {file: TEXT} */
+    int (*read)(struct site *site, struct site_entry *entry);    /* without the store */
+    int (*inspect)(struct site *site, struct site_entry *entry); /* quick requests, which a preview follows */
+    int (*plan)(struct site *site, struct site_entry *entry);    /* sets `changes`; another preview follows */
+    int (*apply)(struct site *site, struct site_entry *entry);
+};
+extern const struct site_section site_quotas, site_pools, site_objects, site_lambdas, site_graphs, site_mirrors;
+
+struct site {
+    struct cli_common common;
+    const char *path;
+    bool diff, yes;
+    struct document document;
+    struct site_entry *entries; /* in the order in which they are applied */
+    size_t count;
+    json_t *pools;         /* of the store, as a list */
+    json_t *private_files; /* the paths of the site file, its variables and its secrets, which no bundle gets */
+};
+
+/* --- site.c --- */
+
+int site_read(struct site *self);
+void site_deinit(struct site *self);
+struct site_entry *site_find(const struct site *self, const struct site_section *section, const char *name);
+/* Resolves a path from the site file's folder. The caller frees it. */
+char *site_path(const struct site *self, const char *path);
+/* A member as a text; NULL: it is absent, or of another type. */
+const char *site_text(const json_t *object, const char *name);
+/* `names` are separated by ", ". These refuse a member that is not among them, that is, or that is not a text. */
+int site_allow(const json_t *object, const char *names);
+int site_forbid(const json_t *object, const char *names);
+int site_expect_texts(const json_t *object, const char *names);
+/* Rewrites the durations and sizes among the members as the REST API takes them. */
+int site_convert_units(json_t *object);
+
+/* --- request.c --- */
+
+/* A request to /v1/COLLECTION/NAME. `body` and `out` may be NULL. A GET of what does not exist gives NULL. */
+int site_request(const struct site *self, const char *method, const char *collection, const char *name,
+                 const json_t *body, json_t **out);
+/* Puts the entry's fields as they are. */
+int site_put(struct site *self, struct site_entry *entry);
+/* Lets the store judge the first `count` entries together, and sets `wanted` of the pools. */
+int site_preview(struct site *self, size_t count);
+
+/* --- lambdas.c --- */
+
+/* Validates a lambda of the file or of the store with other settings. `out` gets the response of the dry run. */
+int site_check_lambda(struct site *self, const char *name, json_t *settings, json_t **out);
+/* Fails if the response to an upload or to a graph says that a node could not load the code. */
+int site_check_loaded(const json_t *response);
+
+/* --- report.c --- */
+
+/* From now on, messages are about this entry, which may be NULL. `place` is a part of it, such as vertices[2], or "".
+ */
+void site_focus(struct site *self, const struct site_entry *entry, const char *place);
+/* Reports an error at the line of a member, or of the entry if `parent` is NULL. Returns CLI_ERROR. */
+int site_error(const json_t *parent, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
+int site_document_error(struct site *self, const char *path);
+void site_change(struct site_entry *entry, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds a change for each member that differs. `path` is put before their names. */
+void site_compare(struct site_entry *entry, const char *path, json_t *current, json_t *wanted);
+bool site_changes(const struct site_entry *entry);
+void site_show(const struct site *self, const struct site_entry *entry);
+bool site_is_duration(const char *name);
+
+#endif

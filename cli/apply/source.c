@@ -1,0 +1,171 @@
+#include "cli/apply/source.h"
+
+#include <iconv.h>
+#include <stdarg.h>
+
+#include "core/base/text.h"
+#include "protocol/bom.h"
+
+#define ANCHORS_MAX 256U
+
+bool source_fail(struct source_error *error, size_t line, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(error->text, sizeof(error->text), format, arguments);
+    va_end(arguments);
+    error->line = line;
+    return false;
+}
+
+size_t source_name_length(const char *text)
+{
+    return strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-");
+}
+
+static size_t line_at(const struct bytes *text, size_t offset)
+{
+    size_t line = 1;
+    for (size_t i = 0; i < offset && i < text->size; i++)
+        line += text->data[i] == '\n';
+    return line;
+}
+
+static bool from_utf16(struct bytes *text)
+{
+    struct bytes result = {0};
+    iconv_t converter = iconv_open("UTF-8", "UTF-16");
+    if ((intptr_t)converter == -1)
+        return false;
+    cli_must_status(bytes_reserve(&result, 2 * text->size));
+    char *from = (char *)text->data, *to = (char *)result.data;
+    size_t left = text->size, space = result.capacity;
+    const bool good = iconv(converter, &from, &left, &to, &space) != (size_t)-1;
+    (void)iconv_close(converter);
+    result.size = result.capacity - space;
+    bytes_free(text);
+    *text = result;
+    return good;
+}
+
+bool source_decode(struct bytes *text, struct source_error *error)
+{
+    if ((strncmp(cli_text(text), "\xff\xfe", 2) == 0 || strncmp(cli_text(text), "\xfe\xff", 2) == 0) &&
+        !from_utf16(text))
+        return source_fail(error, line_at(text, text->size), "this UTF-16 cannot be read; save the file as UTF-8");
+    const size_t mark = bom_size(cli_text(text), text->size);
+    text->size -= mark;
+    if (mark > 0)
+        memmove(text->data, text->data + mark, text->size);
+    const char *all = cli_text(text);
+    for (size_t at = 0, size = 0; at < text->size; at += size + 1) {
+        size = strcspn(all + at, "\n");
+        if (!text_utf8_valid(all + at, size) || (at + size < text->size && all[at + size] == '\0'))
+            return source_fail(error, line_at(text, at), "this is not text in UTF-8; save the file in that encoding");
+    }
+    return true;
+}
+
+/* A malformed reference gets one mark, and is refused unless it is in a comment. */
+static void mark_references(const char *text, struct bytes *out)
+{
+    while (*text != '\0') {
+        const bool opens = strncmp(text, "${", 2) == 0;
+        const size_t size = opens ? source_name_length(text + 2) : 0;
+        if (strncmp(text, "$${", 3) == 0) {
+            cli_must_status(bytes_append(out, "${", 2));
+            text += 3;
+        } else if (size > 0 && text[2 + size] == '}') {
+            cli_must_status(bytes_printf(out, SOURCE_MARK "%.*s" SOURCE_MARK, (int)size, text + 2));
+            text += size + 3;
+        } else {
+            if (opens)
+                cli_must_status(bytes_append(out, SOURCE_MARK, SOURCE_MARK_BYTES));
+            cli_must_status(bytes_append(out, text++, 1));
+        }
+    }
+}
+
+static void parser_init(yaml_parser_t *parser, struct bytes *text)
+{
+    if (!yaml_parser_initialize(parser))
+        cli_must(NULL);
+    yaml_parser_set_input_string(parser, (const unsigned char *)cli_text(text), text->size);
+}
+
+static bool syntax_error(const yaml_parser_t *parser, const struct bytes *text, struct source_error *error)
+{
+    if (parser->error == YAML_MEMORY_ERROR)
+        cli_must(NULL);
+    if (parser->error == YAML_READER_ERROR)
+        return source_fail(error, line_at(text, parser->problem_offset), "invalid YAML: %s", parser->problem);
+    const size_t line = parser->problem_mark.line + 1;
+    if (parser->error == YAML_SCANNER_ERROR && parser->unread > 0 && *parser->buffer.pointer == '\t')
+        return source_fail(error, line, "invalid YAML: indent with spaces, not with tabs");
+    if (parser->context == NULL)
+        return source_fail(error, line, "invalid YAML: %s", parser->problem);
+    return source_fail(error, line, "invalid YAML: %s (%s at line %zu)", parser->problem, parser->context,
+                       parser->context_mark.line + 1);
+}
+
+struct counts {
+    size_t depth, anchors, roots;
+};
+
+static const char *event_error(const yaml_event_t *event, struct counts *counts)
+{
+    const bool opens = event->type == YAML_MAPPING_START_EVENT || event->type == YAML_SEQUENCE_START_EVENT;
+    counts->depth -= event->type == YAML_MAPPING_END_EVENT || event->type == YAML_SEQUENCE_END_EVENT;
+    if (!opens && event->type != YAML_SCALAR_EVENT)
+        return NULL;
+    if (counts->depth == 0 && counts->roots++ > 0 && (opens || event->data.scalar.length > 0))
+        return "expected one YAML document; remove the --- above this line";
+    /* All three kinds of node begin with these two members. */
+    if (event->data.scalar.tag != NULL)
+        return "YAML tags are not supported; put quotes around a text that begins with !";
+    if (event->data.scalar.anchor != NULL && ++counts->anchors > ANCHORS_MAX)
+        return "the file has more than 256 anchors";
+    return opens && ++counts->depth > SOURCE_DEPTH_MAX ? "this is nested more than 32 levels deep" : NULL;
+}
+
+/* libyaml's time grows with the square of the depth and of the anchors, so those are limited before it loads a file. */
+static bool check_limits(struct bytes *text, struct source_error *error)
+{
+    yaml_parser_t parser;
+    struct counts counts = {0};
+    bool good = true;
+    parser_init(&parser, text);
+    for (bool ended = false; good && !ended;) {
+        yaml_event_t event;
+        good = yaml_parser_parse(&parser, &event) || syntax_error(&parser, text, error);
+        if (!good)
+            break;
+        const char *why = event_error(&event, &counts);
+        good = why == NULL || source_fail(error, event.start_mark.line + 1, "%s", why);
+        ended = event.type == YAML_STREAM_END_EVENT;
+        yaml_event_delete(&event);
+    }
+    yaml_parser_delete(&parser);
+    return good;
+}
+
+bool source_parse(struct bytes *text, yaml_document_t *out, struct source_error *error)
+{
+    struct bytes marked = {0};
+    yaml_parser_t parser;
+    if (!source_decode(text, error))
+        return false;
+    mark_references(cli_text(text), &marked);
+    parser_init(&parser, &marked);
+    bool good =
+        check_limits(&marked, error) && (yaml_parser_load(&parser, out) || syntax_error(&parser, &marked, error));
+    const yaml_node_t *root = good ? yaml_document_get_root_node(out) : NULL;
+    if (good && (root == NULL || root->type != YAML_MAPPING_NODE)) {
+        good =
+            source_fail(error, root != NULL ? root->start_mark.line + 1 : 1, "expected lines of the form NAME: VALUE");
+        yaml_document_delete(out);
+    }
+    yaml_parser_delete(&parser);
+    bytes_free(&marked);
+    return good;
+}
