@@ -5,6 +5,7 @@
 #include "client/lambda/lambda__.h"
 #include "client/lambda/runs__.h"
 #include "client/objects/objects__.h"
+#include "protocol/lambda/checkpoint.h"
 
 static void past_clear(struct run_past *self)
 {
@@ -157,14 +158,17 @@ struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_co
 
 /* ---- One request, one reply ---- */
 
-static void send_command(struct sluice_client *client, const struct run_feed *feed, enum wire_command_kind kind,
-                         uint32_t shard, sluice_done done, void *arg)
+/* Takes the command, which is NULL if there was no memory. */
+static void send_command(struct sluice_client *client, struct wire_command *command, uint32_t shard, sluice_done done,
+                         void *arg)
 {
     const struct sluice_call call = {.admin = true};
     struct single_job *self = job__single(client, &call, done, arg);
-    if (self == NULL)
+    if (self == NULL) {
+        free(command);
         return;
-    self->owned = run_feed__command(feed, kind, 0, kind == WIRE_COMMAND_CURSOR ? feed->settled : 0);
+    }
+    self->owned = command;
     if (self->owned == NULL) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
@@ -172,6 +176,27 @@ static void send_command(struct sluice_client *client, const struct run_feed *fe
     job__ask(&self->job, &self->ask, WIRE_WRITE, job__pass_reply);
     write__ask(&self->ask, self->owned, shard);
     ask__start(&self->ask);
+}
+
+static size_t finished_bytes(const struct run_feed *feed)
+{
+    return feed->progress == NULL ? 0 : feed->progress->finished_count * sizeof(uint64_t);
+}
+
+/* A fence whose value lists the finished events beyond the cursor. */
+static struct wire_command *release_command(const struct run_feed *feed)
+{
+    struct wire_command *fence = run_feed__command(feed, WIRE_COMMAND_FENCE, 0, 0);
+    const uint32_t size = (uint32_t)finished_bytes(feed);
+    struct wire_command *command = fence == NULL || size == 0 ? NULL : realloc(fence, fence->size + size);
+    if (command == NULL)
+        return fence;
+    struct wire_operation *operation = (void *)((uint8_t *)command + wire_command_head_size(command));
+    memcpy((uint8_t *)command + command->size, feed->progress->finished, size);
+    operation->value_size = size;
+    operation->size += size;
+    command->size += size;
+    return command;
 }
 
 /* If a release is lost, the feed's next commit or release in that shard makes up for it. */
@@ -183,8 +208,8 @@ static void release(struct sluice_client *client, const struct run_feed *feed, s
             continue;
         if (target->held <= feed->settled)
             target->held = 0;
-        if (target->shard != feed->shard) /* there the cursor does it */
-            send_command(client, feed, WIRE_COMMAND_FENCE, target->shard, job__nothing, NULL);
+        if (target->shard != feed->shard || finished_bytes(feed) > 0) /* otherwise the cursor does it */
+            send_command(client, release_command(feed), target->shard, job__nothing, NULL);
     }
     if (past->earlier_count > 0 && run_event_revision(past->earlier[past->earlier_count - 1].event) <= feed->settled) {
         free(past->earlier);
@@ -198,7 +223,15 @@ void sluice__run_cursor(struct sluice_client *client, const struct run_feed *fee
     struct run_past *past = past_find(client, feed->id);
     if (past != NULL && past->generation == feed->generation)
         release(client, feed, past);
-    send_command(client, feed, WIRE_COMMAND_CURSOR, feed->shard, done, arg);
+    if (feed->progress != NULL && run_checkpoint_revision(feed->progress->checkpoint) > feed->settled) {
+        char name[RUN_CHECKPOINT_NAME_BYTES];
+        struct run_feed ahead = *feed;
+        run_checkpoint_name(feed->id, name);
+        ahead.name = name;
+        send_command(client, run_feed__command(&ahead, WIRE_COMMAND_CURSOR, 0, feed->progress->checkpoint), feed->shard,
+                     job__nothing, NULL);
+    }
+    send_command(client, run_feed__command(feed, WIRE_COMMAND_CURSOR, 0, feed->settled), feed->shard, done, arg);
 }
 
 void sluice__run_outbox(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, uint64_t revision,

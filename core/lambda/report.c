@@ -187,7 +187,7 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
     for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next) {
         if (feed->slot != slot || feed->stop_seen)
             continue;
-        unsigned events = atomic_load(&feed->queued_events);
+        unsigned events = atomic_load(&feed->queued_events) + atomic_load(&feed->deferred.count);
         *queued += events;
         if (feed->oldest != NULL && now > feed->oldest->time && now - feed->oldest->time > *lag_ns)
             *lag_ns = now - feed->oldest->time;
@@ -197,7 +197,10 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
         json_object_set_new(each, "revision", number(feed->durable));
         json_object_set_new(each, "handled", number(lambda__feed_cursor(feed, feed->passed_seen)));
         json_object_set_new(each, "queued", number(events));
-        if (feed->oldest != NULL || atomic_load(&feed->reading))
+        if (lambda__deferred_before(&feed->deferred,
+                                    feed->oldest == NULL ? UINT64_MAX : lambda__event_number(feed->oldest)))
+            json_object_set_new(each, "oldest_ns", json_string("0"));
+        else if (feed->oldest != NULL || atomic_load(&feed->reading))
             json_object_set_new(each, "oldest_ns",
                                 json_sprintf("%llu", feed->oldest == NULL ? 0ull : feed->oldest->time));
         lambda__backfill_show(feed, each);

@@ -24,6 +24,7 @@ struct node__feed {
     uint64_t epoch;
     bool triggers;   /* of a trigger pool */
     bool fenced;     /* it has a generation */
+    bool defers;     /* see lambda_deferred.c */
     bool everywhere; /* the lambda runs on every replica */
     uint64_t events; /* then: so many were taken, which numbers them */
     struct {
@@ -40,6 +41,10 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
 enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,
                                          const struct map_lambda *entry, uint64_t next,
                                          struct lambda_backfill *out) SLUICE_MUST_CHECK;
+
+/* lambda_deferred.c. Lets the feed defer events if the cluster's level allows it. True: it could not before. */
+bool lambda_deferred__allow(struct node__feed *feed);
+void lambda_deferred__refill(struct node__lambdas *self);
 
 /* lambda_resources.c: before the feed is offered an event with this timestamp. */
 void lambda_resources__follow(const struct node__feed *feed, uint64_t time);
@@ -103,7 +108,8 @@ struct node__lambdas {
     uint64_t answering;                        /* a mask of the nodes that the host was told of */
     pthread_mutex_t host_lock;                 /* for answers of other nodes, which may come late */
     bool host_open;
-    bool closed; /* no feeds, checks or tails any more */
+    bool refilling; /* a feed waits for the disk to read deferred events */
+    bool closed;    /* no feeds, checks or tails any more */
     atomic_bool room, changed;
     atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */
     struct json_t *wheel_users; /* lambda_wheels.c */

@@ -8,7 +8,9 @@
 #include "client/large/collect.h"
 #include "core/base/address.h"
 #include "core/base/memory/shared.h"
+#include "core/lambda/deferred.h"
 #include "core/lambda/patience.h"
+#include "core/shard/reread.h"
 #include "core/shard/sync_times.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/permissions.h"
@@ -169,6 +171,9 @@ static void feed_passed(void *arg, uint64_t revision)
 static uint64_t feed_settled(void *arg)
 {
     const struct node__feed *feed = arg;
+    const uint64_t deferred = lambda_feed_deferred_from(feed->sink);
+    if (deferred != 0)
+        host_feed_check_behind(feed->source, deferred);
     return lambda_feed_settled(feed->sink);
 }
 
@@ -328,6 +333,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
     if (status != SLUICE_OK)
         goto fail_after_ref;
     lambda_feed_locate(feed->sink, node__map(node));
+    (void)lambda_deferred__allow(feed);
     lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
     if (feed->backfill.first != 0)
         lambda_feed_backfill(feed->sink, &feed->backfill);
@@ -420,11 +426,12 @@ static void feed_follow(struct node__lambdas *self, struct node__feed *feed, str
     }
     versions_set(feed, lambda, canary, share);
     bool others = before.lambda != lambda || before.canary != canary || before.upcoming != feed->upcoming;
-    if (others || before.share != share)
+    if (lambda_deferred__allow(feed) || others || before.share != share)
         lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
     if (others) {
         feed->wanted = host_feed_rewatch(feed->source) == SLUICE_OK;
         host_feed_kick(feed->source); /* what had to wait for the version that was being loaded */
+        self->refilling = true;
     }
     if (!feed->wanted) /* no memory: begun anew, from its cursor */
         atomic_store(&self->changed, true);
@@ -435,7 +442,7 @@ static void feeds_follow(void *arg, struct lambda *lambda)
 {
     struct node__lambdas *self = arg;
     for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
-        if (lambda_continues(lambda, feed->lambda))
+        if (lambda_continues(lambda, feed->lambda) && lambda_feed_can_serve(feed->sink, lambda))
             feed_follow(self, feed, lambda);
 }
 
@@ -534,7 +541,10 @@ void lambdas__round(struct node *node)
     patience_set(self->host, sync_times_longest(node->host));
     if (atomic_exchange(&self->changed, false))
         sync_feeds(self);
-    if (atomic_exchange(&self->room, false))
+    const bool room = atomic_exchange(&self->room, false);
+    if (room || self->refilling)
+        lambda_deferred__refill(self);
+    if (room)
         for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
             host_feed_kick(feed->source);
     if (call_journal_has_intake(&self->calls))

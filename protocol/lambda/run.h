@@ -231,6 +231,8 @@ struct run_feed {
     uint64_t generation; /* 0: nobody can repeat its events, or the cluster is below RUN_LEVEL */
     uint64_t settled;
     uint64_t map_stamp; /* see WIRE_RUN_LEDGER; 0: its commands do not have that flag */
+    /* For a move of its cursor, or NULL; see checkpoint.h. */
+    const struct run_progress *progress;
 };
 
 /* A key of RUN_STATE_POOL that a run has read, and perhaps changed. */

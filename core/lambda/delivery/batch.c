@@ -19,10 +19,10 @@
 static bool may_join(const struct lambda__event *event, const struct lambda *lambda)
 {
     const struct lambda_feed *feed = event->item.feed;
-    return feed->order == LAMBDA__BY_SHARD && event->lambda == lambda && !event->sending && !event->lost &&
-           lambda__event_number(event) > feed->alone && !lambda__event_internal(event) &&
-           !lambda__event_inherited(event) && !lambda__chain_long(event) && !run_origin_is_call(&event->origin) &&
-           !lambda__join_pending(event) &&
+    return feed->order == LAMBDA__BY_SHARD && !atomic_load(&feed->deferred.used) && event->lambda == lambda &&
+           !event->sending && !event->lost && lambda__event_number(event) > feed->alone &&
+           !lambda__event_internal(event) && !lambda__event_inherited(event) && !lambda__chain_long(event) &&
+           !run_origin_is_call(&event->origin) && !lambda__join_pending(event) &&
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;
 }
 

@@ -85,7 +85,7 @@ void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct l
     feed->serving = lambda_ref(lambda);
     feed->canary = canary == NULL ? NULL : lambda_ref(canary);
     feed->share = share;
-    atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda));
+    atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda) * (lambda__deferred_follow(feed) ? 2 : 1));
     feed->upcoming = upcoming == NULL ? NULL : lambda_ref(upcoming);
     lambda_unref(before);
     lambda_unref(canary_before);
@@ -187,7 +187,17 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
     if (lambda == NULL)
         return feed->upcoming == NULL || !subscribes(feed->upcoming, version);
-    if (!has_room(feed, version->value_size)) {
+    if (feed->checkpoint.inherited != 0 && !timer && !internal && lambda__checkpoint_covers(feed, version))
+        return true;
+    struct lambda__share *share = NULL;
+    const enum lambda__admission admission = atomic_load(&feed->deferred.enabled) && !timer && !internal
+                                                 ? lambda__deferred_admit(feed, version, &share)
+                                                 : LAMBDA__ADMIT;
+    if (admission == LAMBDA__DEFER)
+        return true;
+    if (admission == LAMBDA__REFUSE)
+        return refuse_starved(feed);
+    if (admission == LAMBDA__ADMIT && !has_room(feed, version->value_size)) {
         atomic_store(&feed->refused, true);
         /* A worker may have made room between the two: then nobody would tell. */
         if (!has_room(feed, version->value_size) || !atomic_exchange(&feed->refused, false))
@@ -203,6 +213,9 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
         lambda__origin_of_replay(event);
     event->superseded = superseded;
     event->late = (version->flags & (VERSION_DELAYED | VERSION_TOMBSTONE)) == VERSION_LATE;
+    event->share = share;
+    if (share != NULL)
+        lambda__share_charge(event);
     atomic_fetch_add(&feed->queued_events, 1);
     atomic_fetch_add(&feed->queued_bytes, version->value_size);
     intake_push(feed->host, &event->item);
@@ -235,6 +248,8 @@ bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision)
 {
     uint64_t before = atomic_load(&feed->passed);
+    if (feed->deferred.backlogs != NULL)
+        revision = lambda__deferred_passed(feed, revision);
     if (revision <= before)
         return;
     atomic_store(&feed->passed, revision);
@@ -380,7 +395,10 @@ static void take_event(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
     ASSERT(event->revision >= feed->taken);
-    feed->taken = event->revision;
+    if (event->reread)
+        atomic_fetch_sub(&feed->deferred.returning, 1);
+    if (!lambda__deferred_before(&feed->deferred, lambda__event_number(event)))
+        feed->taken = event->revision;
     if (feed->guest == NULL) {
         feed->slot->statistics.events++;
         event->lambda->trial.events++;
@@ -408,9 +426,12 @@ bool lambda__feed_room(struct lambda_feed *feed)
 {
     const struct lambda_host_options *options = &feed->host->options;
     unsigned events = atomic_load(&feed->queued_events);
-    /* Half of it, so that the reactor is not asked for each single event. */
-    if (events > options->queue_events_max / 2 ||
-        (events > 0 && atomic_load(&feed->queued_bytes) > atomic_load(&feed->queued_bytes_max) / 2))
+    if (atomic_load(&feed->deferred.wants_refill) && atomic_exchange(&feed->deferred.wants_refill, false))
+        return !atomic_load(&feed->stopped);
+    /* The reactor is not asked for each single event. Where events are deferred, one slow key can hold half. */
+    const unsigned quarters = atomic_load(&feed->deferred.enabled) ? 3 : 2;
+    if (events > options->queue_events_max * quarters / 4 ||
+        (events > 0 && atomic_load(&feed->queued_bytes) > atomic_load(&feed->queued_bytes_max) * quarters / 4))
         return false;
     return atomic_load(&feed->refused) && !atomic_load(&feed->stopped) && atomic_exchange(&feed->refused, false);
 }

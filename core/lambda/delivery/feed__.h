@@ -2,6 +2,7 @@
 #ifndef LAMBDA_FEED_INTERNAL_H
 #define LAMBDA_FEED_INTERNAL_H
 
+#include "core/lambda/delivery/deferred__.h"
 #include "core/lambda/lambda__.h"
 #include "core/lambda/run/arena__.h"
 
@@ -77,6 +78,7 @@ struct lambda__event {
     struct lambda__event *bucket_next;   /* of a head */
     struct lambda__event *list_next;     /* ready (its lambda's) or waiting (the host's, by due_ns) */
     struct lambda *lambda;               /* who has it, with a reference */
+    struct lambda__share *share;         /* of the queue, see deferred.c; NULL: it is charged to none */
     struct buf *owner;
     const void *value;
     uint64_t value_size;
@@ -112,6 +114,7 @@ struct lambda__event {
     uint64_t ticket; /* by which the answer finds it */
     bool sending;    /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
     bool blocked;    /* its last attempt found no room in the store, see unsent.c */
+    bool reread;     /* it was deferred */
     bool pooled;     /* its memory goes back to the host's, see event.c */
     enum lambda__event_state state;
     struct lambda__outbox outbox;
@@ -169,6 +172,8 @@ struct lambda_feed {
     bool forgetful;                    /* its cursor is this process's alone: of a trigger pool, or on every replica */
     bool has_state;                    /* its shard holds the lambda's state */
     struct lambda__schedule *schedule; /* of the lambda's timers, the reactor's; NULL: none */
+    struct lambda__deferred deferred;
+    struct lambda__checkpoint checkpoint;
     /* Between the reactor and the workers. */
     _Atomic uint64_t passed;
     atomic_bool reading; /* see lambda_feed_reading */
@@ -221,6 +226,8 @@ struct lambda_feed {
 static inline bool lambda__event_may_begin(const struct lambda__event *event)
 {
     enum lambda__order order = event->item.feed->order;
+    if (order != LAMBDA__BY_KEY && atomic_load(&event->item.feed->deferred.used))
+        return false; /* see lambda_feed_can_serve */
     return order == LAMBDA__BY_KEY ? event->line_end != NULL
                                    : order == LAMBDA__FREE || (order == LAMBDA__BY_SHARD && event->older == NULL);
 }
@@ -282,7 +289,7 @@ void lambda__room_tell(struct lambda_host *self, bool told, uint64_t tag);
 
 /* lines.c; all but the first one under host->lock. */
 enum lambda__order lambda__ordered(const struct map_lambda *map);
-/* The feed's newest event. */
+/* The feed's newest event, or one that was deferred. */
 void lambda__event_enter(struct lambda__event *event);
 /* Handled, parked or dropped: leaves the feed, and the one behind it takes its place. Its memory stays the caller's. */
 void lambda__event_remove(struct lambda__event *event);

@@ -115,6 +115,8 @@ static void watch_slots(struct lambda_host *self, uint64_t now, uint64_t *until)
 static uint64_t reportable(const struct lambda_feed *feed)
 {
     uint64_t cursor = lambda__feed_cursor(feed, feed->passed_seen);
+    if (feed->checkpoint.newest_time != 0 && !feed->stop_seen)
+        return cursor > feed->durable ? cursor : feed->durable;
     if (cursor <= feed->durable)
         return 0;
     return feed->done > feed->durable || cursor >= feed->durable + LAMBDA__PASSED_REPORT || atomic_load(&feed->settle)
@@ -147,12 +149,16 @@ static void age(struct lambda_feed *feed, uint64_t now, uint64_t *until)
 static void report(struct lambda_host *self, struct lambda_feed *feed, uint64_t cursor)
 {
     enum sluice_status status = feed->forgetful ? SLUICE_OK : SLUICE_CLOSED;
+    struct run_progress progress;
+    lambda__checkpoint_take(feed, &progress);
     pthread_mutex_unlock(&self->lock);
     if (!feed->forgetful && lambda__env_enter(self)) {
-        const struct run_feed moved = lambda__feed_of(feed, cursor);
+        struct run_feed moved = lambda__feed_of(feed, cursor);
+        moved.progress = &progress;
         status = self->options.env.cursor(self->options.env.arg, &moved);
         lambda__env_leave(self);
     }
+    free(progress.finished);
     pthread_mutex_lock(&self->lock);
     uint64_t now = clock_monotonic_ns();
     if (status == SLUICE_OK) {
@@ -317,8 +323,10 @@ static void keeper_sleep(struct lambda_host *self, uint64_t now, uint64_t until)
 static uint64_t keeper_look(struct lambda_host *self)
 {
     uint64_t now = clock_monotonic_ns(), until = UINT64_MAX, tag = 0;
-    for (struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next)
+    for (struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next) {
         feed->passed_seen = atomic_load(&feed->passed);
+        feed->checkpoint.offered_seen = atomic_load(&feed->deferred.offered);
+    }
     lambda__intake_drain(self);
     wake_waiting(self, now, &until);
     watch_runs(self, now, &until);
@@ -347,6 +355,7 @@ static uint64_t keeper_look(struct lambda_host *self)
         lambda_unref(over->serving);
         lambda_unref(over->canary);
         lambda_unref(over->upcoming);
+        lambda__deferred_free(over);
         free(over);
     }
     pthread_mutex_lock(&self->lock);

@@ -96,11 +96,12 @@ void lambda__event_enter(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
     event->older = feed->newest;
-    if (feed->newest != NULL)
-        feed->newest->newer = event;
-    else
-        feed->oldest = event;
-    feed->newest = event;
+    while (event->reread && event->older != NULL && lambda__event_number(event->older) > lambda__event_number(event)) {
+        event->newer = event->older;
+        event->older = event->older->older;
+    }
+    *(event->older != NULL ? &event->older->newer : &feed->oldest) = event;
+    *(event->newer != NULL ? &event->newer->older : &feed->newest) = event;
     if (feed->order == LAMBDA__BY_KEY)
         line_enter(event);
     lambda__event_ready(event);
@@ -130,6 +131,10 @@ void lambda__event_remove(struct lambda__event *event)
     event->behind = event->bucket_next = event->line_end = NULL;
     atomic_fetch_sub(&feed->queued_events, 1);
     atomic_fetch_sub(&feed->queued_bytes, event->value_size);
+    if (event->share != NULL)
+        lambda__share_refund(event);
+    if (atomic_load(&feed->deferred.enabled))
+        lambda__checkpoint_note(event);
     lambda__unsent_leave(event);
 }
 

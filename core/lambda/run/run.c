@@ -34,7 +34,8 @@ uint64_t lambda__mix(uint64_t hash)
 /* Under the lock. */
 static void note_oldest(struct lambda__event *event)
 {
-    event->oldest = event->older == NULL && event->item.feed->dropped == 0;
+    event->oldest = event->older == NULL && event->item.feed->dropped == 0 &&
+                    !lambda__deferred_before(&event->item.feed->deferred, lambda__event_number(event));
 }
 
 void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct lambda__event *event, uint64_t now)

@@ -242,14 +242,41 @@ static enum sluice_status drop_next(struct runs *self, struct runs_feed *feed, s
     return status;
 }
 
-static enum sluice_status drop_below(struct runs *self, struct runs_feed *feed, uint64_t event,
+/* Not bsearch, so that replicas with different C libraries agree even if the list is not sorted. */
+static bool is_listed(struct slice events, uint64_t event)
+{
+    for (size_t low = 0, high = events.size / sizeof(event); low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        uint64_t found;
+        memcpy(&found, (const uint8_t *)events.data + middle * sizeof(found), sizeof(found));
+        if (found == event)
+            return true;
+        if (found < event)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return false;
+}
+
+/* The finished events that a fence lists; see protocol/lambda/checkpoint.h. */
+static struct slice finished_of(const struct wire_command *command)
+{
+    if (command->kind != WIRE_COMMAND_FENCE)
+        return (struct slice){0};
+    const struct wire_operation_view view = wire_operation_first(command);
+    return (struct slice){view.value, view.operation->value_size};
+}
+
+/* Also drops the outboxes of the `listed` events. */
+static enum sluice_status drop_below(struct runs *self, struct runs_feed *feed, uint64_t event, struct slice listed,
                                      struct runs_facts *facts)
 {
     enum sluice_status status = SLUICE_OK;
     struct runs_outbox *kept = NULL, *next;
     for (struct runs_outbox *outbox = feed->first; outbox != NULL && status == SLUICE_OK; outbox = next) {
         next = outbox->next;
-        if (outbox->name.event < event)
+        if (outbox->name.event < event || is_listed(listed, outbox->name.event))
             status = drop_next(self, feed, kept, facts);
         else
             kept = outbox;
@@ -265,9 +292,9 @@ static enum sluice_status release(struct runs *self, const struct wire_command *
     /* Runs commit in any order, so a finished outbox can lie behind an unfinished one. */
     if (feed != NULL && (run->flags & WIRE_RUN_LEDGER) != 0) {
         if ((run->flags & WIRE_RUN_COMMITS) == 0)
-            return drop_below(self, feed, run_event(run->settled + 1, 0), facts);
+            return drop_below(self, feed, run_event(run->settled + 1, 0), finished_of(command), facts);
         if (is_oldest(command, run) && run->outbox_size > 0)
-            return drop_below(self, feed, run_sequence_event(command->sequence), facts);
+            return drop_below(self, feed, run_sequence_event(command->sequence), (struct slice){0}, facts);
     }
     for (uint32_t i = 0; feed != NULL && i < RELEASES_MAX && status == SLUICE_OK && feed->first != NULL &&
                          run_event_revision(feed->first->name.event) <= run->settled;
@@ -287,7 +314,7 @@ enum sluice_status runs__expire(struct runs *self, uint64_t now, struct runs_fac
 enum sluice_status runs__forget(struct runs *self, uint64_t id, struct runs_facts *facts)
 {
     struct runs_feed *feed = feed_find(self, id);
-    enum sluice_status status = feed == NULL ? SLUICE_OK : drop_below(self, feed, UINT64_MAX, facts);
+    enum sluice_status status = feed == NULL ? SLUICE_OK : drop_below(self, feed, UINT64_MAX, (struct slice){0}, facts);
     if (feed == NULL || status != SLUICE_OK)
         return status;
     if (feed->fact != NULL)

@@ -8,6 +8,7 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
+#include "core/shard/reread.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/retention/unfinished.h"
@@ -386,7 +387,7 @@ static bool check_gaps(struct host__reader *reader)
 }
 
 /* Retention has passed a feed: it gets what is left. Said again where that goes on while the feed stands still. */
-static void feed_behind(struct host__reader *reader)
+static void feed_behind(struct host__reader *reader, uint64_t revision)
 {
     const struct versions *versions = reader->replica->versions;
     const struct pattern *pattern;
@@ -398,15 +399,22 @@ static void feed_behind(struct host__reader *reader)
             scopes |= versions_scopes_under(versions, prefix);
     }
     const uint64_t upto = versions_cutoffs(versions, scopes != 0 ? scopes : scope_bit(0)).whole_from - 1;
-    uint64_t from = reader->behind_upto < reader->next_revision ? reader->next_revision : reader->behind_upto + 1;
+    uint64_t from = reader->behind_upto < revision ? revision : reader->behind_upto + 1;
     if (from > upto)
         return;
-    if (from == reader->next_revision)
+    if (from == revision)
         LOG_DEBUG("shard", "group=%u a lambda is far behind: from revision %llu on it gets what retention has left",
                   reader->replica->group, (unsigned long long)from);
     reader->behind_upto = upto;
     if (reader->feed.behind != NULL)
         reader->feed.behind(reader->feed.arg, from, upto);
+}
+
+void host_feed_check_behind(struct host_feed *feed, uint64_t revision)
+{
+    struct host__reader *reader = (struct host__reader *)(void *)feed;
+    if (revision < versions_whole_from(reader->replica->versions))
+        feed_behind(reader, revision);
 }
 
 /* The entry at next_revision, and what it made. GONE: `*next` is the next entry that is kept, or stays 0 if the
@@ -450,7 +458,7 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
     if (!reader->is_feed && !(full && reader->takes_gaps) && !check_gaps(reader))
         return;
     if (reader->is_feed && reader->next_revision < whole_from)
-        feed_behind(reader);
+        feed_behind(reader, reader->next_revision);
     while (!full && !reader->dead && reader->next_revision <= applied && read++ < READER_ENTRIES_MAX) {
         uint64_t next = 0;
         enum sluice_status status = read_next(reader, &body, &effort, &full, &next);

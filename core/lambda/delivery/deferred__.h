@@ -1,0 +1,71 @@
+/* A feed's deferred events (deferred.c), and its progress beyond its cursor (checkpoint.c). */
+#ifndef LAMBDA_DEFERRED_INTERNAL_H
+#define LAMBDA_DEFERRED_INTERNAL_H
+
+#include "core/lambda/lambda__.h"
+#include "protocol/lambda/checkpoint.h"
+
+struct lambda__share;
+
+/* All zero at first. */
+struct lambda__deferred {
+    /* The reactor's. */
+    bool allowed;
+    struct lambda__share *shares;    /* by key */
+    struct lambda__share *backlogs;  /* those with deferred events, in the order of their turns */
+    struct lambda__share *refilling; /* whose events are being offered again */
+    unsigned backlog_count;
+    uint64_t passed; /* all events up to this revision are finished, queued or deferred */
+    /* Between the reactor and the workers. */
+    atomic_bool enabled;      /* the serving version has the order "key" */
+    atomic_bool used;         /* the feed has deferred an event at some time */
+    atomic_bool wants_refill; /* a key is running out of queued events */
+    atomic_uint count;
+    atomic_uint returning;    /* events that were deferred and are in the intake now */
+    _Atomic uint64_t first;   /* the number of the oldest deferred event, or 0 */
+    _Atomic uint64_t offered; /* in the form of a checkpoint: the events that have been queued */
+};
+
+/* All zero at first. Under host->lock, except for `inherited`, which is the reactor's. */
+struct lambda__checkpoint {
+    uint64_t inherited;
+    uint64_t offered_seen; /* lambda__deferred.offered, before the intake was last drained */
+    uint64_t newest_time;  /* of the events that finished ahead of the cursor since the last report; 0: none did */
+    struct bytes finished; /* the numbers of those that may have left an outbox */
+};
+
+/* deferred.c */
+/* Reactor: the feed has a new serving version. Returns whether it defers events. */
+bool lambda__deferred_follow(struct lambda_feed *feed);
+enum lambda__admission {
+    LAMBDA__ADMIT,        /* if the queue has room */
+    LAMBDA__ADMIT_ALWAYS, /* all queued events may be waiting for this one */
+    LAMBDA__DEFER,        /* the feed has noted it */
+    LAMBDA__REFUSE,
+};
+/* Reactor. `*share` is what an admitted event is to be charged to, or NULL. */
+enum lambda__admission lambda__deferred_admit(struct lambda_feed *feed, const struct version *version,
+                                              struct lambda__share **share);
+/* Reactor, before it pushes an event that has a share. */
+void lambda__share_charge(struct lambda__event *event);
+/* Under host->lock: such an event has left its feed. */
+void lambda__share_refund(const struct lambda__event *event);
+/* Reactor: the log has been read up to `revision`. Returns how far the cursor may follow. */
+uint64_t lambda__deferred_passed(struct lambda_feed *feed, uint64_t revision);
+/* Under host->lock: may an unfinished event before this number be missing from the feed's list? */
+static inline bool lambda__deferred_before(const struct lambda__deferred *self, uint64_t number)
+{
+    const uint64_t first = atomic_load(&self->first); /* it advances only after `returning` has risen */
+    return (first != 0 && first < number) || atomic_load(&self->returning) > 0;
+}
+void lambda__deferred_free(struct lambda_feed *feed);
+
+/* checkpoint.c */
+/* Reactor: has an earlier feed finished this event? */
+bool lambda__checkpoint_covers(const struct lambda_feed *feed, const struct version *version);
+/* Under host->lock: the event has left its feed. */
+void lambda__checkpoint_note(const struct lambda__event *event);
+/* Under host->lock: adds the progress beyond the cursor to a report. The caller frees `report->finished`. */
+void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *report);
+
+#endif

@@ -1,0 +1,32 @@
+/* Reads the events that feeds have deferred back from their shards. */
+#include "core/lambda/deferred.h"
+#include "core/shard/reread.h"
+#include "node/lambda/lambda_env.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/checkpoint.h"
+
+bool lambda_deferred__allow(struct node__feed *feed)
+{
+    const struct node *node = feed->lambdas->node;
+    char name[RUN_CHECKPOINT_NAME_BYTES];
+    if (feed->defers || feed->triggers || node__map(node)->level < RUN_CHECKPOINT_LEVEL)
+        return false;
+    run_checkpoint_name(author_feed(feed->cursor, feed->group, feed->epoch), name);
+    lambda_feed_allow_deferring(feed->sink, feed->everywhere ? 0 : host_cursor(node->host, feed->group, name));
+    feed->defers = true;
+    return true;
+}
+
+static bool reread(void *arg, const uint64_t *events, size_t count, size_t *taken)
+{
+    const struct node__feed *feed = arg;
+    return host_feed_reread(feed->source, events, count, taken);
+}
+
+void lambda_deferred__refill(struct node__lambdas *self)
+{
+    self->refilling = false;
+    for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
+        if (!lambda_feed_refill(feed->sink, reread, feed))
+            self->refilling = true;
+}
