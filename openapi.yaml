@@ -3373,7 +3373,7 @@ components:
                 version: {description: "Default: the latest.", type: [integer, string], minimum: 1, pattern: "^[0-9]+$"}
                 sha256: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
         config: {description: The configuration passed to the lambda.}
-        placement: {description: "Which nodes run it. `leader`: the leader of the key's shard. `spread`: one replica of the shard, chosen by key; writes are still applied exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove.", type: string, examples: [leader, spread, all], default: leader}
+        placement: {description: "Which nodes run it. `auto`: the leader of the key's shard, or another storage node when the leader is busy. `leader`: only the leader. `spread`: one replica of the shard, chosen by load. These three apply writes exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove. The default is `auto`, but `leader` if the lambda exists with another placement, and below cluster level 6.", type: string, examples: [auto, leader, spread, all]}
         isolation: {description: "`inprocess`: in the node's process, for trusted code. `process`: in a sandboxed process that cannot use the network, start programs or write files. The default is `inprocess` if the nodes allow it.", type: string, examples: [process, inprocess]}
         order: {description: "`key`: the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. `latest`: like `key`, but a waiting event is skipped when a newer one of its key arrives. A canary has the order of the current version.", type: string, examples: [key, shard, free, latest], default: key}
         from: {description: "Backfill: handle the changes since this commit timestamp, then continue with new ones. Each upload that has it starts the lambda's subscription again.", type: [string, number]}
@@ -3647,7 +3647,7 @@ components:
             finished: {type: boolean}
             gap: {description: "Why some of that history is missing, if any is.", type: [string, "null"]}
             pins: {$ref: "#/components/schemas/PinnedVersions"}
-        placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [leader, spread, all]}
+        placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
         identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}
         nodes:

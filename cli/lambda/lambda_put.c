@@ -36,9 +36,10 @@ static const struct argp_option put_options[] = {
      "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code (default: "
      "inprocess if the nodes allow it)",
      0},
-    {"placement", OPTION_PLACEMENT, "leader|spread|all", 0,
-     "Run on the shard's leader, spread over its replicas, or on every replica; with all, the lambda cannot put or "
-     "remove (default: leader)",
+    {"placement", OPTION_PLACEMENT, "auto|leader|spread|all", 0,
+     "Run on the shard's leader and on other nodes when it is busy, only on the leader, on one of the replicas, or on "
+     "every replica; with all, the lambda cannot put or remove (default: auto, but leader if the lambda exists with "
+     "another placement)",
      0},
     {"order", OPTION_ORDER, "key|shard|free|latest", 0,
      "Handle events in order per key, in order per shard, in any order, or skip to the newest version of each key "

@@ -219,8 +219,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
         good = false;
     }
     good = good && take_canary(self, manifest) &&
-           take_text(self, manifest, "placement", self->share == 0 ? "leader" : "", self->placement,
-                     sizeof(self->placement)) &&
+           take_text(self, manifest, "placement", "", self->placement, sizeof(self->placement)) &&
            take_text(self, manifest, "isolation", "", self->isolation, sizeof(self->isolation)) &&
            take_text(self, manifest, "order", self->share == 0 ? "key" : "", self->order, sizeof(self->order)) &&
            take_options(self, manifest) && take_limits(self) && lambda_job__take_permissions(self, manifest) &&

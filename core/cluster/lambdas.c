@@ -10,6 +10,7 @@
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/run.h"
+#include "protocol/lambda/run_load.h"
 
 #define LAMBDAS_MAX          256u
 #define KEEPS_ROLLBACK_LEVEL 6U
@@ -69,15 +70,25 @@ static bool runs_everywhere(const struct map_lambda *lambda)
     return strcmp(lambda->placement, "all") == 0;
 }
 
+/* A new version must not take away what a lambda from before "auto" may rely on: that a key's runs share one node. */
+static const char *default_placement(const struct map *map, const char *name)
+{
+    const struct map_lambda *former = map_lambda_find(map, name);
+    return map->level >= RUN_LOAD_LEVEL && (former == NULL || strcmp(former->placement, "auto") == 0) ? "auto"
+                                                                                                      : "leader";
+}
+
 /* By the map's level: a release that knows no other placement than the leader refuses them all. */
 static void judge_place(struct edit *edit, const struct map_lambda *lambda)
 {
     const char *placement = lambda->placement, *isolation = lambda->isolation;
-    if (strcmp(placement, "leader") != 0 && strcmp(placement, "spread") != 0 && !runs_everywhere(lambda))
-        change__refuse(edit, SLUICE_UNPROCESSABLE,
-                       "this release does not support the placement \"%s\"; use \"leader\", \"all\" or \"spread\"",
-                       placement);
-    else if (strcmp(placement, "leader") != 0 && edit->next->level < MAP_LEVEL_PLACEMENT)
+    const bool automatic = strcmp(placement, "auto") == 0;
+    if (!automatic && strcmp(placement, "leader") != 0 && strcmp(placement, "spread") != 0 && !runs_everywhere(lambda))
+        change__refuse(
+            edit, SLUICE_UNPROCESSABLE,
+            "this release does not support the placement \"%s\"; use \"auto\", \"leader\", \"all\" or \"spread\"",
+            placement);
+    else if (strcmp(placement, "leader") != 0 && edit->next->level < (automatic ? RUN_LOAD_LEVEL : MAP_LEVEL_PLACEMENT))
         change__refuse(edit, SLUICE_UNPROCESSABLE,
                        "placement \"%s\" needs a higher cluster level; upgrade all nodes, or use \"leader\"",
                        placement);
@@ -172,7 +183,7 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
         .config = json_is_string(config)   ? strdup(json_string_value(config))
                   : json_is_object(config) ? json_dumps(config, JSON_COMPACT)
                                            : strdup("{}"),
-        .placement = strdup(placement == NULL ? "leader" : placement),
+        .placement = strdup(placement == NULL ? default_placement(edit->next, name) : placement),
         .isolation = strdup(isolation == NULL ? "inprocess" : isolation),
         .enabled = !json_is_false(json_object_get(edit->document, "enabled")),
         .registered_ns = edit->change->time,

@@ -22,6 +22,7 @@
 #include "core/versions/versions.h"
 #include "protocol/lambda/device.h"
 #include "protocol/lambda/run.h"
+#include "protocol/lambda/run_load.h"
 #include "protocol/lambda/signature.h"
 #include "protocol/lambda/wheels.h"
 #include "protocol/map/map.h"
@@ -294,6 +295,7 @@ enum lambda_placement {
     LAMBDA_LEADER, /* events are handled where their shard is led */
     LAMBDA_ALL, /* on every replica of the shard, each for itself: nothing of it is durable, and it changes nothing */
     LAMBDA_SPREAD, /* as on the leader, but for the run itself, which may be another replica's */
+    LAMBDA_AUTO,   /* likewise any storage node's, where that is sooner than on the leader */
 };
 enum lambda_placement lambda_placement(const struct lambda *self);
 uint64_t lambda_version(const struct lambda *self);
@@ -336,7 +338,7 @@ void lambda_feed_locate(struct lambda_feed *feed, const struct map *map);
  * this is called again, so that it misses nothing. */
 void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct lambda *canary, uint32_t share,
                        struct lambda *upcoming);
-/* Which nodes may be asked to run it: a mask of the other replicas of the shard that can be reached. */
+/* Which nodes may be asked to run it: a mask of the others that its placement allows and that can be reached. */
 void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes);
 /* Events up to this platform time may have been in the hands of a former leader, which may have parked them. Before the
  * first offer. */
@@ -407,10 +409,12 @@ void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_stat
 typedef void (*lambda_guest_done)(void *arg, enum sluice_status status, const void *body, size_t size);
 /* Runs that version of the lambda on an event of a shard that is led elsewhere (of a trigger pool: revision 0). `done`
  * is called once, unless the host is destroyed before. NOT_FOUND: this version is not in service here; BUSY: enough of
- * the lambda's events wait here as it is. */
+ * the lambda's events wait here as it is. `terms` are those of the request, or all zero. If they make this node refuse,
+ * it calls `done` at once. */
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
                                    uint64_t epoch, const struct version *event, const struct run_origin *origin,
-                                   lambda_guest_done done, void *arg) SLUICE_MUST_CHECK;
+                                   const struct wire_run_terms *terms, lambda_guest_done done,
+                                   void *arg) SLUICE_MUST_CHECK;
 /* The same for a request that carries its events (protocol/lambda/errand.h), of which it takes references. INVALID: it
  * is malformed. */
 enum sluice_status lambda_host_run_errand(struct lambda_host *self, uint32_t shard, struct buf *request,

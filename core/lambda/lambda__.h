@@ -39,7 +39,6 @@
 #define LAMBDA__PASSED_REPORT 4096u /* revisions without events before the cursor moves for them alone */
 #define LAMBDA__CHECKS_MAX    4u
 #define LAMBDA__BUCKETS       256u /* of a feed's keys; a power of two */
-#define LAMBDA__NODES         64u  /* above the highest number of a node */
 
 /* --- Lambdas and names ----------------------------------------------------------------------------------------------
  */
@@ -106,12 +105,12 @@ struct lambda {
     unsigned ready;                                 /* so many */
     struct lambda *turn_next;                       /* lambdas with such events take turns */
     bool in_turn;
-    unsigned running;                   /* events in workers' hands */
-    unsigned calling;                   /* those of them that hold a slot */
-    unsigned overdue;                   /* runs past their deadline that have not returned */
-    uint64_t selected;                  /* a mask of the other nodes that match its selector and can be reached */
-    unsigned away[LAMBDA__NODES];       /* events that another node was asked to run, by node */
-    uint64_t shunned_ns[LAMBDA__NODES]; /* it is not asked until then */
+    unsigned running;              /* events in workers' hands */
+    unsigned calling;              /* those of them that hold a slot */
+    unsigned overdue;              /* runs past their deadline that have not returned */
+    uint64_t selected;             /* a mask of the other nodes that match its selector and can be reached */
+    struct lambda__routes *routes; /* NULL: it runs only where its events are */
+    unsigned remote_slots;         /* that other nodes have reported */
     struct lambda__trial trial;
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
     /* See slots__.h. */
@@ -186,6 +185,7 @@ struct lambda__slot {
     bool identified; /* `identity` is that of the lambda in the last map */
     uint64_t identity;
     bool enabled;
+    bool has_peers;          /* it has had another node to share runs with */
     uint64_t wanted;         /* version of the map */
     uint64_t registered_ns;  /* as in struct map_lambda */
     struct lambda *current;  /* serves, or failed; NULL none */
@@ -266,6 +266,7 @@ struct lambda_host {
     uint64_t serials;                     /* of feeds and processes; see arrived.c */
     uint64_t slots_due_ns, shrink_due_ns; /* see capacity.c */
     struct lambda__guest *guests;
+    struct lambda__routes *routes; /* of the lambdas that have events to send to other nodes */
     pthread_t keeper;
     uint64_t keeper_until_ns; /* sleeps, unless woken */
     bool keeper_owed;         /* whoever lets go of the lock next wakes it */

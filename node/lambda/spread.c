@@ -1,5 +1,5 @@
 /* Runs of lambdas that one node does for another: this one asks (struct asking), or is asked (struct visit). A replica
- * that is asked has the event itself, and runs the lambda once it has got there. A selected node is sent the event. */
+ * that is asked has the event itself, and runs the lambda once it has got there. Any other node is sent the event. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,6 +42,9 @@ void spread__peers(struct node__lambdas *self)
         const struct map_shard *shard = map_shard_find(map, feed->group);
         if (lambda_placement(feed->lambda) == LAMBDA_SPREAD && shard != NULL)
             lambda_feed_peers(feed->sink, map_wanted(shard) & self->answering);
+        else if (lambda_placement(feed->lambda) == LAMBDA_AUTO && shard != NULL)
+            lambda_feed_peers(feed->sink, map_loaders(map, "") & map_selected(map, map->pools[shard->pool].selector) &
+                                              self->answering);
     }
 }
 
@@ -108,6 +111,7 @@ struct node__visit {
     size_t answer_size;
     struct wire_lambda_run run;
     struct run_origin origin;
+    struct wire_run_terms terms;
     char name[LAMBDA_NAME_BYTES_MAX + 1];
     const char *key, *content_type, *value; /* in `texts` */
     char texts[];
@@ -195,7 +199,7 @@ static enum sluice_status begin(struct node__visit *visit)
         return status;
     visit->running = true;
     status = lambda_host_run(visit->self->host, visit->name, visit->run.lambda, visit->header.shard, visit->run.epoch,
-                             &event, &visit->origin, over, visit);
+                             &event, &visit->origin, &visit->terms, over, visit);
     if (visit->run.revision != 0)
         version_release(&event);
     return status;
@@ -268,14 +272,16 @@ void spread__serve(struct node__lambdas *self, struct fabric_link *link, const s
         return;
     }
     struct wire_lambda_run run = {0};
+    struct wire_run_terms terms;
+    size_t size = header->body_size;
     if (header->body_size >= sizeof(run))
         memcpy(&run, body, sizeof(run));
-    if (header->body_size < sizeof(run) || !sizes_good(&run, header->body_size)) {
+    if (!run_terms_take(body, &size, &terms) || !sizes_good(&run, size)) {
         static const char text[] = "the event of this remote invocation is malformed";
         host_reply(self->node->host, link, header, SLUICE_INVALID, 0, text, sizeof(text) - 1);
         return;
     }
-    size_t size = header->body_size - sizeof(run) - run.name_size;
+    size -= sizeof(run) + run.name_size;
     const char *texts = (const char *)body + sizeof(run);
     struct node__visit *visit = calloc(1, sizeof(*visit) + size + 1);
     if (visit == NULL) {
@@ -286,6 +292,7 @@ void spread__serve(struct node__lambdas *self, struct fabric_link *link, const s
     visit->link = link;
     visit->header = *header;
     visit->run = run;
+    visit->terms = terms;
     visit->until_ns = clock_monotonic_ns() + LAG_NS;
     memcpy(visit->name, texts, run.name_size);
     memcpy(visit->texts, texts + run.name_size, size);

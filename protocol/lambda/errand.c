@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "protocol/lambda/run_load.h"
+
 #define HEADS_BYTES (sizeof(struct wire_lambda_run) + sizeof(struct wire_errand))
 
 static size_t event_size(const struct wire_errand_event *head)
@@ -22,7 +24,7 @@ bool errand_is(const void *body, size_t size)
     if (size < sizeof(run))
         return false;
     memcpy(&run, body, sizeof(run));
-    return run.reserved == WIRE_LAMBDA_RUN_ERRAND;
+    return (run.reserved & ~WIRE_LAMBDA_RUN_TERMS) == WIRE_LAMBDA_RUN_ERRAND;
 }
 
 size_t errand_write(const struct errand *self, uint8_t *out)

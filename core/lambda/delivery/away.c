@@ -1,15 +1,16 @@
 /* Runs on other nodes, seen from the leader. Its feed orders events, sends their effects and moves the cursor as ever;
  * only the callbacks run elsewhere. An event that is away waits here like one that is to be tried again: until the
- * answer comes, or that is overdue. With the placement `spread`, only its first run may be another replica's. With a
- * selector, every run is that of a node that matches, which may be this one. */
+ * answer comes, or that is overdue. dispatch/route.c has chosen the node. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/run/run__.h"
 
-#define AHEAD           2u                /* runs at one node, for each worker: it has the next one at hand */
+#define TICKET_REPORTS  UINT64_C(1)       /* its request has terms, so the response has a report */
 #define SHUN_BUSY_NS    (100 * NS_PER_MS) /* who has enough to do is asked again after so long … */
 #define SHUN_REFUSED_NS (1 * NS_PER_S)    /* … who is gone, or can't run it … */
 #define SHUN_SILENT_NS  (10 * NS_PER_S)   /* … who has not answered */
@@ -18,19 +19,18 @@
 /* --- Where to --------------------------------------------------------------------------------------------------------
  */
 
-static uint64_t candidates(const struct lambda__event *event)
-{
-    return event->lambda->selects ? event->lambda->selected : event->item.feed->peers;
-}
-
 static bool is_candidate(const struct lambda__event *event, uint16_t node)
 {
-    return (candidates(event) >> node & 1) != 0;
+    return (lambda__route_peers(event) >> node & 1) != 0;
 }
 
 /* What is at nodes that cannot be asked any more runs elsewhere: their answers may never come. */
-static void call_back(struct lambda_host *host)
+static void call_back(struct lambda_host *host, uint64_t lost)
 {
+    for (struct lambda__routes *routes = host->routes, *next; routes != NULL; routes = next) {
+        next = routes->next;
+        lambda__routes_redo(routes, lost);
+    }
     for (struct lambda__event **link = &host->waiting; *link != NULL;) {
         struct lambda__event *event = *link;
         if (event->node == 0 || is_candidate(event, event->node)) {
@@ -47,26 +47,31 @@ static void call_back(struct lambda_host *host)
 void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes)
 {
     struct lambda_host *host = feed->host;
-    bool spreads = feed->serving->placement == LAMBDA_SPREAD && host->options.env.run != NULL;
     pthread_mutex_lock(&host->lock);
-    feed->peers = spreads ? nodes : 0;
-    call_back(host);
+    const uint64_t before = feed->peers;
+    feed->peers = feed->serving->routes != NULL && host->options.env.run != NULL ? nodes : 0;
+    feed->slot->has_peers |= feed->peers != 0;
+    if (feed->peers != before) {
+        call_back(host, before & ~feed->peers);
+        lambda__keeper_wake(host);
+    }
     pthread_mutex_unlock(&host->lock);
 }
 
-/* Returns whether the lambda's nodes have changed. */
-static bool reach(struct lambda *lambda, const struct map *map, uint64_t reachable)
+/* Returns the nodes that the lambda has gained or lost. */
+static uint64_t reach(struct lambda *lambda, const struct map *map, uint64_t reachable)
 {
     if (lambda == NULL || !lambda->selects)
-        return false;
+        return 0;
     uint64_t before = lambda->selected;
     lambda->selected = reachable & map_loaders(map, lambda->options.selector);
-    return lambda->selected != before;
+    lambda->slot->has_peers |= lambda->selected != 0;
+    return lambda->selected ^ before;
 }
 
 void lambda_host_reach(struct lambda_host *self, const struct map *map, uint64_t reachable)
 {
-    bool changed = false;
+    uint64_t changed = 0;
     pthread_mutex_lock(&self->lock);
     for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next) {
         struct lambda *const versions[] = {slot->current, slot->upcoming, slot->canary, slot->canary_upcoming};
@@ -77,49 +82,12 @@ void lambda_host_reach(struct lambda_host *self, const struct map *map, uint64_t
     for (struct lambda__event *event = self->waiting; event != NULL; event = event->list_next)
         if (event->node != 0 && !lambda_active(event->lambda))
             changed |= reach(event->lambda, map, reachable);
-    if (changed) {
-        call_back(self);
+    if (changed != 0) {
+        call_back(self, changed);
         lambda__worker_wake(self);
         lambda__keeper_wake(self);
     }
     pthread_mutex_unlock(&self->lock);
-}
-
-/* Highest random weight: where a node comes or goes, only the keys move that are or were its own. */
-static uint64_t weight(const struct lambda__event *event, uint16_t node)
-{
-    return lambda__mix(((uint64_t)event->hash << 16 | node) + UINT64_C(0x9e3779b97f4a7c15));
-}
-
-/* The nodes that may run it now, room aside. A replica is asked for a first run alone, and knows of no others. */
-static uint64_t destinations(const struct lambda__event *event)
-{
-    const struct lambda *lambda = event->lambda;
-    if (event->sending || event->item.feed->guest != NULL)
-        return 0;
-    if (lambda->selects) /* other nodes unload a version that was replaced */
-        return lambda_active(lambda) ? lambda->selected : 0;
-    bool first = event->attempts == 0 && !event->replays && !event->stays && lambda->options.batch <= 1;
-    return first ? event->item.feed->peers : 0;
-}
-
-static bool has_room(const struct lambda *lambda, uint16_t node, uint64_t now)
-{
-    return lambda->away[node] < AHEAD * lambda->host->options.workers && now >= lambda->shunned_ns[node];
-}
-
-bool lambda__away_may_run(const struct lambda_host *host, const struct lambda *lambda)
-{
-    const struct lambda__event *event = lambda->ready_first;
-    if (event == NULL || lambda->running >= lambda__slots(lambda) + 2 * host->options.workers)
-        return false;
-    if (event->sending || (lambda->absent && !lambda_active(lambda)))
-        return true;
-    uint64_t nodes = destinations(event), now = nodes == 0 ? 0 : clock_monotonic_ns();
-    for (; nodes != 0; nodes &= nodes - 1)
-        if (has_room(lambda, (uint16_t)__builtin_ctzll(nodes), now))
-            return true;
-    return false;
 }
 
 unsigned lambda__away_stranded(const struct lambda *lambda)
@@ -129,9 +97,11 @@ unsigned lambda__away_stranded(const struct lambda *lambda)
 
 /* On this node, a version that was replaced finishes the events that its successor does not watch. Elsewhere it can't.
  */
-static void park_orphan(struct lambda__event *event)
+void lambda__away_park_orphan(struct lambda__event *event)
 {
     struct lambda__slot *slot = event->item.feed->slot;
+    if (event->sending || event->lost || lambda_active(event->lambda) || !lambda__event_stays(event))
+        return;
     (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
                    "%s is parked: version %llu was replaced before a selected node ran it, and the new version does "
                    "not watch the key",
@@ -140,39 +110,16 @@ static void park_orphan(struct lambda__event *event)
     event->parked = event->sending = lambda__park(event, slot->last_failure, &event->outbox);
 }
 
-void lambda__away_choose(struct lambda__event *event)
-{
-    struct lambda *lambda = event->lambda;
-    const struct lambda_host_options *options = &lambda->host->options;
-    uint64_t nodes = destinations(event);
-    if (lambda->absent && !event->sending && !lambda_active(lambda) && lambda__event_stays(event))
-        park_orphan(event);
-    if (nodes == 0)
-        return;
-    bool here = lambda->running < lambda__slots(lambda) && lambda->overdue < LAMBDA__OVERDUE_MAX;
-    uint64_t now = clock_monotonic_ns(), most = here ? weight(event, options->node) : 0;
-    for (; nodes != 0; nodes &= nodes - 1) {
-        uint16_t node = (uint16_t)__builtin_ctzll(nodes);
-        uint64_t its = weight(event, node);
-        if (its < most || !has_room(lambda, node, now))
-            continue;
-        most = its;
-        event->node = node;
-    }
-    lambda->away[event->node] += event->node != 0;
-}
-
 /* --- There and back --------------------------------------------------------------------------------------------------
  */
 
 void lambda__away_over(struct lambda__event *event)
 {
-    struct lambda *lambda = event->lambda;
-    ASSERT(event->node != 0 && lambda->away[event->node] > 0);
-    lambda->away[event->node]--;
+    struct balance_peer *peer = &event->lambda->routes->balance.peers[event->node];
+    ASSERT(event->node != 0 && peer->sent > 0);
+    peer->sent--;
     event->node = 0;
     event->ticket = 0;
-    event->stays = true;
 }
 
 /* Under the lock: it never left. */
@@ -187,29 +134,35 @@ static void come_back(struct lambda_host *host, struct lambda__event *event)
     } else if (event->lambda->absent) {
         lambda__wait(host, event, clock_monotonic_ns() + LAMBDA__TICK_NS);
     } else {
+        event->stays = true;
         lambda__event_ready(event);
     }
     lambda__feed_settle(feed);
 }
 
-/* Until the run is overdue. A selected node may first have to start a process and load a model, and its silence is
+/* Until the run is overdue. The node may first have to start a process and load a model, and its silence is
  * noticed by other means. */
 static uint64_t patience_ns(const struct lambda *lambda)
 {
-    const struct lambda_limits *limits = &lambda->options.limits;
-    uint64_t own_ns = 3 * NS_PER_MS * limits->deadline_ms, usual_ns = lambda->host->options.away_ns;
-    return (own_ns > usual_ns ? own_ns : usual_ns) +
-           (lambda->selects ? LAMBDA__ERRAND_WAIT_NS + 2 * NS_PER_MS * limits->load_timeout_ms : 0);
+    /* The limits in effect have the defaults, but also this node's caps, which need not be the callee's. */
+    const struct lambda_limits *wanted = &lambda->options.limits;
+    const uint64_t deadline_ns = NS_PER_MS * MAX(wanted->deadline_ms, lambda->limits.deadline_ms);
+    const uint64_t load_ns = NS_PER_MS * MAX(wanted->load_timeout_ms, lambda->limits.load_timeout_ms);
+    const uint64_t own_ns =
+        wanted->deadline_ms != 0 || deadline_ns > lambda->host->options.deadline_ns ? 3 * deadline_ns : 0;
+    return MAX(own_ns, lambda->host->options.away_ns) +
+           (lambda__sends_events(lambda) ? LAMBDA__ERRAND_WAIT_NS + 2 * load_ns : 0);
 }
 
 void lambda__away_go(struct lambda_host *host, struct lambda__event *event, struct lambda__batch *batch)
 {
     struct lambda_feed *feed = event->item.feed;
     const uint64_t away_ns = patience_ns(event->lambda);
+    const size_t terms_size = atomic_load(&host->level) >= RUN_LOAD_LEVEL ? sizeof(struct wire_run_terms) : 0;
     struct lambda_errand errand = {.node = event->node,
                                    .shard = feed->shard,
                                    .timeout_ms = (uint32_t)(away_ns / NS_PER_MS),
-                                   .request = event->node == 0 ? NULL : lambda__request_make(event, batch)};
+                                   .request = event->node == 0 ? NULL : lambda__request_make(event, batch, terms_size)};
     bool asked = false;
     lambda__batch_unref(batch);
     pthread_mutex_lock(&host->lock);
@@ -221,7 +174,11 @@ void lambda__away_go(struct lambda_host *host, struct lambda__event *event, stru
         come_back(host, event);
         return;
     }
-    errand.ticket = event->ticket = ++host->tickets;
+    if (terms_size > 0) {
+        const struct wire_run_terms terms = lambda__route_terms(event);
+        run_terms_write(&terms, errand.request->data, errand.request->size);
+    }
+    errand.ticket = event->ticket = ++host->tickets << 1 | (terms_size > 0 ? TICKET_REPORTS : 0);
     lambda__wait(host, event, clock_monotonic_ns() + away_ns);
     lambda__feed_settle(feed);
     pthread_mutex_unlock(&host->lock);
@@ -242,7 +199,9 @@ static void declined(struct lambda__event *event, uint16_t node, uint64_t shun_n
 {
     struct lambda_feed *feed = event->item.feed;
     uint64_t now = clock_monotonic_ns();
-    event->lambda->shunned_ns[node] = now + (event->lambda->selects ? SHUN_NEEDED_NS : shun_ns);
+    event->lambda->routes->balance.peers[node].shunned_ns = now + (event->lambda->selects ? SHUN_NEEDED_NS : shun_ns);
+    lambda__routes_redo(event->lambda->routes, UINT64_C(1) << node);
+    event->stays = !event->lambda->selects;
     if (!event->lambda->selects)
         return;
     event->stalled_ns = event->stalled_ns == 0 ? now : event->stalled_ns;
@@ -275,23 +234,32 @@ static void succeeded(struct lambda__event *event, struct lambda__outbox *outbox
 
 /* Under the lock. */
 static void answered(struct lambda_host *host, struct lambda__event *event, enum sluice_status status,
-                     struct lambda__outbox *outbox, const char *words)
+                     struct lambda__outbox *outbox, const struct wire_run_report *report, const char *words)
 {
-    const bool selects = event->lambda->selects;
+    const bool selects = event->lambda->selects, any_run = lambda__sends_events(event->lambda);
+    const bool refused = status == SLUICE_BUSY && report->magic != 0 && report->returned == 0;
     const uint16_t node = event->node;
     const uint64_t stalled_ns = event->stalled_ns;
     event->stalled_ns = 0;
+    if (report->magic != 0)
+        lambda__route_heard(event->lambda, node, report, refused);
+    if (status == SLUICE_OK || status == SLUICE_UNPROCESSABLE || (status == SLUICE_CONFLICT && any_run))
+        lambda__route_ran_there(event, report);
     lambda__away_over(event);
     if (status == SLUICE_OK) {
         succeeded(event, outbox);
-    } else if (status == SLUICE_CONFLICT && selects) {
+    } else if (status == SLUICE_BUSY && report->magic != 0) { /* neither a failure nor a stall */
+        event->refusals = refused ? (uint8_t)(event->refusals + 1) : 0;
+        lambda__event_ready(event);
+    } else if (status == SLUICE_CONFLICT && any_run) {
         event->attempts++;
         lambda__run_again(host, event);
-    } else if (status == SLUICE_GONE && selects && event->batch_end == 0) { /* another try would cost another thread */
+    } else if (status == SLUICE_GONE && any_run && event->batch_end == 0) { /* another try would cost another thread */
         event->attempts = host->options.tries;
         event->retry_end_ns = 0;
         lambda__run_failed(host, event, words);
-    } else if (status == SLUICE_UNPROCESSABLE || (selects && (status == SLUICE_GONE || status == SLUICE_TOO_LARGE))) {
+    } else if (status == SLUICE_UNPROCESSABLE || (status == SLUICE_GONE && any_run) ||
+               (status == SLUICE_TOO_LARGE && selects)) {
         event->attempts++;
         lambda__run_failed(host, event, words);
     } else {
@@ -306,6 +274,12 @@ void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_stat
                      size_t size)
 {
     struct sluice_context context = {.host = self};
+    struct wire_run_report report = {0};
+    if ((ticket & TICKET_REPORTS) != 0 && (status == SLUICE_OK || status == SLUICE_BUSY) &&
+        !run_report_take(body, &size, &report) && status == SLUICE_OK) {
+        status = SLUICE_INTERNAL;
+        size = 0;
+    }
     char words[LAMBDA__ERROR_BYTES];
     snprintf(words, sizeof(words), "%.*s", status != SLUICE_OK ? (int)size : 0, body == NULL ? "" : (const char *)body);
     uint64_t used = 0;
@@ -331,7 +305,7 @@ void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_stat
             !lambda__trace_begin(&context, event, &view))
             status = SLUICE_MEMORY;
         *link = event->list_next;
-        answered(self, event, status, &context.outbox, words);
+        answered(self, event, status, &context.outbox, &report, words);
         lambda__worker_wake(self);
     }
     pthread_mutex_unlock(&self->lock);

@@ -10,6 +10,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
@@ -207,7 +208,6 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     if (event == NULL)
         return refuse_starved(feed);
     event->timer = timer;
-    event->stays = timer || event->lost;
     event->replays = internal;
     if (event->replays)
         lambda__origin_of_replay(event);
@@ -367,9 +367,11 @@ void lambda__event_ready(struct lambda__event *event)
     struct lambda *lambda = event->lambda;
     event->state = LAMBDA__READY;
     event->list_next = NULL;
-    lambda->ready++;
     if (lambda->isolated)
         event->listed_ns = clock_monotonic_ns();
+    if (lambda__routed(lambda) && !event->sending && lambda__route(event))
+        return;
+    lambda->ready++;
     if (lambda->ready_last == NULL) {
         lambda->ready_first = lambda->ready_last = event;
     } else if (event->sending && !waits_for_older(event)) { /* first: it may go on where no further run is allowed */
@@ -447,13 +449,6 @@ void lambda__room_tell(struct lambda_host *self, bool told, uint64_t tag)
 /* --- Turns ----------------------------------------------------------------------------------------------------------
  */
 
-bool lambda__may_run(const struct lambda_host *self, struct lambda *lambda)
-{
-    if (lambda__slots_next(lambda) != NULL)
-        return true;
-    return (lambda->placement == LAMBDA_SPREAD || lambda->selects) && lambda__away_may_run(self, lambda);
-}
-
 /* A lambda with windows still runs without the value, because the event may be the one that opens a window. That run
  * needs none of its code, so it stays on this node. */
 static void park_lost(struct lambda__event *event)
@@ -497,16 +492,16 @@ static void ready_unlink(struct lambda *lambda, const struct lambda__event *even
     lambda->ready--;
 }
 
-/* Takes a ready event of the first lambda that may run. */
+/* Takes an event for another node, or else a ready event of the first lambda that may run. */
 static struct lambda__event *take_turn(struct lambda_host *self)
 {
+    struct lambda__event *leaving = self->routes != NULL ? lambda__routes_take(self) : NULL;
+    if (leaving != NULL)
+        return leaving;
     struct lambda *before = NULL;
     for (struct lambda *lambda = self->turn_first; lambda != NULL; before = lambda, lambda = lambda->turn_next) {
         lambda->choice.lane = LANE_NONE;
         struct lambda__event *event = lambda__slots_next(lambda);
-        if (event == NULL && (lambda->placement == LAMBDA_SPREAD || lambda->selects) &&
-            lambda__away_may_run(self, lambda))
-            event = lambda->ready_first;
         if (event == NULL && lambda->isolated && !lambda->absent) /* in time, its key may move or a slot be added */
             lambda__keeper_due(self, clock_monotonic_ns() + LAMBDA__SLOTS_TICK_NS);
         if (event == NULL)
@@ -543,10 +538,13 @@ struct lambda__event *lambda__pick(struct lambda_host *self)
     if (event == NULL)
         return NULL;
     struct lambda *lambda = event->lambda;
+    const struct lambda__event *picked = event;
     if (!event->sending)
         event = before_run(event);
-    if ((event->item.feed->peers != 0 || lambda->selects) && !event->lost)
-        lambda__away_choose(event);
+    if (lambda->absent)
+        lambda__away_park_orphan(event);
+    if (lambda__routed(lambda))
+        lambda__route_picked(event, picked);
     event->state = LAMBDA__HELD;
     event->item.feed->held++;
     lambda->running++;
@@ -587,8 +585,15 @@ static void turns_clear(struct lambda_host *host)
     host->turn_last = last;
 }
 
+void lambda__ready_remove(const struct lambda__event *event)
+{
+    ready_unlink(event->lambda, event);
+    turns_clear(event->lambda->host);
+}
+
 void lambda__turn_forget(struct lambda_feed *feed)
 {
+    lambda__routes_forget(feed);
     for (struct lambda *lambda = feed->host->turn_first; lambda != NULL; lambda = lambda->turn_next)
         ready_forget(lambda, feed);
     turns_clear(feed->host);
@@ -605,6 +610,8 @@ void lambda__retire(struct lambda *former)
         lambda__event_ready(event);
         lambda__worker_wake(former->host);
     }
+    if (former->routes != NULL)
+        lambda__routes_redo(former->routes, UINT64_MAX);
 }
 
 /* --- Feeds ----------------------------------------------------------------------------------------------------------

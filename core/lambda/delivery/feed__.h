@@ -92,30 +92,33 @@ struct lambda__event {
     uint64_t unsent_bytes; /* its part of the feed's */
     uint64_t entered_ns;   /* when it began to wait for a batch or a join */
     uint64_t listed_ns;    /* when it entered the ready list of a sandboxed lambda */
+    uint64_t routed_ns;    /* when a node was first chosen for its next run; 0: none was */
     uint64_t batch_end;    /* the number of the last event of the batch that it runs; 0: it runs alone */
     uint32_t operation;
     uint32_t hash; /* of the key */
     uint32_t attempts;
     uint32_t conflicts;
     bool deleted;
-    bool late;       /* it belongs to no window */
-    bool superseded; /* by a newer event of its key: it has no value, and does not run */
-    bool lost;       /* its value is corrupt on all replicas: it has none, and no handler gets it */
-    bool oldest;     /* all earlier events of its feed are finished; its worker may read this without the lock */
-    bool gathering;  /* WAITING for its batch to fill */
-    bool postponed;  /* by a join, so it has not superseded its predecessor yet */
-    bool throttled;  /* it has had its pause */
-    bool replays;    /* asks that a parked event be handled again; its value is the note */
-    bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
-    bool parked;     /* now, or by a former leader */
-    bool stays;      /* was away once, and runs on this node from now on, unless its lambda selects */
-    bool moved;      /* the previous run of its key may have been on another node */
-    uint16_t node;   /* is away there; 0: it is not */
-    uint64_t ticket; /* by which the answer finds it */
-    bool sending;    /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
-    bool blocked;    /* its last attempt found no room in the store, see unsent.c */
-    bool reread;     /* it was deferred */
-    bool pooled;     /* its memory goes back to the host's, see event.c */
+    bool late;        /* it belongs to no window */
+    bool superseded;  /* by a newer event of its key: it has no value, and does not run */
+    bool lost;        /* its value is corrupt on all replicas: it has none, and no handler gets it */
+    bool oldest;      /* all earlier events of its feed are finished; its worker may read this without the lock */
+    bool gathering;   /* WAITING for its batch to fill */
+    bool postponed;   /* by a join, so it has not superseded its predecessor yet */
+    bool throttled;   /* it has had its pause */
+    bool replays;     /* asks that a parked event be handled again; its value is the note */
+    bool timer;       /* a timer has fired: the key is the timer's, the version and the value are its record's */
+    bool parked;      /* now, or by a former leader */
+    bool stays;       /* another node has failed to run it, so this one does if it can */
+    bool moved;       /* the previous run of its key may have been on another node */
+    uint8_t refusals; /* in a row, by nodes that were too busy */
+    uint16_t bound;   /* READY in the queue for that node; 0: in its lambda's list */
+    uint16_t node;    /* is away there; 0: it is not */
+    uint64_t ticket;  /* by which the answer finds it */
+    bool sending;     /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
+    bool blocked;     /* its last attempt found no room in the store, see unsent.c */
+    bool reread;      /* it was deferred */
+    bool pooled;      /* its memory goes back to the host's, see event.c */
     enum lambda__event_state state;
     struct lambda__outbox outbox;
     uint32_t key_size, content_type_size;
@@ -218,7 +221,7 @@ struct lambda_feed {
     uint64_t passed_seen;                 /* before the intake was last drained */
     char stall[WIRE_KEY_BYTES_MAX + 256]; /* why the event that stalled last did so */
     bool starved;                         /* refused for want of memory */
-    uint64_t peers;                       /* a mask of the other replicas that may be asked to run an event */
+    uint64_t peers;                       /* a mask of the other nodes that may be asked to run an event */
     struct lambda__guest *guest;          /* it has one event, for another node; NULL: it is a shard's */
 };
 
@@ -269,6 +272,8 @@ void lambda__event_ready(struct lambda__event *event);
 /* Is it for the version that it was given to, whatever comes of it there? That one is in service, or the next one does
  * not watch the key. Another node's event is for the version that was asked for. */
 bool lambda__event_stays(const struct lambda__event *event);
+/* Takes it out of its lambda's ready list. */
+void lambda__ready_remove(const struct lambda__event *event);
 /* Takes a feed's events out of the lists of those that are ready; they may be with several versions. */
 void lambda__turn_forget(struct lambda_feed *feed);
 /* It is out of service, but not let go of yet: others take over what it has not begun. */

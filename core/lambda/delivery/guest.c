@@ -6,6 +6,8 @@
 
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/dispatch/route__.h"
+#include "core/lambda/slots/slots__.h"
 #include "protocol/lambda/errand.h"
 
 #define WAIT_DEADLINES 2u   /* of a run: who asked has given it up when it would begin later */
@@ -18,6 +20,9 @@ struct lambda__guest {
     void *arg;
     uint64_t until_ns;           /* it has to begin */
     struct lambda__batch *batch; /* that begins with its event, or NULL */
+    uint32_t caller;             /* 0: its request has no terms */
+    uint64_t return_ns;          /* see lambda__guests_return */
+    struct wire_run_report report;
     struct lambda_feed feed;
 };
 
@@ -32,7 +37,7 @@ static struct lambda *find(struct lambda_host *self, const char *name, uint64_t 
     return NULL;
 }
 
-/* Under the lock. */
+/* Under the lock, for a request without terms. */
 static bool is_busy(const struct lambda_host *self, const struct lambda *lambda)
 {
     unsigned errands = 0;
@@ -44,12 +49,15 @@ static bool is_busy(const struct lambda_host *self, const struct lambda *lambda)
 }
 
 /* With OK, `out` has a reference. */
-static enum sluice_status admit(struct lambda_host *self, const char *name, uint64_t version, struct lambda **out)
+static enum sluice_status admit(struct lambda_host *self, const char *name, uint64_t version,
+                                const struct wire_run_terms *terms, struct lambda **out)
 {
     pthread_mutex_lock(&self->lock);
     lambda__intake_drain(self);
     struct lambda *lambda = find(self, name, version);
-    enum sluice_status status = lambda == NULL ? SLUICE_NOT_FOUND : is_busy(self, lambda) ? SLUICE_BUSY : SLUICE_OK;
+    enum sluice_status status = lambda == NULL || lambda->routes == NULL      ? SLUICE_NOT_FOUND
+                                : terms->caller == 0 && is_busy(self, lambda) ? SLUICE_BUSY
+                                                                              : SLUICE_OK;
     *out = status == SLUICE_OK ? lambda_ref(lambda) : NULL;
     pthread_mutex_unlock(&self->lock);
     return status;
@@ -60,8 +68,9 @@ static struct lambda__guest *guest_create(const struct lambda *lambda, uint32_t 
     struct lambda__guest *self = calloc(1, sizeof(*self));
     if (self == NULL)
         return NULL;
-    self->until_ns = clock_monotonic_ns() +
-                     (lambda->selects ? LAMBDA__ERRAND_WAIT_NS : WAIT_DEADLINES * lambda__deadline_ns(lambda));
+    self->until_ns =
+        clock_monotonic_ns() +
+        (lambda__sends_events(lambda) ? LAMBDA__ERRAND_WAIT_NS : WAIT_DEADLINES * lambda__deadline_ns(lambda));
     self->feed.host = lambda->host;
     self->feed.slot = lambda->slot;
     self->feed.shard = shard;
@@ -80,32 +89,74 @@ static void guest_free(struct lambda__guest *self)
     free(self);
 }
 
-static void guest_begin(struct lambda__guest *self, struct lambda__event *event, lambda_guest_done done, void *arg)
+/* Under the lock. False: the leader has a better node. */
+static bool accept_terms(struct lambda__guest *self, struct lambda__event *event, const struct wire_run_terms *terms)
+{
+    const uint64_t now = clock_monotonic_ns(), waited_ns = terms->waited_us * NS_PER_US;
+    struct balance *balance = lambda__balance(event->lambda, now);
+    const struct wire_run_load load = balance_report(balance, terms->caller);
+    self->report = (struct wire_run_report){.load = load, .ahead = load.runs, .magic = RUN_REPORT_MAGIC};
+    if (!balance_admits(balance, terms))
+        return false;
+    balance_guest_enter(balance, terms);
+    self->caller = terms->caller;
+    self->return_ns = now + balance_patience_ns(balance, event->lambda->latest);
+    event->routed_ns = now > waited_ns ? now - waited_ns : 1;
+    return true;
+}
+
+/* Under the lock, while the lambda's load includes the guest. */
+static void report_leave(struct lambda__guest *self, struct lambda *lambda)
+{
+    if (self->caller == 0)
+        return;
+    self->report.load = balance_report(&lambda->routes->balance, self->caller);
+    balance_guest_leave(&lambda->routes->balance, self->caller);
+    self->caller = 0;
+}
+
+static void turn_away(struct lambda__guest *self, struct lambda__event *event)
+{
+    lambda__guest_answer(self, SLUICE_BUSY, &self->report, sizeof(self->report));
+    lambda__event_free(event);
+    guest_free(self);
+}
+
+static void guest_begin(struct lambda__guest *self, struct lambda__event *event, const struct wire_run_terms *terms,
+                        lambda_guest_done done, void *arg)
 {
     struct lambda_host *host = self->feed.host;
     self->done = done;
     self->arg = arg;
     atomic_store(&self->feed.queued_events, 1);
     atomic_store(&self->feed.queued_bytes, event->value_size);
+    event->moved = terms->caller == 0 || (terms->flags & RUN_TERMS_ARRIVES) != 0;
     pthread_mutex_lock(&host->lock);
-    self->next = host->guests;
-    host->guests = self;
+    self->feed.slot->has_peers = true;
+    const bool accepted = terms->caller == 0 || accept_terms(self, event, terms);
+    if (accepted) {
+        self->next = host->guests;
+        host->guests = self;
+    }
     pthread_mutex_unlock(&host->lock);
-    lambda__event_push(event);
+    if (accepted)
+        lambda__event_push(event);
+    else
+        turn_away(self, event);
 }
 
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
                                    uint64_t epoch, const struct version *event, const struct run_origin *origin,
-                                   lambda_guest_done done, void *arg)
+                                   const struct wire_run_terms *terms, lambda_guest_done done, void *arg)
 {
     struct lambda *lambda;
-    enum sluice_status status = admit(self, name, version, &lambda);
+    enum sluice_status status = admit(self, name, version, terms, &lambda);
     if (status != SLUICE_OK)
         return status;
     struct lambda__guest *guest = guest_create(lambda, shard, epoch, event->revision == 0);
     struct lambda__event *own = guest == NULL ? NULL : lambda__event_create(&guest->feed, lambda, event, origin);
     if (own != NULL)
-        guest_begin(guest, own, done, arg);
+        guest_begin(guest, own, terms, done, arg);
     else
         guest_free(guest);
     lambda_unref(lambda); /* the event has its own */
@@ -159,15 +210,17 @@ enum sluice_status lambda_host_run_errand(struct lambda_host *self, uint32_t sha
 {
     struct errand errand;
     struct lambda *lambda;
-    if (!errand_read(&errand, request->data, request->size))
+    struct wire_run_terms terms;
+    size_t size = request->size;
+    if (!run_terms_take(request->data, &size, &terms) || !errand_read(&errand, request->data, size))
         return SLUICE_INVALID;
-    enum sluice_status status = admit(self, errand.head.name, errand.lambda, &lambda);
+    enum sluice_status status = admit(self, errand.head.name, errand.lambda, &terms, &lambda);
     if (status != SLUICE_OK)
         return status;
     struct lambda__guest *guest = guest_create(lambda, shard, errand.epoch, (errand.head.flags & ERRAND_TRIGGER) != 0);
     struct lambda__event *own = guest == NULL ? NULL : unpack(guest, lambda, &errand, request);
     if (own != NULL)
-        guest_begin(guest, own, done, arg);
+        guest_begin(guest, own, &terms, done, arg);
     else
         guest_free(guest);
     lambda_unref(lambda);
@@ -182,6 +235,36 @@ struct lambda__batch *lambda__guest_batch(const struct lambda__guest *self)
 bool lambda__guest_late(const struct lambda__guest *self, uint64_t now)
 {
     return now > self->until_ns;
+}
+
+void lambda__guest_ran(struct lambda__event *event, uint32_t took_us)
+{
+    struct lambda__guest *self = event->item.feed->guest;
+    self->report.took_us = took_us;
+    report_leave(self, event->lambda);
+}
+
+void lambda__guests_return(struct lambda_host *host, uint64_t now, uint64_t *until)
+{
+    for (struct lambda__guest **link = &host->guests; *link != NULL;) {
+        struct lambda__guest *self = *link;
+        struct lambda__event *event = self->feed.oldest;
+        /* Beside a free slot it waits for its key's sandbox, and must stay to be given another. */
+        const bool waits = self->caller != 0 && event != NULL && event->state == LAMBDA__READY &&
+                           (event->lambda->calling >= lambda__slots(event->lambda) || !event->lambda->isolated);
+        if (!waits || now < self->return_ns) {
+            *until = waits && self->return_ns < *until ? self->return_ns : *until;
+            link = &self->next;
+            continue;
+        }
+        *link = self->next;
+        self->report.returned = 1;
+        (void)lambda__balance(event->lambda, now);
+        report_leave(self, event->lambda);
+        lambda__ready_remove(event);
+        lambda__event_remove(event);
+        turn_away(self, event);
+    }
 }
 
 void lambda__guests_stop(struct lambda_host *host)
@@ -221,7 +304,8 @@ static void tell(const struct lambda__guest *self, const struct lambda__event *e
         lambda__guest_answer(self, status, error, strlen(error));
         return;
     }
-    uint64_t size = lambda__effects_lay(&event->outbox, NULL);
+    const size_t report_size = self->report.magic != 0 ? sizeof(self->report) : 0;
+    uint64_t size = lambda__effects_lay(&event->outbox, NULL) + report_size;
     if (size > WIRE_BODY_BYTES_MAX) {
         lambda__guest_answer(self, SLUICE_TOO_LARGE, NULL, 0);
         return;
@@ -232,6 +316,7 @@ static void tell(const struct lambda__guest *self, const struct lambda__event *e
         return;
     }
     (void)lambda__effects_lay(&event->outbox, effects);
+    memcpy(effects + size - report_size, &self->report, report_size);
     lambda__guest_answer(self, SLUICE_OK, effects, size);
     free(effects);
 }
@@ -241,6 +326,7 @@ void lambda__guest_end(struct lambda_host *host, struct lambda__event *event, en
 {
     struct lambda_feed *feed = event->item.feed;
     struct lambda__guest *self = feed->guest, **link = &host->guests;
+    report_leave(self, event->lambda);
     if (!abandoned) {
         feed->held--;
         event->lambda->running--;

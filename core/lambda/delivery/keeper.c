@@ -6,6 +6,7 @@
 
 #include "core/base/log/log.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/run/run__.h"
 
@@ -88,12 +89,6 @@ static void watch_runs(struct lambda_host *self, uint64_t now, uint64_t *until)
     }
     if (self->held > 0)
         earlier(until, now + lambda__keeper_pause(self));
-    /* Nobody tells when another node may be asked again. */
-    bool spread = false;
-    for (const struct lambda *lambda = self->turn_first; lambda != NULL && !spread; lambda = lambda->turn_next)
-        spread = lambda->selects ? lambda->selected != 0 : lambda->placement == LAMBDA_SPREAD;
-    if (spread)
-        earlier(until, now + LAMBDA__TICK_NS);
 }
 
 static void watch_slots(struct lambda_host *self, uint64_t now, uint64_t *until)
@@ -331,9 +326,10 @@ static uint64_t keeper_look(struct lambda_host *self)
     wake_waiting(self, now, &until);
     watch_runs(self, now, &until);
     watch_slots(self, now, &until);
+    lambda__routes_review(self, now, &until);
     note_behind(self, &until);
     lambda__workers_grow(self);
-    if (self->turn_first != NULL)
+    if (self->turn_first != NULL || lambda__routes_due(self))
         lambda__worker_wake(self);
     struct lambda__process *surplus = lambda__processes_look(self, now, &until);
     bool again = move_cursors(self, now, &until);

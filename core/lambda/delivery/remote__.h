@@ -1,4 +1,4 @@
-/* Runs on other nodes, for the placement `spread` and for lambdas with a selector. See docs/design/lambdas.md. */
+/* Runs on other nodes, for the placements `auto` and `spread` and for selectors. See docs/design/lambdas.md. */
 #ifndef LAMBDA_REMOTE_INTERNAL_H
 #define LAMBDA_REMOTE_INTERNAL_H
 
@@ -8,12 +8,15 @@ struct lambda__batch;
 
 #define LAMBDA__ERRAND_WAIT_NS (60 * NS_PER_S) /* so long an event waits for its turn on a selected node */
 
+/* Do its requests carry their events, so that any run can be another node's? */
+static inline bool lambda__sends_events(const struct lambda *lambda)
+{
+    return lambda->selects || lambda->placement == LAMBDA_AUTO;
+}
+
 /* away.c; under host->lock. */
-/* For a lambda that has its threads: is its next event another node's, who ran it or could now? That does not wait for
- * the runs here. */
-bool lambda__away_may_run(const struct lambda_host *host, const struct lambda *lambda);
-/* Sets event->node: that of the nodes which the key belongs to, of those that have room. May park the event instead. */
-void lambda__away_choose(struct lambda__event *event);
+/* For a picked event of an absent lambda: parks it if no node has its version any more. */
+void lambda__away_park_orphan(struct lambda__event *event);
 /* The event is this node's again: it came back, is overdue, or is dropped. */
 void lambda__away_over(struct lambda__event *event);
 void lambda__away_overdue(struct lambda__event *event);
@@ -27,11 +30,16 @@ void lambda__away_go(struct lambda_host *host, struct lambda__event *event, stru
 /* How many events wait because no node that the lambda selects can be reached. `lambda` may be NULL. */
 unsigned lambda__away_stranded(const struct lambda *lambda);
 
-/* request.c: what another node is sent. NULL: no memory. */
-struct buf *lambda__request_make(const struct lambda__event *event, const struct lambda__batch *batch);
+/* request.c: what another node is sent, and `spare` more bytes. NULL: no memory. */
+struct buf *lambda__request_make(const struct lambda__event *event, const struct lambda__batch *batch, size_t spare);
 
 /* guest.c */
 bool lambda__guest_late(const struct lambda__guest *self, uint64_t now);
+/* Under host->lock: the handler has returned. */
+void lambda__guest_ran(struct lambda__event *event, uint32_t took_us);
+/* Under host->lock: those that have waited too long go back to their leaders, which may know a better node or a newer
+ * event by now. Lowers `until` to when the next one does. */
+void lambda__guests_return(struct lambda_host *host, uint64_t now, uint64_t *until);
 /* A reference to the batch that came with its event; NULL: none did. */
 struct lambda__batch *lambda__guest_batch(const struct lambda__guest *self);
 void lambda__guest_answer(const struct lambda__guest *self, enum sluice_status status, const void *body, size_t size);

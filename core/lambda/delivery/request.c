@@ -1,4 +1,4 @@
-/* The request for a run on another node. A replica is told which event it is; a selected node is sent the events. */
+/* The request for a run on another node. A replica is told which event it is; any other is sent the events. */
 #include <string.h>
 
 #include "core/lambda/delivery/delivery__.h"
@@ -6,7 +6,7 @@
 #include "protocol/lambda/errand.h"
 
 /* What the replica has not: the event's name, or all of an event that is stored nowhere. */
-static struct buf *for_replica(const struct lambda__event *event)
+static struct buf *for_replica(const struct lambda__event *event, size_t spare)
 {
     const struct lambda_feed *feed = event->item.feed;
     const char *name = feed->slot->name;
@@ -26,7 +26,7 @@ static struct buf *for_replica(const struct lambda__event *event)
         .content_type_size = feed->triggers ? (uint16_t)event->content_type_size : 0,
     };
     struct buf *request = buf_create((uint32_t)(sizeof(head) + head.name_size + head.key_size + head.content_type_size +
-                                                head.value_size + origin_size));
+                                                head.value_size + origin_size + spare));
     if (request == NULL)
         return NULL;
     uint8_t *at = mempcpy(request->data, &head, sizeof(head));
@@ -76,7 +76,7 @@ static struct errand_event of_member(const struct lambda__member *member)
                                  .value = view->object.value};
 }
 
-static struct buf *for_selected(const struct lambda__event *event, const struct lambda__batch *batch)
+static struct buf *with_events(const struct lambda__event *event, const struct lambda__batch *batch, size_t spare)
 {
     const struct lambda_feed *feed = event->item.feed;
     struct errand errand;
@@ -92,13 +92,13 @@ static struct buf *for_selected(const struct lambda__event *event, const struct 
     errand.events[0] = of_event(event);
     for (uint32_t i = 1; batch != NULL && i < batch->count; i++)
         errand.events[i] = of_member(&batch->members[i]);
-    struct buf *request = buf_create((uint32_t)errand_write(&errand, NULL));
+    struct buf *request = buf_create((uint32_t)(errand_write(&errand, NULL) + spare));
     if (request != NULL)
         (void)errand_write(&errand, request->data);
     return request;
 }
 
-struct buf *lambda__request_make(const struct lambda__event *event, const struct lambda__batch *batch)
+struct buf *lambda__request_make(const struct lambda__event *event, const struct lambda__batch *batch, size_t spare)
 {
-    return event->lambda->selects ? for_selected(event, batch) : for_replica(event);
+    return lambda__sends_events(event->lambda) ? with_events(event, batch, spare) : for_replica(event, spare);
 }

@@ -12,6 +12,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
+#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
@@ -39,6 +40,7 @@ enum lambda_placement lambda__placed(const struct map_lambda *map)
     const char *placement = map->placement == NULL ? "" : map->placement;
     return strcmp(placement, "all") == 0      ? LAMBDA_ALL
            : strcmp(placement, "spread") == 0 ? LAMBDA_SPREAD
+           : strcmp(placement, "auto") == 0   ? LAMBDA_AUTO
                                               : LAMBDA_LEADER;
 }
 
@@ -75,6 +77,9 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->wanted = calloc(entry->watch_count + 1, sizeof(*self->wanted));
     if (self->config == NULL || self->wanted == NULL || lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK)
         goto fail;
+    if ((self->selects || self->placement == LAMBDA_SPREAD || self->placement == LAMBDA_AUTO) &&
+        (self->routes = calloc(1, sizeof(*self->routes))) == NULL)
+        goto fail;
     for (size_t i = 0; i < entry->watch_count; i++) {
         self->wanted[i].kind = entry->watches[i].kind;
         self->wanted[i].text = strdup(entry->watches[i].pattern);
@@ -102,6 +107,7 @@ void lambda__free(struct lambda *self)
         pattern_destroy(self->wanted[i].pattern);
     }
     free(self->wanted);
+    free(self->routes);
     free(self->keys);
     pattern_destroy(self->replays);
     pattern_destroy(self->timers);

@@ -8,6 +8,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
@@ -279,8 +280,8 @@ void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run)
         lambda__worker_wake(host);
     }
     if (feed->guest != NULL)
-        lambda__guest_answer(feed->guest, event->lambda->selects ? SLUICE_GONE : SLUICE_UNPROCESSABLE, error,
-                             strlen(error));
+        lambda__guest_answer(feed->guest, lambda__sends_events(event->lambda) ? SLUICE_GONE : SLUICE_UNPROCESSABLE,
+                             error, strlen(error));
     else
         lambda__print(feed->slot, "run on %s is %s: %s", lambda__event_label(event).text, parks ? "parked" : "given up",
                       error);
@@ -350,7 +351,6 @@ void lambda__run_again(struct lambda_host *host, struct lambda__event *event)
     lambda__arena_free(&event->outbox.arena);
     memset(&event->outbox, 0, sizeof(event->outbox));
     event->sending = event->parked = false;
-    event->stays = true;
     event->attempts--;
     event->pause_ns = 0;
     event->item.feed->slot->statistics.conflicts++;
@@ -535,6 +535,9 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
         note_took(lambda, run->ended_ns - run->started_ns);
     if (!good || !run->called)
         lambda__arrived_undo(run);
+    if (lambda__routed(lambda))
+        lambda__route_ran_here(event, good ? run->ended_ns - run->started_ns : 0,
+                               good ? run->ended_ns : clock_monotonic_ns());
     event->sending = good;
     lambda->slot->statistics.crashes += crashed;
     *abandoned = !run_end(host, run);
@@ -554,7 +557,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
 /* What whoever asked for the run is told. */
 static enum sluice_status status_of(const struct lambda *lambda, enum lambda__outcome outcome)
 {
-    if (outcome == OUTCOME_CONFLICT && lambda->selects)
+    if (outcome == OUTCOME_CONFLICT && lambda__sends_events(lambda))
         return SLUICE_CONFLICT;
     return outcome == OUTCOME_DONE     ? SLUICE_OK
            : outcome == OUTCOME_FAILED ? SLUICE_UNPROCESSABLE

@@ -45,8 +45,6 @@ void lambda__wait_wake(sem_t *wake);
 void lambda__worker_relieve(struct lambda_host *self, const struct lambda *lambda);
 /* Under host->lock: starts one more thread if a lambda may run and all threads are busy. */
 void lambda__workers_grow(struct lambda_host *self);
-/* Under host->lock: is this lambda allowed one more thread? */
-bool lambda__may_run(const struct lambda_host *self, struct lambda *lambda);
 
 /* run.c */
 /* Under host->lock, with an event that was picked. `now`: what time it is, 0 if the caller does not know. */

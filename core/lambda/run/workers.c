@@ -6,6 +6,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
+#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/run__.h"
 
@@ -96,9 +97,9 @@ static bool worker_sleep(struct lambda_host *self)
 static bool runnable(const struct lambda_host *self)
 {
     for (struct lambda *lambda = self->turn_first; lambda != NULL; lambda = lambda->turn_next)
-        if (lambda__may_run(self, lambda))
+        if (lambda__slots_next(lambda) != NULL)
             return true;
-    return false;
+    return self->routes != NULL && lambda__routes_due(self);
 }
 
 /* Beside slow runs, one thread waits for events that have yet to come. Beside quick ones, waking it would cost more

@@ -23,14 +23,19 @@ void lambda__slots_refresh(struct lambda_host *host, uint64_t now);
 
 /* slots.c */
 struct lambda__event *lambda__lanes_next(struct lambda *lambda);
+/* Sending needs no slot, but writes that hang must not take a thread each. */
+static inline bool lambda__may_send(const struct lambda *lambda)
+{
+    const unsigned remote = lambda->remote_slots < LANES_MAX ? lambda->remote_slots : LANES_MAX;
+    return lambda->running - lambda->calling < lambda->host->options.workers + lambda__slots(lambda) + remote;
+}
 /* The first ready event that a worker can take now, or NULL. Sets lambda->choice. */
 static inline struct lambda__event *lambda__slots_next(struct lambda *lambda)
 {
     struct lambda__event *first = lambda->ready_first;
-    /* Sending needs no slot, but writes that hang must not take a thread each. */
-    if (first == NULL || lambda->running - lambda->calling >= lambda->host->options.workers + lambda__slots(lambda))
+    if (first == NULL || !lambda__may_send(lambda))
         return NULL;
-    if (first->sending)
+    if (first->sending || (lambda->absent && !lambda_active(lambda))) /* see lambda__away_park_orphan */
         return first;
     if (lambda->calling >= lambda__slots(lambda) || lambda->overdue >= LAMBDA__OVERDUE_MAX)
         return NULL;

@@ -132,8 +132,9 @@ static enum sluice_status run_far(uint64_t version, uint64_t revision, const cha
                                   .revision = revision,
                                   .time = revision * 10,
                                   .owner = value};
-    enum sluice_status status = lambda_host_run(test.far, "probe", version, 3, 1, &event,
-                                                &(struct run_origin){.time = event.time}, answer, letter);
+    enum sluice_status status =
+        lambda_host_run(test.far, "probe", version, 3, 1, &event, &(struct run_origin){.time = event.time},
+                        &(struct wire_run_terms){0}, answer, letter);
     buf_unref(value);
     return status;
 }
