@@ -138,6 +138,8 @@ static bool may_be_origins(const struct cause_job *self)
 static void follow_options(struct cause_job *self)
 {
     const struct map_lambda *lambda = lambda_of(self);
+    if (lambda != NULL && lambda->options.wait_for[0] != '\0')
+        cause__explain(self, "The lambda has wait_for, so its reads by event time also saw later versions there.");
     if (lambda != NULL && lambda->options.cut == LAMBDA_CUT_ORIGIN && may_be_origins(self)) {
         self->also = json_array();
         self->broken |= self->also == NULL;
