@@ -2,7 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "core/base/crc.h"
+#include "core/cluster/balance/balance.h"
 #include "core/versions/footprint.h"
 #include "node/node__.h"
 
@@ -36,7 +39,10 @@ static enum sluice_status env_mend(void *arg, uint32_t group, uint64_t epoch)
 static bool env_stored_bytes(void *arg, uint32_t group, uint64_t *bytes)
 {
     struct node *self = arg;
-    return footprint_of(&self->footprint, self->store, group, bytes);
+    if (!footprint_of(&self->footprint, self->store, group, bytes))
+        return false;
+    *bytes += footprint_reserve(self->footprint, group);
+    return true;
 }
 
 static const char *env_address(void *arg, unsigned index)
@@ -81,6 +87,24 @@ static void env_map_came(void *arg, const struct map *map)
     lambdas__map_changed(self);
 }
 
+/* Containers on one host see the same boot ID and device numbers. Directories with quotas of their own differ in size.
+ */
+static uint64_t file_system_id(const struct node *self)
+{
+    char boot[64] = "";
+    struct stat info;
+    uint64_t total = 0;
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
+    const bool known = file != NULL && fgets(boot, sizeof(boot), file) != NULL;
+    if (file != NULL)
+        (void)fclose(file);
+    if (!known || stat(self->options.data_path, &info) != 0)
+        return self->options.id;
+    (void)store_free_bytes(self->options.data_path, &total);
+    const uint64_t device[] = {info.st_dev, total};
+    return (uint64_t)(crc32c(boot, strlen(boot)) | 1) << 32 | crc32c(device, sizeof(device));
+}
+
 enum sluice_status groups__open(struct node *self, char *error, size_t error_size)
 {
     struct participant_options options = {.node = self->options.id,
@@ -115,6 +139,7 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
         snprintf(error, error_size, "out of memory");
         return status;
     }
+    balance_set_file_system(self->participant, file_system_id(self));
     status = participant_open(self->participant, error, error_size);
     if (status == SLUICE_OK && node__map(self) != NULL)
         members__follow_map(self, node__map(self));

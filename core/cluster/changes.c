@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/cluster/balance/balance__.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/healing__.h"
@@ -136,6 +137,10 @@ static enum sluice_status dispatch(struct edit *edit)
         return healing__observed(edit);
     if (strcmp(name, "replicas_replace") == 0 && edit->next->level >= MAP_LEVEL_HEALING)
         return healing__replace(edit);
+    if (strcmp(name, "rebalance") == 0 && edit->next->level >= MAP_LEVEL_BALANCE)
+        return rebalance__apply(edit);
+    if (strcmp(name, "balancing_set") == 0 && edit->next->level >= MAP_LEVEL_BALANCE)
+        return rebalance__set(edit);
     if (strcmp(name, "cluster_recover") == 0)
         return change__recover(edit);
     if (strcmp(name, "shards_settled") == 0)

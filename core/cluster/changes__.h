@@ -104,6 +104,8 @@ enum sluice_status replicas__replan(struct edit *edit) SLUICE_MUST_CHECK;
 /* The same without node `old`, which hands its places to `new` unless that is 0. Refused if a pool with a selector
  * would lose replicas, unless the change says "force" and leaves it one. */
 enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uint16_t new) SLUICE_MUST_CHECK;
+/* Evens out the preferred leaders of the pool with this index. No replica moves. */
+enum sluice_status replicas__spread_leaders(struct map *map, size_t pool) SLUICE_MUST_CHECK;
 /* Replicas for shards that are new, from `first` on: the others stay where they are. */
 enum sluice_status replicas__place_new(struct map *map, size_t first) SLUICE_MUST_CHECK;
 

@@ -235,6 +235,8 @@ bool participant_message(struct participant *self, uint16_t from, const void *da
         on_map(self, from, header.group, body, size);
     else if (header.kind == EXCHANGE_HEALTH)
         monitor__message(self, from, body, size);
+    else if (header.kind == EXCHANGE_USAGE)
+        usage__message(self, from, body, size);
     else if (header.kind == EXCHANGE_FULL)
         self->peers[from].full_until_ns = self->env.monotonic_ns(self->env.arg) + FULL_LASTS_NS;
     /* Another kind is of a later release, whose nodes use it among themselves. */

@@ -39,6 +39,8 @@ static void raise_level(struct map *map)
         return;
     if (map->level == 1 && level >= MAP_LEVEL_HEALING)
         map->heals_by_default = true;
+    if (map->level == 1 && level >= MAP_LEVEL_BALANCE)
+        map->balancing = true;
     map->level = level;
 }
 
@@ -337,6 +339,7 @@ static struct map_node *declare(struct edit *edit, const char *field, enum sluic
         node->state = MAP_NODE_JOINING;
         node->level_min = node->level_max = 1;
         node->compute = node->low_space = false;
+        node->capacity_bytes = 0;
         node->absence = MAP_NODE_PRESENT;
         node->labels[0] = '\0';
     }

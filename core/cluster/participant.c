@@ -31,6 +31,7 @@ void participant_destroy(struct participant *self)
         cluster_destroy(self->cluster);
     map_destroy(self->told_map);
     free(self->told_text);
+    usage__deinit(&self->balance);
     free(self);
 }
 
@@ -151,6 +152,8 @@ void participant_tick(struct participant *self, bool leads, enum participant_dis
     self->disk = disk;
     if (now >= self->lead_at_ns && leads) {
         monitor__tick(self, map, now);
+        usage__tick(self, map, now);
+        balancer__tick(self, map, now);
         arrival__offer_leads(self, map, now);
     }
 }

@@ -5,6 +5,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/cluster/balance/balance.h"
 #include "core/cluster/healing/monitor.h"
 #include "core/cluster/participant.h"
 #include "core/shard/replication/peer.h"
@@ -13,6 +14,7 @@
 
 #define EXCHANGE_DIRECTORY (PEER_KIND_NODE + 16) /* directory.c */
 #define EXCHANGE_HEALTH    (PEER_KIND_NODE + 24) /* healing/monitor.c */
+#define EXCHANGE_USAGE     (PEER_KIND_NODE + 25) /* balance/usage.c */
 
 /* Another node, as this one knows it. */
 struct participant__peer {
@@ -66,6 +68,7 @@ struct participant {
     enum participant_disk disk;
     bool failed;
     struct monitor monitor;
+    struct balance balance;
 };
 
 void participant__fail(struct participant *self, enum sluice_status status, const char *what);

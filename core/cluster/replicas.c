@@ -58,6 +58,11 @@ static struct placement_shard *placements_create(const struct map *map)
     struct placement_shard *placements = calloc(map->shard_count + 1, sizeof(*placements));
     for (size_t i = 0; placements != NULL && i < map->shard_count; i++)
         replicas__take(&map->shards[i], map->pools[map->shards[i].pool].replicas, &placements[i]);
+    for (size_t i = 0; placements != NULL && map->balancing && i < map->shard_count; i++) {
+        placements[i].pool = (uint32_t)map->shards[i].pool + 1;
+        placements[i].busy = map->shards[i].busy;
+        placements[i].bytes = map->shards[i].bytes;
+    }
     return placements;
 }
 
@@ -255,6 +260,26 @@ enum sluice_status replicas__replan_without(struct edit *edit, uint16_t old, uin
 enum sluice_status replicas__replan(struct edit *edit)
 {
     return replicas__replan_without(edit, 0, 0);
+}
+
+enum sluice_status replicas__spread_leaders(struct map *map, size_t pool)
+{
+    struct topology topology;
+    struct placement_shard *placements = placements_create(map);
+    if (placements == NULL)
+        return SLUICE_MEMORY;
+    size_t count = 0;
+    for (size_t i = 0; i < map->shard_count; i++)
+        if (map->shards[i].pool == pool)
+            placements[count++] = placements[i];
+    topology_init(&topology, map, replicas__usable(map));
+    placement_lead(&topology, replicas__usable(map) & map_selected(map, map->pools[pool].selector), placements, count,
+                   0);
+    for (size_t i = 0, next = 0; i < map->shard_count; i++)
+        if (map->shards[i].pool == pool)
+            (void)replicas__give(map, &placements[next++], &map->shards[i]);
+    free(placements);
+    return SLUICE_OK;
 }
 
 enum sluice_status replicas__place_new(struct map *map, size_t first)

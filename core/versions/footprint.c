@@ -14,7 +14,7 @@
 #define BLOB_BYTES_MIN (16u << 20)    /* less is not worth reading the whole index */
 
 struct group_size {
-    uint64_t group, bytes;
+    uint64_t group, bytes, table_bytes;
 };
 
 struct measurement {
@@ -77,8 +77,8 @@ static void *measure(void *arg)
     for (uint32_t group = 0; good && store_next_group(self->store, group, &group) && group < UINT32_MAX; group++) {
         const uint64_t files = value_file_bytes(self, group);
         const uint64_t values = blobs < BLOB_BYTES_MIN ? 0 : long_value_bytes(self, group);
-        const struct group_size size = {group,
-                                        store_table_bytes(self->store, group) + MIN(MAX(files, values), files + blobs)};
+        const uint64_t tables = store_table_bytes(self->store, group);
+        const struct group_size size = {group, tables + MIN(MAX(files, values), files + blobs), tables};
         good = bytes_append(&self->next.sizes, &size, sizeof(size)) == SLUICE_OK;
     }
     if (good) {
@@ -111,6 +111,21 @@ static bool refresh(struct footprint *self)
     return age_ns < rest_ns + 2 * self->last.took_ns + GRACE_NS;
 }
 
+static int by_group(const void *left, const void *right)
+{
+    const struct group_size *a = left, *b = right;
+    return (a->group > b->group) - (a->group < b->group);
+}
+
+static struct group_size size_of(const struct footprint *self, uint32_t group)
+{
+    const struct group_size empty = {.group = group};
+    const size_t count = self->last.sizes.size / sizeof(empty);
+    const struct group_size *found =
+        count == 0 ? NULL : bsearch(&empty, self->last.sizes.data, count, sizeof(empty), by_group);
+    return found != NULL ? *found : empty;
+}
+
 bool footprint_of(struct footprint **self, struct store *store, uint32_t group, uint64_t *bytes)
 {
     if (*self == NULL) {
@@ -121,12 +136,13 @@ bool footprint_of(struct footprint **self, struct store *store, uint32_t group, 
     }
     if (!refresh(*self))
         return false;
-    const struct group_size *sizes = (const void *)(*self)->last.sizes.data;
-    *bytes = 0;
-    for (size_t i = 0; i < (*self)->last.sizes.size / sizeof(*sizes); i++)
-        if (sizes[i].group == group)
-            *bytes = sizes[i].bytes;
+    *bytes = size_of(*self, group).bytes;
     return true;
+}
+
+uint64_t footprint_reserve(const struct footprint *self, uint32_t group)
+{
+    return size_of(self, group).table_bytes;
 }
 
 void footprint_destroy(struct footprint *self)

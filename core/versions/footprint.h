@@ -9,6 +9,8 @@ struct footprint;
 
 /* Creates `*self` if that is NULL. False: the measurement is under way; ask again. */
 bool footprint_of(struct footprint **self, struct store *store, uint32_t group, uint64_t *bytes);
+/* After footprint_of has succeeded: the free space that the shard needs in addition, to compact its tables. */
+uint64_t footprint_reserve(const struct footprint *self, uint32_t group);
 /* Before the store closes. NULL is ignored. */
 void footprint_destroy(struct footprint *self);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/cluster/healing/monitor.h"
+#include "tests/sim/balance.h"
 #include "tests/sim/zones.h"
 
 #define NODES       5u
@@ -27,20 +28,25 @@ bool sim_heals(void)
 
 uint64_t sim_replace_after_ns(void)
 {
+    if (sim_is_balance_run())
+        return REPLACE_NEVER;
     return sim.healing_run ? AFTER_NS : sim_heals() ? NS_PER_S : 0;
 }
 
 bool sim_stored_bytes(void *node, uint32_t group, uint64_t *bytes)
 {
-    (void)node, (void)group;
-    *bytes = SHARD_BYTES;
+    (void)node;
+    *bytes = sim_balances() ? sim_balance_shard_bytes(group) : SHARD_BYTES;
     return true;
 }
 
 void sim_report_space(struct sim_node *node)
 {
     const bool tight = (run.tight >> node->id & 1) != 0;
-    monitor_set_space(node->participant, (struct node_space){tight ? 2 * SHARD_BYTES : DISK_BYTES, DISK_BYTES});
+    if (sim_balances())
+        sim_balance_report_space(node);
+    else
+        monitor_set_space(node->participant, (struct node_space){tight ? 2 * SHARD_BYTES : DISK_BYTES, DISK_BYTES});
 }
 
 static uint32_t any_of(uint64_t nodes)

@@ -1,12 +1,13 @@
 /* The simulator's command line: one seed, or many.
  *
- * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES | --healing] [--verbose] */
+ * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES | --healing | --balance] [--verbose] */
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
+#include "tests/sim/balance.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/healing.h"
 #include "tests/sim/scrub.h"
@@ -52,19 +53,16 @@ static void aborted(int number)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
-                                            {"seeds", required_argument, NULL, 'n'},
-                                            {"minutes", required_argument, NULL, 'm'},
-                                            {"steps", required_argument, NULL, 't'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {"zones", required_argument, NULL, 'z'},
-                                            {"healing", no_argument, NULL, 'h'},
-                                            {"slow-disks", no_argument, NULL, 'd'},
-                                            {0}};
+    static const struct option options[] = {
+        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
+        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},       {"zones", required_argument, NULL, 'z'},
+        {"healing", no_argument, NULL, 'h'},       {"balance", no_argument, NULL, 'b'},
+        {"slow-disks", no_argument, NULL, 'd'},    {0}};
     uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
-    bool healing = false, slow_disks = false;
+    bool healing = false, balance = false, slow_disks = false;
     int option;
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
         if (option == 's')
@@ -79,6 +77,8 @@ int main(int argc, char **argv)
             zoned_nodes = strtoull(optarg, NULL, 10);
         else if (option == 'h')
             healing = true;
+        else if (option == 'b')
+            balance = true;
         else if (option == 'd')
             slow_disks = true;
         else if (option == 'v')
@@ -99,6 +99,8 @@ int main(int argc, char **argv)
         sim.zoned_nodes = (uint32_t)zoned_nodes;
         if (healing)
             sim_healing_run(seed + done);
+        else if (balance)
+            sim_balance_run(seed + done);
         else if (slow_disks)
             sim_slow_disks_run(seed + done);
         else if (zoned_nodes != 0)

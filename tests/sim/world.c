@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/balance.h"
 #include "tests/sim/sim.h"
 
 struct sim sim;
@@ -18,7 +19,8 @@ void sim_fail(const char *format, ...)
     vfprintf(stderr, format, arguments);
     va_end(arguments);
     if (sim.healing_run)
-        fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--healing\n", (unsigned long long)sim.seed);
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--%s\n", (unsigned long long)sim.seed,
+                sim_is_balance_run() ? "balance" : "healing");
     else if (sim.slow_disks_run)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--slow-disks\n", (unsigned long long)sim.seed);
     else if (sim.zoned_nodes != 0)

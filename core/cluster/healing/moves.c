@@ -67,6 +67,7 @@ bool healing__place(struct map *map, struct target_loads *loads, const struct ta
     shard->replicas[at].reserved_bytes = request.bytes;
     loads->reserved_bytes[to] += request.bytes;
     loads->replicas[to]++;
+    loads->topology.bytes[to] += shard->bytes;
     return true;
 }
 

@@ -32,7 +32,8 @@ static bool has_room(struct node_space space, uint64_t reserved_bytes, uint64_t 
 static uint64_t cost(const struct target_loads *loads, const struct map_shard *shard, uint16_t node, unsigned crowding)
 {
     const uint64_t empty = map_replica_find(shard, node) == NULL, low = loads->topology.low_space >> node & 1;
-    return (uint64_t)crowding << 34 | low << 33 | empty << 32 | loads->replicas[node];
+    const uint64_t fullness = shard->bytes == 0 ? 0 : topology_fullness(&loads->topology, node, shard->bytes);
+    return (uint64_t)crowding << 34 | low << 33 | empty << 32 | (fullness != 0 ? fullness : loads->replicas[node]);
 }
 
 uint16_t target_choose(const struct map *map, const struct target_loads *loads, const struct targets *targets,

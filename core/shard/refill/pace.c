@@ -7,6 +7,7 @@
  * Pages of the log have a rate instead. So do snapshots, if the operator has set one. */
 #include <sys/param.h>
 
+#include "core/shard/refill/refill.h"
 #include "core/shard/replication/replication__.h"
 
 #define DEFAULT_RATE    (16u << 20)
@@ -41,6 +42,11 @@ void pace__proposed(struct replica *self, uint64_t bytes, uint32_t entries)
 {
     self->refill.written_bytes += bytes + (uint64_t)entries * REFILL_ENTRY_BYTES;
     self->host->refill.pace.written_bytes += MAX(bytes, (uint64_t)entries * ENTRY_COST);
+}
+
+uint64_t host_written_bytes(struct host *self, uint32_t group)
+{
+    return host__replica(self, group)->refill.written_bytes;
 }
 
 static void charge_rate(struct host *self, uint64_t began_ns, uint64_t bytes, uint64_t entries)

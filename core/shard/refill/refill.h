@@ -15,5 +15,7 @@ struct refill_report {
 };
 /* As of the last host_sample_activities. */
 struct refill_report host_refill(const struct host *self, uint16_t node);
+/* A counter of what this process has proposed as the leader of an open group. */
+uint64_t host_written_bytes(struct host *self, uint32_t group);
 
 #endif
