@@ -30,6 +30,7 @@ void doctor_check_cluster(struct findings *out, const struct cli_common *common)
 void doctor_check_nodes(struct findings *out, const json_t *status);
 void doctor_check_progress(struct findings *out, const json_t *status);
 void doctor_check_replacement(struct findings *out, const json_t *status);
+void doctor_check_balance(struct findings *out, const json_t *status);
 void doctor_check_scrub(struct findings *out, const json_t *status);
 void doctor_check_domains(struct findings *out, const json_t *status);
 bool doctor_shards_are_settled(const json_t *status);

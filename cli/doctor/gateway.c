@@ -144,6 +144,7 @@ void doctor_check_cluster(struct findings *out, const struct cli_common *common)
         doctor_check_shards(out, status, earlier);
         doctor_check_nodes(out, status);
         doctor_check_replacement(out, status);
+        doctor_check_balance(out, status);
         doctor_check_domains(out, status);
         doctor_check_progress(out, status);
         doctor_check_scrub(out, status);
