@@ -3605,6 +3605,42 @@ components:
         resource_load_ns: {description: Time spent reading and loading resources., type: integer}
         resource_evictions: {description: Resources that were evicted from the cache., type: integer}
         resource_bytes: {description: "Memory of the cached resources, on all devices.", type: integer}
+    LambdaHealth:
+      description: The last 30 to 35 seconds of the current version, on the nodes that responded.
+      type: object
+      required: [status, limit, summary, advice, busy_workers, workers, result_age_ns, result_age_ns_max, skipped_share, failed_share]
+      properties:
+        status: {description: "`limited`: events wait for over a second, or over 10% are skipped. `lagging`: they wait for over a minute. `failing`: over 10% of the runs fail, or a pool of `wait_for` has no lateness. `stopped`: see `state`.", enum: [ok, limited, lagging, stalled, failing, stopped]}
+        limit: {description: What the events of a limited or lagging lambda wait for., enum: [placement, workers, processes, memory, order, writes, null]}
+        summary: {description: Continues a sentence that begins with the lambda's name., type: [string, "null"]}
+        advice: {type: [string, "null"]}
+        busy_workers: {description: Mean number of runs in progress., type: number}
+        workers: {description: Runs that it may have at once., type: integer}
+        result_age_ns: {description: "Mean time from an event's commit until its writes were applied, without backfills; null if none has finished.", type: [integer, "null"]}
+        result_age_ns_max: {type: [integer, "null"]}
+        skipped_share: {description: "Of the events, by the order `latest` or by retention.", type: number}
+        failed_share: {description: Of the runs., type: number}
+    LambdaRecent:
+      description: One node's input to `health`. Nodes of earlier releases omit it.
+      type: object
+      properties:
+        window_ns: {description: The time that the next nine members cover., type: integer}
+        runs: {type: integer}
+        failures: {type: integer}
+        parked: {type: integer}
+        skipped: {type: integer}
+        finished: {description: Events that were handled., type: integer}
+        busy_ns: {description: Total duration of all runs., type: integer}
+        results: {description: Finished events that belong to no backfill., type: integer}
+        age_ns: {description: The sum of their ages., type: integer}
+        age_ns_max: {type: integer}
+        runnable: {description: "Events that run now, on any node, or wait only for a worker.", type: integer}
+        ordered: {description: Events that wait for an earlier one., type: integer}
+        writing: {description: Events whose writes are being applied., type: integer}
+        backlog_ns: {description: "`lag_ns` without the waits of `wait_for` and `batch_ms`.", type: integer}
+        running: {description: Runs in progress on this node., type: integer}
+        workers: {description: Runs that this node allows at once., type: integer}
+        workers_limit: {description: What sets that number., enum: [workers, processes, memory]}
     Lambda:
       allOf: [{$ref: "#/components/schemas/LambdaVersion"}, {$ref: "#/components/schemas/LambdaCounters"}]
       type: object
@@ -3617,6 +3653,7 @@ components:
         version: {type: integer}
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}
         enabled: {type: boolean}
+        health: {$ref: "#/components/schemas/LambdaHealth"}
         error: {description: Why it is not active., type: [string, "null"]}
         cursors:
           description: Its progress in each shard that it watches.
@@ -3663,6 +3700,7 @@ components:
               selected: {description: "False if this node does not load the lambda. It may still lead shards, and pass their events to other nodes.", type: boolean}
               error: {description: Why it is not active on this node., type: [string, "null"]}
               runs: {description: "Runs on this node since it started, including runs for other leaders.", type: integer}
+              recent: {$ref: "#/components/schemas/LambdaRecent"}
         timers: {description: "Its timers, periods, windows and fan-in, with durations in nanoseconds.", type: array, items: {type: string}, examples: [["timer silent", "every 5000000000"]]}
         deltas: {description: Its functions as a delta codec; absent if it is not one., enum: [apply, "apply, diff"]}
         parked_more: {description: "Present if counting stopped at a limit, so that more events may be parked than `parked` says.", const: true}

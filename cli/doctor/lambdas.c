@@ -1,9 +1,7 @@
 /* Lambdas that do not run, fail or fall behind. */
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
-#include "core/base/clock.h"
-
-#define LAG_S_MAX 60
+#include "cli/lambda/health.h"
 
 struct cause {
     char text[256];
@@ -47,11 +45,9 @@ static void check_state(struct findings *out, const json_t *lambda, const char *
     }
 }
 
-static void check_events(struct findings *out, const json_t *lambda, const char *name)
+static void check_parked(struct findings *out, const json_t *lambda, const char *name)
 {
-    const long long parked = member_number(lambda, "parked"), stalled = member_number(lambda, "stalled");
-    const long long lag_s = member_number(lambda, "lag_ns") / (long long)NS_PER_S;
-    const long long failures = member_number(lambda, "failures"), runs = member_number(lambda, "runs");
+    const long long parked = member_number(lambda, "parked");
     if (parked > 0) {
         findings_add(out, FINDING_WARNING, "lambdas", "%s has %s%lld parked event%s%s", name,
                      json_is_true(json_object_get(lambda, "parked_more")) ? "at least " : "", parked, plural(parked),
@@ -60,20 +56,28 @@ static void check_events(struct findings *out, const json_t *lambda, const char 
                         "`sluice lambda parked %s` lists them. Correct the cause and run `sluice lambda replay %s`, or "
                         "discard them with `sluice lambda skip %s`.",
                         name, name, name);
-    } else if (failures > 0 && 2 * failures > runs && member_number(lambda, "queued") > 0) {
-        findings_add(out, FINDING_WARNING, "lambdas", "%lld of the %lld runs of %s have failed%s", failures, runs, name,
-                     cause_of(lambda, "last_error").text);
-        findings_advise(out, "Follow it with `sluice lambda log %s`.", name);
     }
-    if (stalled > 0) {
-        findings_add(out, FINDING_WARNING, "lambdas", "%s has %lld stalled event%s%s", name, stalled, plural(stalled),
-                     cause_of(lambda, "last_error").text);
-        findings_advise(out, "They continue once the cause is gone. See `sluice lambda get %s`.", name);
-    } else if (lag_s > LAG_S_MAX && member_is(lambda, "state", "active") &&
-               !json_is_false(json_object_get(json_object_get(lambda, "backfill"), "finished"))) {
-        findings_add(out, FINDING_WARNING, "lambdas", "%s is %lld s behind", name, lag_s);
-        findings_advise(out, "Make its runs shorter, or raise --lambda-workers. See `sluice lambda get %s`.", name);
-    }
+}
+
+/* Idle nodes beside a backlog are a mistake. Other limits are normal, for example with the order "latest". */
+static void check_health(struct findings *out, const json_t *lambda, const char *name)
+{
+    const struct cli_health health = cli_health_of(lambda);
+    if (health.summary[0] == '\0')
+        return;
+    const bool has_error = strcmp(health.status, "failing") == 0 || strcmp(health.status, "stalled") == 0;
+    findings_add(out, health.unhealthy || strcmp(health.limit, "placement") == 0 ? FINDING_WARNING : FINDING_NOTE,
+                 "lambdas", "%s %s%s", name, health.summary, has_error ? cause_of(lambda, "last_error").text : "");
+    findings_advise(out, "%s See `sluice lambda %s %s`.", health.advice,
+                    strcmp(health.status, "failing") == 0 ? "log" : "get", name);
+}
+
+static void show_load(struct findings *out, const json_t *lambda)
+{
+    const struct cli_health health = cli_health_of(lambda);
+    if (strcmp(health.age, "-") != 0 && strcmp(health.busy, "-") != 0)
+        findings_add(out, FINDING_OK, "load", "%s: %s workers busy, results after %s, %s of events skipped",
+                     member_text(lambda, "name"), health.busy, health.age, health.skipped);
 }
 
 void doctor_check_lambdas(struct findings *out, const json_t *response)
@@ -83,9 +87,11 @@ void doctor_check_lambdas(struct findings *out, const json_t *response)
     json_array_foreach(lambdas, i, lambda)
     {
         check_state(out, lambda, member_text(lambda, "name"));
-        check_events(out, lambda, member_text(lambda, "name"));
+        check_parked(out, lambda, member_text(lambda, "name"));
+        check_health(out, lambda, member_text(lambda, "name"));
     }
     if (json_array_size(lambdas) == 0)
         findings_pass(out, "lambdas", "there are none");
     findings_pass(out, "lambdas", "%zu running, without parked or stalled events", json_array_size(lambdas));
+    json_array_foreach(lambdas, i, lambda) show_load(out, lambda);
 }

@@ -42,59 +42,7 @@ void cli_lambda_warn(const struct lambda *self, const json_t *json)
         cli_complain(&self->common, "warning: %s", warning);
 }
 
-/* --- ls, get ----------------------------------------------------------------------------------------------------- */
-
-static void add_row(struct cli_table *table, const json_t *lambda)
-{
-    static const char *const members[] = {"name",   "version",  "state",  "placement", "order",
-                                          "events", "failures", "parked", "queued"};
-    char scratch[CLI_NUMBER_BYTES];
-    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++)
-        cli_table_cell(table, cli_member(lambda, members[i], scratch));
-    const char *error = json_string_value(json_object_get(lambda, "error"));
-    cli_table_cell(table, error != NULL ? error : "-");
-}
-
-static void show_lambdas(const json_t *list)
-{
-    static const char *const heading[] = {"NAME",   "VERSION",  "STATE",  "PLACEMENT", "ORDER",
-                                          "EVENTS", "FAILURES", "PARKED", "QUEUED",    "ERROR"};
-    struct cli_table table = {.columns = sizeof(heading) / sizeof(heading[0])};
-    size_t i;
-    const json_t *lambda;
-    for (size_t k = 0; k < table.columns; k++)
-        cli_table_cell(&table, heading[k]);
-    if (json_is_object(list))
-        add_row(&table, list);
-    json_array_foreach(list, i, lambda) add_row(&table, lambda);
-    cli_table_print(&table);
-}
-
-static int lambda_ls(int argc, char **argv)
-{
-    static const struct argp argp = {.parser = cli_lambda_parse,
-                                     .children = cli_common_child,
-                                     .doc = "Lists the lambdas and their state.\v"
-                                            "Example:\n"
-                                            "  sluice lambda ls\n" CLI_EXIT_DOC};
-    struct lambda self = {0};
-    json_t *json = NULL;
-    size_t i;
-    const json_t *lambda;
-    cli_parse(&argp, argc, argv, &self);
-    int code = http_get_json(&self.common, "/v1/lambdas", NULL, &json);
-    if (code != CLI_OK)
-        return code;
-    const json_t *list = json_object_get(json, "lambdas");
-    if (list == NULL)
-        list = json;
-    if (!self.common.json)
-        show_lambdas(list);
-    else
-        json_array_foreach(list, i, lambda) cli_print_json(lambda);
-    json_decref(json);
-    return CLI_OK;
-}
+/* --- get --------------------------------------------------------------------------------------------------------- */
 
 static int lambda_get(int argc, char **argv)
 {
@@ -256,7 +204,7 @@ int cli_lambda(int argc, char **argv)
     static const struct cli_command commands[] = {
         {"new", "create a project in C, C++ or Python", cli_lambda_new},
         {"run", "run a Python lambda here on a stored event, without committing", cli_lambda_run},
-        {"ls", "list the lambdas", lambda_ls},
+        {"ls", "list the lambdas", cli_lambda_ls},
         {"get", "show a lambda's watches, counters and errors", lambda_get},
         {"put", "upload a lambda or a new version", cli_lambda_put},
         {"set", "change some options of a lambda", cli_lambda_set},

@@ -66,6 +66,7 @@ void cli_lambda_read_pin(const struct argp_state *state, struct lambda *self, co
 /* Prints the versions that the store has pinned. */
 void cli_lambda_show_pins(const struct lambda *self, const char *name, const json_t *response);
 
+int cli_lambda_ls(int argc, char **argv);
 int cli_lambda_put(int argc, char **argv);
 int cli_lambda_set(int argc, char **argv);
 int cli_lambda_config(int argc, char **argv);

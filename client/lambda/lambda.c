@@ -66,6 +66,8 @@ static json_t *whole_json(const struct lambda_job *self, const struct map_lambda
     json_t *document = lambda__json(&self->gather, lambda);
     if (document != NULL && notes->status == SLUICE_OK)
         parked__show(document, &self->job, lambda, notes);
+    if (document != NULL)
+        lambda_status__add_health(document, self->job.client->map, lambda);
     if (document != NULL && self->job.grants != NULL)
         lambda_status__hide_shards(document, self->job.client->map, lambda);
     return document;

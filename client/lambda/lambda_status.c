@@ -5,6 +5,7 @@
 
 #include "client/lambda/lambda__.h"
 #include "client/lambda/lambda_status__.h"
+#include "protocol/lambda/health.h"
 #include "protocol/lambda/permissions.h"
 
 const void *lambda__entry(const struct gather_node *node, const char *name)
@@ -86,6 +87,8 @@ static const char *add_node(json_t *document, const struct gather_node *node, co
     json_object_set_new(own, "selected", json_boolean(!json_is_false(json_object_get(entry, "selected"))));
     if (json_is_object(json_object_get(entry, "counters")))
         json_object_set(own, "counters", json_object_get(entry, "counters"));
+    if (json_is_object(json_object_get(entry, "recent")))
+        json_object_set(own, "recent", json_object_get(entry, "recent"));
     json_array_append_new(json_object_get(document, "nodes"), own);
     return state;
 }
@@ -158,6 +161,13 @@ static bool lacks_nodes(json_t *document, const struct gather *gather, const str
         return false;
     json_object_set_new(document, "error", json_sprintf("events wait: %s", words));
     return true;
+}
+
+void lambda_status__add_health(void *document, const struct map *map, const struct map_lambda *lambda)
+{
+    char error[256];
+    const bool can_join = wait_for_check(lambda->options.wait_for, map, error, sizeof(error));
+    json_object_set_new(document, "health", lambda_health(document, can_join ? NULL : error));
 }
 
 void lambda_status__hide_shards(void *document, const struct map *map, const struct map_lambda *lambda)

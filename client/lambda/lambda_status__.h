@@ -11,5 +11,7 @@ uint16_t lambda_status__loader(const struct gather *gather, const char *selector
                                char words[LAMBDA_STATUS_WORDS_BYTES]);
 /* Removes from a lambda's status the cursors of the pools in which it can read nothing. */
 void lambda_status__hide_shards(void *document, const struct map *map, const struct map_lambda *lambda);
+/* For a document that has its count of parked events. */
+void lambda_status__add_health(void *document, const struct map *map, const struct map_lambda *lambda);
 
 #endif

@@ -90,8 +90,17 @@ static void note(struct graph_time *time, uint64_t since, uint64_t now)
 
 void lambda__arrived(struct lambda__slot *slot, const struct lambda__event *event)
 {
+    struct lambda__recent *recent = &slot->recent;
+    const uint64_t now = clock_realtime_ns(), age_ns = now > event->time ? now - event->time : 0;
+    recent->finished++;
+    if (event->time > slot->registered_ns) {
+        recent->results++;
+        recent->age_ns += age_ns;
+        if (age_ns > recent->periods[0].age_ns_max)
+            recent->periods[0].age_ns_max = age_ns;
+    }
     if (slot->arrival_count > 0)
-        note(&slot->arrivals[0].time, event->origin.time, clock_realtime_ns());
+        note(&slot->arrivals[0].time, event->origin.time, now);
 }
 
 void lambda__effects_arrived(struct lambda__slot *slot, const struct lambda__event *event,

@@ -287,6 +287,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
             self->slots = slot;
         }
         status = slot_follow(slot, map, each, &changed);
+        lambda__recent_advance(slot, clock_monotonic_ns());
     }
     lambda__arrivals_follow(self, map);
     lambda__joins_follow(self, map);

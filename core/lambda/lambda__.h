@@ -18,6 +18,7 @@
 #include "core/base/pattern.h"
 #include "core/lambda/lambda.h"
 #include "core/lambda/load/code__.h"
+#include "core/lambda/recent__.h"
 #include "core/lambda/slots/lanes__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/graph.h"
@@ -195,6 +196,7 @@ struct lambda__slot {
     uint32_t share;           /* as in struct map_lambda; 0: the map has no canary */
     uint64_t canary_until_ns; /* so long those who begin to feed wait for it; 0: no longer */
     struct lambda__statistics statistics;
+    struct lambda__recent recent;
     struct lambda__arrival *arrivals; /* NULL: it is no stage */
     size_t arrival_count;
     atomic_bool cycles;    /* it is a stage in a marked cycle; read without the lock */

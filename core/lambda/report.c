@@ -141,6 +141,7 @@ void lambda__count(struct lambda__slot *slot, const char *name, int64_t delta)
 void lambda__slot_clear(struct lambda__slot *slot)
 {
     memset(&slot->statistics, 0, sizeof(slot->statistics));
+    memset(&slot->recent, 0, sizeof(slot->recent));
     lambda__arrivals_free(slot);
     atomic_store(&slot->cycles, false);
     slot->last_failure[0] = '\0';
@@ -350,6 +351,7 @@ static json_t *slot_json(struct lambda__slot *slot)
         json_object_set_new(out, "canary", trial_json(slot->canary));
         json_object_set_new(out, "beside_canary", trial_json(slot->current));
     }
+    json_object_set_new(out, "recent", lambda__recent_json(slot));
     json_object_set_new(out, "counters", counters_json(slot));
     json_object_set_new(out, "cursors", cursors);
     return out;

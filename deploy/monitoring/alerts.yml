@@ -192,24 +192,22 @@ groups:
   - name: sluice-lambdas
     rules:
       - alert: SluiceLambdaFailing
-        expr: |
-          sum by (cluster, namespace, lambda) (max by (cluster, namespace, lambda, node) (rate(sluice_lambda_failures_total[5m])))
-          /
-          sum by (cluster, namespace, lambda) (max by (cluster, namespace, lambda, node) (rate(sluice_lambda_runs_total[5m])))
-          > 0.1
+        expr: max by (cluster, namespace, lambda) (max_over_time(sluice_lambda_health{status="failing"}[5m])) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the runs of lambda {{ $labels.lambda }} fail."
+          summary: Lambda {{ $labels.lambda }} is failing.
           description: "`sluice lambda get {{ $labels.lambda }}` shows the last error and the parked events."
 
       - alert: SluiceLambdaLagging
-        expr: max by (cluster, namespace, lambda) (sluice_lambda_lag_seconds) > 60
+        expr: |
+          max by (cluster, namespace, lambda) (sluice_lambda_lag_seconds) > 60
+          unless max by (cluster, namespace, lambda) (sluice_lambda_health{status=~"ok|limited"}) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Lambda {{ $labels.lambda }} is {{ $value | humanizeDuration }} behind.
-          description: Check its state with `sluice lambda get`. Shorten its runs, or raise --lambda-workers.
+          description: "`sluice doctor` says what limits it."
 
   # Every gateway reports all mirrors.
   - name: sluice-mirrors

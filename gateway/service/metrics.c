@@ -344,6 +344,40 @@ static void emit_lambda_counters(struct prometheus *page, const json_t *lambdas)
     }
 }
 
+static void emit_lambda_health(struct prometheus *page, const json_t *lambdas)
+{
+    static const char *const statuses[] = {"ok", "limited", "lagging", "stalled", "failing", "stopped"};
+    static const struct {
+        const char *member, *name, *help;
+        double unit;
+    } gauges[] = {
+        {"workers", "sluice_lambda_workers", "Runs that it may have at once, on all nodes.", 1},
+        {"busy_workers", "sluice_lambda_busy_workers", "Mean number of runs in progress in the last 30 s.", 1},
+        {"result_age_ns", "sluice_lambda_result_age_seconds", "Mean time from event to result in the last 30 s.", 1e9},
+        {"skipped_share", "sluice_lambda_skipped_ratio", "Share of the events that it skipped in the last 30 s.", 1},
+    };
+    const json_t *lambda;
+    size_t i;
+    prometheus_begin(page, "sluice_lambda_health", "1 for the lambda's present health.");
+    json_array_foreach(lambdas, i, lambda)
+    {
+        const json_t *health = json_object_get(lambda, "health");
+        for (size_t k = 0; health != NULL && k < sizeof(statuses) / sizeof(statuses[0]); k++)
+            prometheus_integer(page, PROMETHEUS_LABELS(lambda_label(lambda), {"status", .text = statuses[k]}),
+                               is_text(health, "status", statuses[k]));
+    }
+    for (size_t k = 0; k < sizeof(gauges) / sizeof(gauges[0]); k++) {
+        prometheus_begin(page, gauges[k].name, gauges[k].help);
+        json_array_foreach(lambdas, i, lambda)
+        {
+            const json_t *value = json_object_get(json_object_get(lambda, "health"), gauges[k].member);
+            if (json_is_number(value))
+                prometheus_real(page, PROMETHEUS_LABELS(lambda_label(lambda)),
+                                json_number_value(value) / gauges[k].unit);
+        }
+    }
+}
+
 void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
 {
     static const struct {
@@ -373,7 +407,9 @@ void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
     const json_t *lambdas = json_object_get(document, "lambdas");
     for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]) && json_array_size(lambdas) > 0; i++)
         emit_lambda_figure(&page, lambdas, figures[i].figure, figures[i].name, figures[i].help);
-    if (json_array_size(lambdas) > 0)
+    if (json_array_size(lambdas) > 0) {
         emit_lambda_counters(&page, lambdas);
+        emit_lambda_health(&page, lambdas);
+    }
     json_decref(document);
 }

@@ -322,6 +322,8 @@ static uint64_t keeper_look(struct lambda_host *self)
         feed->passed_seen = atomic_load(&feed->passed);
         feed->checkpoint.offered_seen = atomic_load(&feed->deferred.offered);
     }
+    for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next)
+        lambda__recent_advance(slot, now);
     lambda__intake_drain(self);
     wake_waiting(self, now, &until);
     watch_runs(self, now, &until);

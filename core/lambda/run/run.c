@@ -57,6 +57,9 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
         run->batch = lambda__batch_form(event);
     if (lambda__away_leaves(event))
         return;
+    if (run->started_ns >= feed->slot->recent.periods[0].start_ns + LAMBDA__PERIOD_NS)
+        lambda__recent_advance(feed->slot, run->started_ns);
+    run->listed_ns = run->started_ns;
     run->listed = true;
     run->next = host->runs;
     if (host->runs != NULL)
@@ -106,6 +109,7 @@ static void run_unlist(struct lambda_host *host, struct lambda__run *run)
     if (run->next != NULL)
         run->next->previous = run->previous;
     run->listed = false;
+    run->feed->slot->recent.busy_ns += (run->ended_ns != 0 ? run->ended_ns : clock_monotonic_ns()) - run->listed_ns;
 }
 
 /* What a process reads is freed after each request. What was read for its event, as in a replay, has to stay. */

@@ -11,6 +11,7 @@ struct lambda__run {
     struct lambda__event *event;
     struct lambda_feed *feed;
     uint64_t started_ns;
+    uint64_t listed_ns;          /* unlike started_ns, this includes the time to start a process and load resources */
     uint64_t ended_ns;           /* 0: that was a while ago */
     struct lambda__batch *batch; /* NULL: the event runs alone */
     uint64_t unit;               /* the ID of the key or shard for which it holds its lane */

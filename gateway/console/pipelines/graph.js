@@ -3,6 +3,7 @@ import { h } from '../base/dom.js';
 import { duration, plural, rate } from '../base/format.js';
 import { badge, keyName } from '../base/parts.js';
 import { href, route } from '../base/route.js';
+import { healthBadge } from './health.js';
 
 const VERTEX = { width: 172, height: 88 };
 const LABEL = { width: 108, height: 58, labelpos: 'c' };
@@ -47,11 +48,11 @@ function curve(points) {
 
 function vertexBox(vertex, box, graph, lambdas) {
   const stage = graph.stages.find((each) => each.vertex === vertex.name);
-  const recent = lambdas.find(({ name }) => name === stage?.name)?.recent;
+  const { recent, health = {} } = lambdas.find(({ name }) => name === stage?.name) ?? {};
   const total = graph.times.find((each) => each.vertex === vertex.name);
   return h('div.vertex', { key: vertex.name, 'data-vertex': vertex.name, class: !stage && 'sink', 'aria-current': stage?.name === route.get('lambda') && 'true', style: place(box, VERTEX) },
     h('div.row', {}, stage ? h('a.name', { href: route.with({ lambda: stage.name }), title: `Lambda ${vertex.lambda}` }, vertex.name) : h('span.name', {}, vertex.name),
-      stage && (stage.parked > 0 && stage.state === 'active' ? badge('warn', `${stage.parked} parked`) : stateBadge(stage.state))),
+      stage && (stage.parked > 0 && stage.state === 'active' ? badge('warn', `${stage.parked} parked`) : healthBadge(health) ?? stateBadge(stage.state))),
     h('a.prefix', { href: href('objects', { prefix: vertex.prefix }), title: `Browse ${vertex.prefix}` }, keyName(vertex.prefix || '/')),
     stage ? h('small', {}, `${rate(recent?.rate ?? null)} in`, recent?.run != null && ` · run ${duration(recent.run)}`)
       : h('small', { title: 'The median time from the first write, since the nodes started' }, total && `${duration(total.p50_ns)} end to end`));

@@ -8,6 +8,7 @@ import { route } from '../base/route.js';
 import { toVersion } from '../objects/view.js';
 import { formatTime } from '../time/time.js';
 import { stateBadge } from './graph.js';
+import { busyWorkers, healthBadge, healthNotice, resultAge, skippedShare } from './health.js';
 import { openGraphEditor, openLambdaUpload, shareOf } from './uploads.js';
 
 const PARKED_ROWS = 50;
@@ -15,7 +16,7 @@ const PARKED_ROWS = 50;
 const button = (label, onclick, props = {}) => h('button', { key: label, onclick, ...props }, label);
 
 function overview(lambda, graph, call) {
-  const { name, recent, enabled } = lambda;
+  const { name, recent, enabled, health } = lambda;
   const toggle = () => act(() => call('POST', enabled ? 'disable' : 'enable').then(() => `${enabled ? 'Disabled' : 'Enabled'} ${name}.`));
   const rollBack = () => confirm(`Roll back ${name}?`, 'The previous file and configuration become a new version. A second rollback undoes this one.', 'Roll back',
     () => call('POST', 'rollback').then(({ version }) => `Rolled ${name} back. It now runs as version ${version}.`));
@@ -25,9 +26,11 @@ function overview(lambda, graph, call) {
     (enabled || lambda.watches?.length > 0) && h('button', { onclick: toggle }, enabled ? 'Disable' : 'Enable'),
     h('a.button.square.quiet', { href: route.with({ lambda: null }), title: 'Close', 'aria-label': 'Close' }, icon('close')),
   ];
-  return card('overview', [name, ' ', stateBadge(lambda.state)], tools,
+  return card('overview', [name, ' ', stateBadge(lambda.state), ' ', healthBadge(health)], tools,
+    healthNotice(lambda),
     facts([
       ['Version', count(lambda.version)], ['Rate', rate(recent.rate)], ['Run', duration(recent.run)], ['Lag', duration(lambda.lag_ns ?? 0)],
+      ['Busy workers', busyWorkers(health)], ['Result age', resultAge(health)], ['Skipped', skippedShare(health)],
       ['Events', count(lambda.events ?? 0)], ['Failed runs', count(lambda.failures ?? 0)], ['Writes', count(lambda.effects ?? 0)],
       ['Isolation', lambda.isolation], ['Order', lambda.order], ['SHA-256', lambda.sha256?.slice(0, 12)],
     ]),

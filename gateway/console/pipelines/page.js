@@ -6,6 +6,7 @@ import { loop } from '../base/loop.js';
 import { act, badge, card, commands, note, problem, table } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { drawing, stateBadge } from './graph.js';
+import { busyWorkers, healthBadge, healthNotice, resultAge, skippedShare } from './health.js';
 import { lambdaPanel } from './lambda.js';
 import { followLog } from './log.js';
 import { Meter, WINDOW_MS } from './meter.js';
@@ -39,13 +40,15 @@ function lambdasCard(lambdas) {
     key: lambda.name, current: lambda.name === route.get('lambda'),
     cells: [
       h('a', { href: route.with({ lambda: lambda.name }) }, lambda.name),
-      [lambda.enabled === false && lambda.watches?.length === 0 ? badge('plain', 'for graphs') : stateBadge(lambda.state), lambda.canary && badge('accent', `canary ${percent(lambda.canary.share)}`)],
-      count(lambda.version), rate(lambda.recent.rate), duration(lambda.recent.run), duration(lambda.lag_ns ?? 0), count(lambda.events ?? 0), count(lambda.failures ?? 0),
+      [lambda.enabled === false && lambda.watches?.length === 0 ? badge('plain', 'for graphs') : healthBadge(lambda.health) ?? stateBadge(lambda.state), lambda.canary && badge('accent', `canary ${percent(lambda.canary.share)}`)],
+      count(lambda.version), rate(lambda.recent.rate), duration(lambda.recent.run), busyWorkers(lambda.health), resultAge(lambda.health), skippedShare(lambda.health),
+      duration(lambda.lag_ns ?? 0), count(lambda.events ?? 0), count(lambda.failures ?? 0),
       lambda.parked > 0 ? badge('warn', count(lambda.parked) + (lambda.parked_more ? '+' : '')) : '0',
     ],
   }));
   return card('lambdas', 'Lambdas', [h('button', { onclick: () => act(() => openGraphEditor()) }, 'Apply a graph'), uploadButton()],
-    table(['Name', 'State', '#Version', '#Rate', '#Run', '#Lag', '#Events', '#Failed runs', '#Parked'], rows));
+    table(['Name', 'State', '#Version', '#Rate', '#Run', '#Busy workers', '#Result age', '#Skipped', '#Lag', '#Events', '#Failed runs', '#Parked'], rows),
+    lambdas.filter(({ name }) => name !== route.get('lambda')).map(healthNotice));
 }
 
 export function mount(root, life) {
