@@ -116,6 +116,15 @@ void python_run_resume(uint64_t load_ns)
     wake_by(own->until_ns);
 }
 
+bool python_run_extend(const struct sluice_host *host, struct sluice_context *context, uint64_t duration_ns)
+{
+    const bool granted =
+        host->size > offsetof(struct sluice_host, extend_deadline) && host->extend_deadline(context, duration_ns) == 0;
+    if (granted)
+        python_run_resume(duration_ns);
+    return granted;
+}
+
 PyObject *python_time_left(PyObject *module, PyObject *unused)
 {
     uint64_t now = python_now_ns();

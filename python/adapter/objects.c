@@ -548,11 +548,7 @@ static PyObject *context_extend_deadline(PyObject *context, PyObject *nanosecond
     const uint64_t duration_ns = PyLong_AsUnsignedLongLong(nanoseconds);
     if (PyErr_Occurred() != NULL || !python_usable(self))
         return NULL;
-    const bool granted = self->host->size > offsetof(struct sluice_host, extend_deadline) &&
-                         self->host->extend_deadline(self->raw, duration_ns) == 0;
-    if (granted)
-        python_run_resume(duration_ns);
-    return PyBool_FromLong(granted);
+    return PyBool_FromLong(python_run_extend(self->host, self->raw, duration_ns));
 }
 
 static PyObject *context_log(PyObject *object, PyObject *text_object)
@@ -560,8 +556,11 @@ static PyObject *context_log(PyObject *object, PyObject *text_object)
     const struct context *self = (const struct context *)object;
     PyObject *text = PyObject_Str(text_object);
     const char *line = text == NULL ? NULL : PyUnicode_AsUTF8(text);
-    if (line != NULL && python_usable(self))
-        self->host->log(self->raw, "%s", line);
+    while (line != NULL && python_usable(self)) {
+        const size_t size = strcspn(line, "\n");
+        self->host->log(self->raw, "%.*s", (int)size, line);
+        line = line[size] == '\0' || line[size + 1] == '\0' ? NULL : line + size + 1;
+    }
     Py_XDECREF(text);
     if (PyErr_Occurred())
         return NULL;

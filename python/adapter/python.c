@@ -170,6 +170,15 @@ static PyObject *prelude_print(PyObject *module, PyObject *arguments)
     Py_RETURN_NONE;
 }
 
+static PyObject *prelude_extend_deadline(PyObject *module, PyObject *nanoseconds)
+{
+    (void)module;
+    const uint64_t duration_ns = PyLong_AsUnsignedLongLong(nanoseconds);
+    if (PyErr_Occurred() != NULL)
+        return NULL;
+    return PyBool_FromLong(context_now != NULL && python_run_extend(lambda_now->host, context_now, duration_ns));
+}
+
 static PyObject *module_create(const char *name, const char *file, const char *text)
 {
     PyObject *code = Py_CompileString(text, file, Py_file_input);
@@ -211,6 +220,7 @@ static PyMethodDef prelude_calls[] = {
     {"_extend", prelude_extend, METH_O, NULL},
     {"_package_source", python_package_source, METH_O, NULL},
     {"_time_left", python_time_left, METH_NOARGS, NULL},
+    {"_extend_deadline", prelude_extend_deadline, METH_O, NULL},
     {"_timed", prelude_timed, METH_VARARGS, NULL},
     {"_embedded", prelude_embedded, METH_O, NULL},
     {0},

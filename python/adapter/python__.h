@@ -165,6 +165,8 @@ void python_run_end(struct python_run *self);
  * deadline. */
 void python_run_pause(void);
 void python_run_resume(uint64_t load_ns);
+/* Moves the deadline of the calling thread's run, if the store grants that. */
+bool python_run_extend(const struct sluice_host *host, struct sluice_context *context, uint64_t duration_ns);
 /* _time_left(): the seconds until the deadline of the calling thread's run. */
 PyObject *python_time_left(PyObject *module, PyObject *unused);
 

@@ -13,16 +13,17 @@ import contextvars
 import os
 import queue
 import threading
+import time
 import weakref
 from collections.abc import Awaitable
 from typing import Any
 
-from sluice_lambda._host import Deadline, _time_left
+from sluice_lambda._host import Deadline, _extend_deadline, _time_left
 
 # How long the cancelled tasks of a failed run may take to clean up.
 CLEANUP_SECONDS = 0.2
-# How often a thread that waits for its turn executes Python, so that Deadline can reach it.
-WAKE_SECONDS = 0.1
+# How often a thread that waits for its turn checks whether the loop is blocked. Deadline reaches it only then.
+WAKE_SECONDS = 0.01
 
 _owner: contextvars.ContextVar[_Run | None] = contextvars.ContextVar("sluice_run", default=None)
 _loops: dict[object, _SharedLoop] = {}
@@ -109,6 +110,7 @@ class _ReadyQueue(collections.deque):  # type: ignore[type-arg]
     def popleft(self) -> Any:
         owner = self[0]._context.get(_owner)
         if owner is self._loop.driver or owner not in self._loop.runs:
+            self._loop.callback_began = time.monotonic_ns()
             return super().popleft()
         self._loop.successor = owner
         self._loop.stop()
@@ -123,6 +125,11 @@ class _SharedLoop(_Loop):
         self.runs: list[_Run] = []
         self.driver: _Run | None = None
         self.successor: _Run | None = None
+        self.callback_began = 0  # 0 while the loop waits for I/O
+
+    def _run_once(self) -> None:
+        self.callback_began = 0
+        super()._run_once()  # type: ignore[misc]
 
     def call_soon(self, callback: Any, *arguments: Any, context: Any = None) -> asyncio.Handle:  # type: ignore[override]
         """Sees each new task, also one that a library creates without create_task."""
@@ -137,7 +144,7 @@ class _SharedLoop(_Loop):
         owner = getattr(report.get("future"), "_sluice_run", None) or getattr(report.get("handle"), "_context", {}).get(_owner) or _owner.get()
         if "exception" in report and owner is not None and owner in self.runs:
             owner.unhandled.append(report["exception"])
-        else:
+        elif not isinstance(report.get("exception"), Deadline):  # the run's own timer ends it
             super().default_exception_handler(report)
 
     def hand_over(self, run: _Run, *, leaves: bool = False) -> None:
@@ -147,7 +154,7 @@ class _SharedLoop(_Loop):
                 self.runs.remove(run)
             if self.driver is run:
                 self._thread_id = None  # Deadline can interrupt the cleanup in run_forever
-                self.driver = self.successor if self.successor in self.runs else next(iter(self.runs), None)
+                self.driver = self.successor if self.successor in self.runs else self.runs[0] if self.runs else None
             if self.driver is not None and self.driver is not run:
                 self.driver.wakes.put(None)
 
@@ -162,10 +169,16 @@ class _SharedLoop(_Loop):
                 if not ended:
                     self.hand_over(run)
             else:
-                try:
-                    run.wakes.get(timeout=WAKE_SECONDS)
-                except queue.Empty:
-                    pass
+                self._wait_for_turn(run)
+
+    def _wait_for_turn(self, run: _Run) -> None:
+        """While another run blocks the loop, for example to load a model, this run's deadline moves."""
+        since = time.monotonic_ns()
+        try:
+            run.wakes.get(timeout=WAKE_SECONDS)
+        except queue.Empty:
+            if began := self.callback_began:
+                _extend_deadline(time.monotonic_ns() - max(began, since))
 
     def drive(self, run: _Run, coroutine: Any, seconds: float, *, extends: bool) -> asyncio.Task[Any]:
         """Runs the coroutine as a task until it ends, or for `seconds` unless that is 0."""
@@ -200,6 +213,8 @@ class _SharedLoop(_Loop):
             return tasks[0]
         finally:
             starting.cancel()
+            if not tasks:
+                coroutine.close()
 
 
 def run(awaitable: Awaitable[object], seconds: float, lambda_key: object) -> object:

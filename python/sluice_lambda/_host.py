@@ -84,6 +84,10 @@ def _config() -> str:
     return text
 
 
+def _extend_deadline(nanoseconds: int) -> None:
+    """A local run has no deadline."""
+
+
 def _time_left() -> float:
     """A local run has no deadline."""
     return 0

@@ -31,6 +31,9 @@ with sluice.testing.Store(sys.argv[1]) as store, sluice.Client(store.url) as cli
         client.put("cow", {"seen": ["2026-05-01T06:00:00.5Z", "2026-05-01T08:00:00.500000001+0200"]})
         assert next(watch).version == 1
     assert asyncio.run(read(store.url)) == Cow([datetime(2026, 5, 1, 6, 0, 0, 500000, timezone.utc)] * 2)
+    with open("echo.py", "w") as file:
+        file.write("import sluice_lambda\\n@sluice_lambda.on_key('cow')\\nasync def echo(event, context): context.put('out', [event.version])")
+    assert "[1]" in store.cli("lambda", "run", "echo.py", "cow", "--python", sys.executable)
     files = sluice.fs.SluiceFileSystem(url=store.url)
     with files.open("whole", "w") as file:
         file.write("moo")

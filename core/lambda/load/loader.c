@@ -14,6 +14,7 @@
 #include "core/base/thread.h"
 #include "core/lambda/dispatch/route__.h"
 #include "core/lambda/load/load__.h"
+#include "core/lambda/log_lines__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/permit__.h"
@@ -382,7 +383,7 @@ static void install(struct lambda_host *self, struct lambda *lambda, enum sluice
     if (status == SLUICE_OK && !lambda->absent)
         lambda__print(slot, "version %llu is active", (unsigned long long)lambda->version);
     else if (status != SLUICE_OK)
-        lambda__print(slot, "version %llu can't be loaded: %s", (unsigned long long)lambda->version, error);
+        lambda__print_lines(slot, "version %llu can't be loaded: %s", (unsigned long long)lambda->version, error);
     LOG_INFO("lambda", "%s version %llu: %s%s", slot->name, (unsigned long long)lambda->version,
              status != SLUICE_OK ? "failed: "
              : lambda->absent    ? "runs on other nodes"

@@ -9,6 +9,7 @@
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/dispatch/route__.h"
+#include "core/lambda/log_lines__.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
@@ -287,8 +288,8 @@ void lambda__run_abandon(struct lambda_host *host, struct lambda__run *run)
         lambda__guest_answer(feed->guest, lambda__sends_events(event->lambda) ? SLUICE_GONE : SLUICE_UNPROCESSABLE,
                              error, strlen(error));
     else
-        lambda__print(feed->slot, "run on %s is %s: %s", lambda__event_label(event).text, parks ? "parked" : "given up",
-                      error);
+        lambda__print_lines(feed->slot, "run on %s is %s: %s", lambda__event_label(event).text,
+                            parks ? "parked" : "given up", error);
     lambda__feed_settle(feed);
 }
 
@@ -315,12 +316,13 @@ static void run_failed(const struct lambda_host *host, struct lambda__event *eve
         event->retry_end_ns = now + event->lambda->options.retry_ms * NS_PER_MS;
     const bool has_time = now < event->retry_end_ns;
     if (has_time)
-        lambda__print(slot, "run on %s failed, try %u, retrying for another %.1f s: %s",
-                      lambda__event_label(event).text, event->attempts,
-                      (double)(event->retry_end_ns - now) / (double)NS_PER_S, error);
+        lambda__print_lines(slot, "run on %s failed, try %u, retrying for another %.1f s: %s",
+                            lambda__event_label(event).text, event->attempts,
+                            (double)(event->retry_end_ns - now) / (double)NS_PER_S, error);
     else
-        lambda__print(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text, event->attempts,
-                      event->attempts > host->options.tries ? event->attempts : host->options.tries, error);
+        lambda__print_lines(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text,
+                            event->attempts,
+                            event->attempts > host->options.tries ? event->attempts : host->options.tries, error);
     /* Where the version went out of service meanwhile, another one tries. */
     if (!lambda__batch_split(event) && event->attempts >= host->options.tries && !has_time &&
         lambda__event_stays(event) && !atomic_load(&feed->stopped))

@@ -16,7 +16,6 @@ import sluice
 from sluice import _labels, _values, _writes
 
 from .. import _conversions, _host, _queries, _timers
-from .cut import happened
 from .events import Event
 from .loading import Lambda
 from .objects import Facts, Object, Run, Write
@@ -158,12 +157,11 @@ class Context:
             cut = cut if end else self._cut
             return cut.changes(key, start, end) if is_prefix else cut.history(key, start, end, descending=descending)
         if kind == _queries.NEAREST:
-            found = cut.nearest(key, time, tolerance)
-            self._final = cut.is_final(key, time + (tolerance if found is None else abs(happened(found) - time)))
+            found, self._final = cut.nearest(key, time, tolerance)
             return [found]
         self._final = cut.is_final(key, time or end, is_prefix=is_prefix)
         if kind == _queries.AT:
-            return cut.listing(key, time) if is_prefix else [cut.get(key, time)]
+            return [*cut.listing(key, time)] if is_prefix else [cut.get(key, time)]
         return cut.event_history(key, start, end, descending=descending)
 
     def last_read_final(self) -> bool:

@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import functools
 import heapq
+import itertools
 from collections.abc import Iterator
 from typing import Any
 
@@ -53,6 +54,7 @@ class Reader:
         self.client = client
         self.lost_pools: set[str] = set()
         self._origins: dict[tuple[str, int], Origin] = {}
+        self._results: dict[tuple[str, int], Iterator[Facts]] = {}
 
     def pages(self, path: str, member: str, query: dict[str, Any]) -> Iterator[Facts]:
         limit, cursor, gaps = FIRST_PAGE, None, "prefix" in query
@@ -75,6 +77,15 @@ class Reader:
     def history(self, key: str, start: int, end: int, *, by_event_time: bool = False, descending: bool = False) -> Iterator[Facts]:
         query = {"from": _text(start), "to": _text(end), "clock": "object" if by_event_time else None, "order": "desc" if descending else None}
         return self.pages(_http.path("history", key), "versions", query)
+
+    def results(self, key: str, until: int) -> Iterator[Facts]:
+        """The key's versions, newest first, if a lambda wrote the newest. A run fetches each page once."""
+        if (key, until) not in self._results:
+            versions, probe = itertools.tee(self.history(key, 0, until, descending=True))
+            newest = next(probe, None)
+            self._results[key, until] = versions if newest and self.origin(newest).time_ns < committed(newest) else iter(())
+        self._results[key, until], versions = itertools.tee(self._results[key, until])
+        return versions
 
     def version(self, key: str, number: int) -> Facts | None:
         found = next(self.pages(_http.path("history", key), "versions", {"from": number, "to": number}), None)
@@ -159,12 +170,12 @@ class Cut:
             return iter(())
         on_time = filter(self.sees, self.reader.history(key, start, end, by_event_time=True, descending=descending))
         delayed = sorted(self._delayed(key, start, end or _time.LATEST), key=_event_order, reverse=descending)
-        return heapq.merge(on_time, delayed, key=_event_order, reverse=descending)
+        return iter(heapq.merge(on_time, delayed, key=_event_order, reverse=descending))
 
     def _delayed(self, key: str, start: int, end: int) -> Iterator[Facts]:
         """The results that are late only because their pipeline lagged. Lambdas see them, and clients do not."""
         lateness = self.reader.lateness(key)[0]
-        for each in self.history(key, descending=True) if lateness else ():
+        for each in filter(self.sees, self.reader.results(key, self.until)) if lateness else ():
             if committed(each) < start + lateness:
                 return
             if each.get("late") and start <= happened(each) <= end:
@@ -191,8 +202,8 @@ class Cut:
         each_key = (today[key] if key in today and self.sees(today[key]) else self.get(key, event_time) for key in sorted({*found, *today}))
         return [each for each in each_key if each is not None]
 
-    def nearest(self, key: str, time: int, tolerance: int) -> Facts | None:
-        """Of two at the same distance the earlier wins, and of two with the same event time the newer."""
+    def nearest(self, key: str, time: int, tolerance: int) -> tuple[Facts | None, bool]:
+        """Also says whether it is final. Of two at the same distance the earlier wins, and of two with the same event time the newer."""
         def first(start: int, end: int, descending: bool) -> Facts | None:
             return next((each for each in self.event_history(key, start, end, descending=descending) if not each["deleted"]), None)
 
@@ -205,4 +216,4 @@ class Cut:
                 raise
         reach = tolerance if before is None else time - happened(before) - 1
         after = first(time + 1, time + reach, False) if reach > 0 else None
-        return before if after is None else first(happened(after), happened(after), True)
+        return before if after is None else first(happened(after), happened(after), True), self.is_final(key, time + max(reach, 0))

@@ -132,7 +132,7 @@ class Finder:
         named = [each for each in handlers if name in (None, each.name)]
         if not named:
             raise ValueError(f"the lambda has no handler{f' named {name}; it has {known}' if name else ''}")
-        parked = [each for each in self._parked(version) if name is None or each.get("timer") in map(_registration, named)]
+        parked = [each for each in self._parked(version) if name is None or each.get("timer") in [*map(_registration, named)]]
         if parked and all("timer" in each for each in parked):
             event = self._parked_timer(parked[-1], named)
         elif (name or not self._key) and (timers := [each for each in named if each.kind in ("timer", "every")]):

@@ -62,10 +62,10 @@ class Lambda:
 
     @property
     def handlers(self) -> list[_host.Handler]:
-        return getattr(self.module, _host.HANDLERS, (None, []))[1]
+        return vars(self.module).get(_host.HANDLERS, (None, []))[1]
 
     def _is_inside(self, module: Any) -> bool:
-        paths = [module.__file__] if getattr(module, "__file__", None) else getattr(module, "__path__", ())
+        paths = [module.__file__] if getattr(module, "__file__", None) else getattr(module, "__path__", [])
         return any(pathlib.Path(path).is_relative_to(root) for path in paths for root in self._roots)
 
     @contextlib.contextmanager

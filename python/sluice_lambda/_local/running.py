@@ -70,4 +70,4 @@ def run_lambda(client: sluice.Client, code: str | os.PathLike[str] | types.Modul
         stack.callback(setattr, context, "_thread", None)
         with loaded.imports(None):
             _call(loaded, event, context)
-        return context._run
+    return context._run

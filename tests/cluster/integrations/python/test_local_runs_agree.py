@@ -16,12 +16,12 @@ import dataclasses, sluice
 from datetime import timedelta
 from sluice_lambda import *
 P = config()["prefix"]
-FIELDS = "key version revision shard size content_type deleted time_ns object_time_ns event_time labels value id hops origin_time_ns"
+FIELDS = "key version revision shard size content_type deleted time_ns object_time_ns event_time labels value id hops origin_time_ns final arrived"
 
 def plain(found):
     if hasattr(found, "content_type"):
         return [getattr(found, name) for name in FIELDS.split()]
-    return found if found is None or isinstance(found, (int, float, str)) else [plain(each) for each in found]
+    return found if not hasattr(found, "__iter__") or isinstance(found, (str, dict, memoryview)) else [plain(each) for each in found]
 
 def ask(questions, e, c):
     answers = {}
@@ -53,11 +53,11 @@ class Both:
         self.store.put_lambda(self.file, config={"prefix": self.key}, load_timeout_ms=60_000, deadline_ms=60_000, **manifest)
 
     def run(self, key="ask", version=None, **options):
-        return self.store.run_lambda(self.file, f"{self.key}/{key}", version, **options)
+        return sluice.testing.run_lambda(self.store, self.file, f"{self.key}/{key}", version, **options)
 
     def answers(self, key="ask", **options):
         """Those of the node's only run, which a local run must repeat."""
-        expected = self.store.wait_for(f"{self.key}/out/answers", timeout=60).decode()
+        expected = sluice.testing.Store.wait_for(self.store, f"{self.key}/out/answers", timeout=60).decode()
         assert self.run(key, **options)[f"{self.key}/out/answers"].decode() == expected
         return [*expected.values()]
 
@@ -190,6 +190,34 @@ def test_state_and_the_model_at_the_cut(both, store, key):
     assert both.answers() == [[1, "cpu", "old"], "LookupError", ['{"n":1}', '{"n":1}', ""]]
     changed = both.run(pins={f"{key}/model": "latest"}, state={"none": 5})[f"{key}/out/answers"].decode()
     assert [*changed.values()] == [[2, "cpu", "new"], "LookupError", ["", "", "5"]]
+
+
+def test_a_join_sees_a_reading_that_came_after_the_event(both, store, key):
+    store.put_pool(f"{key}/sensors", shards=1, lateness="1s")
+    both.deploy("S = P + '/sensors/a'\nimport numpy", wait_for=[f"{key}/sensors/"])
+    reads = ["c.get(S, event_time=e)", "c.get(S)", "c.get(S, version=1)", "c.list(P + '/sensors/', event_time=e)", "c.range(S, clock='event')",
+             "c.range(S, end=e, clock='event')", "c.nearest(S, e, 10)", "c.nearest(S, e.object_time_ns - 5, 10)", "c.nearest(S, e.object_time_ns - 5, 5)",
+             "c.get(S, event_time=e.object_time_ns + 1)", "c.get(S + 'x', event_time=e)", "c.get(e.key, event_time=e)"]
+    event = store.put(f"{key}/ask", [*(f"plain({each}), c.last_read_final()" for each in reads), "c.tensor(S, clock='event').numpy().tolist()"])
+    late = store.put(f"{key}/sensors/a", 21, event_time=event.object_time_ns - 1).late  # on a slow machine
+    (joined, final), (by_commit, _), *_ = both.answers()
+    assert final and by_commit is None and (joined is None) == late
+
+
+@pytest.mark.long
+def test_what_retention_has_removed_is_an_error(forgetful, key, tmp_path):
+    store, both = forgetful, Both(forgetful, key, tmp_path)
+    store.put_pool(f"{key}/brief", shards=1, retention={"age": "50ms"})
+    store.put(f"{key}/brief/a", 1)
+    start = store.put(f"{key}/ask", ["c.get(P + '/brief/a')", "c.get(P + '/brief/a', version=1)", "c.get(P + '/brief/a', event_time=e)",
+                                     "c.list(P + '/brief/')", "c.range(P + '/brief/a', e.time_ns - 10**9)", "c.history(P + '/brief/a')",
+                                     "c.nearest(P + '/brief/a', e, 10**9)", "c.list(P + '/')", "c.lost_pools()"])
+    for number in 2, 3:
+        store.put(f"{key}/brief/a", number)
+    Cluster.wait_for(lambda: len([*store.history(f"{key}/brief/a", values=False)]) == 1, 60, "retention removes versions")
+    both.deploy(start=start.time_ns - 1)
+    answers = both.answers()
+    assert answers[0] == "LookupError" and answers[-1] == [f"{key}/brief"]
 
 
 def test_a_fan_in(both, store, key):

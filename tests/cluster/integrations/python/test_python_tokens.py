@@ -5,7 +5,7 @@ import pickle
 from datetime import UTC, datetime, timedelta
 
 import pytest
-import sluice
+import sluice.testing
 from harness import Cluster, Http, Process, free_ports
 
 ROOT = "root-token-0123456789"
@@ -23,6 +23,18 @@ def url(tmp_path):
             yield f"127.0.0.1:{port}"
         finally:
             gateway.kill()
+
+
+@pytest.mark.long
+def test_a_local_run_needs_only_to_read(url, tmp_path):
+    file = tmp_path / "look.py"
+    file.write_text("import sluice_lambda\nsluice_lambda.on_prefix('yard/')(lambda e, c: c.put('out', c.nearest(e.key, e, 0).value))")
+    with sluice.Client(url, token=ROOT, timeout=30) as root:
+        root.put("yard/gate", "open")
+        token = root.create_token("developer", "read:yard/")["token"]
+        with sluice.Client(url, token=token, timeout=30) as reader:
+            assert sluice.testing.run_lambda(reader, file, "yard/gate", config={})["out"].value == b"open"
+        root.revoke_token(token)
 
 
 def test_a_token_from_its_creation_to_its_revocation(url):

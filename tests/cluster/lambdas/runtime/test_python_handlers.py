@@ -227,6 +227,15 @@ def test_standard_output_and_error_are_text_streams(code):
                                           "x" + "é" * 499, "é" * 201, "eight", "last"]
 
 
+def test_the_log_keeps_the_lines_of_a_traceback(code):
+    code.start(r"""
+        @on_prefix(IN)
+        def handle(event, context):
+            context.log("one\ntwo\n")
+            raise KeyError("x" * 1050)
+        """).log("one", "two", "Traceback (most recent call last):", '    raise KeyError("x" * 1050)')
+
+
 def test_a_lambda_may_wrap_or_close_standard_output(code):
     code.start("""
         import io
