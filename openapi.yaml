@@ -2327,6 +2327,7 @@ paths:
                   level: {description: The cluster level. It rises automatically once all nodes support a higher one., type: integer}
                   map_epoch: {type: integer}
                   map_leader: {type: integer}
+                  balancing: {description: "Replicas move by bytes, and leaders by load.", type: boolean}
                   generation: {description: 0 at first; each forced recovery raises it., type: integer}
                   map_group: {description: The shard that stores the cluster map., $ref: "#/components/schemas/ShardState"}
                   nodes:
@@ -2550,6 +2551,45 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/cluster/balancing:
+    post:
+      tags: [operation]
+      operationId: enableBalancing
+      summary: Lets replicas move to emptier disks, and leadership to less busy nodes. Needs cluster level 6.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The new setting.
+          content: {application/json: {schema: {type: object, required: [balancing], properties: {balancing: {type: boolean}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    delete:
+      tags: [operation]
+      operationId: disableBalancing
+      summary: Stops balancing. Moves that have begun still finish.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The new setting.
+          content: {application/json: {schema: {type: object, required: [balancing], properties: {balancing: {type: boolean}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -3012,6 +3052,7 @@ components:
           enum: [ok, under_replicated, no_leader, no_quorum]
         ballot: {description: "The leader's ballot, which rises with every election and transfer of leadership. Absent without a leader.", type: string}
         moving: {description: A reconfiguration is in progress., type: boolean}
+        bytes: {description: "Roughly the disk space that one replica needs. It can be minutes old, and is absent for small shards and on a single node.", type: string}
         stable: {type: string}
         replicas:
           type: array

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/balance.h"
 #include "cli/admin/scrub.h"
 #include "cli/common/http.h"
 #include "core/base/address.h"
@@ -367,7 +368,7 @@ static int cluster_show(int argc, char **argv)
         .options = options,
         .parser = parse,
         .children = cli_common_child,
-        .args_doc = "\nadd|remove|replace|transfer|scrub|recover …",
+        .args_doc = "\nadd|remove|replace|transfer|balance|scrub|recover …",
         .doc = "Shows the nodes, and each shard's leader, committed revision (STABLE), replicas and lag. The "
                "subcommands change the cluster; each has its own --help.\v"
                "The cluster map lists a shard's desired replicas, and the shard's log lists its current voters. They "
@@ -662,6 +663,7 @@ int cli_cluster(int argc, char **argv)
         {"remove", "remove a node after moving its replicas", cluster_remove},
         {"replace", "move a node's replicas to another node", cluster_replace},
         {"transfer", "transfer leadership of shards", cluster_transfer},
+        {"balance", "turn the balancing of disks and leaders on or off", cli_cluster_balance},
         {"scrub", "verify and repair all stored data", cli_cluster_scrub},
         {"recover", "continue from the surviving nodes after losing quorum", cli_cluster_recover},
         {0},

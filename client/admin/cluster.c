@@ -366,6 +366,8 @@ static json_t *shard_json(const struct map *map, const struct map_shard *shard, 
         json_object_set_new(document, "kind", json_string(map_pool_kind_name(map->pools[shard->pool].kind)));
         mark_misplaced(map, shard, json_object_get(document, "replicas"));
     }
+    if (shard->bytes != 0)
+        json_object_set_new(document, "bytes", number_text(shard->bytes));
     json_object_set_new(document, "state", json_string(shard_state(self, shard, entry)));
     if (entry != NULL) {
         json_object_set_new(document, "stable", number_text(number_of(entry, "stable")));
@@ -396,6 +398,7 @@ static void told(struct gather *gather)
                   "level", (int)map->level, "map_leader", (int)leader_of(self, MAP_GROUP, &entry), "map_group",
                   shard_json(map, &map->group, self), "nodes", nodes, "shards", shards);
     json_object_set_new(document, "generation", json_integer((json_int_t)map->recovery.generation));
+    json_object_set_new(document, "balancing", json_boolean(map->balancing));
     job__answer_document(&self->job, document);
 }
 

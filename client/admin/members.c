@@ -65,6 +65,11 @@ static void name_fresh(const struct map *map, json_t *document)
 static void members_go(struct job *job)
 {
     struct members_job *self = (struct members_job *)job;
+    if (strcmp(json_string_value(json_object_get(self->document, "change")), "balancing_set") == 0 &&
+        job->client->map->level < MAP_LEVEL_BALANCE) {
+        job__fail(job, SLUICE_CONFLICT, "balancing needs cluster level 6; upgrade all nodes first");
+        return;
+    }
     name_fresh(job->client->map, self->document);
     if (!change__send(&self->change, job, json_incref(self->document), members_changed))
         job__fail(job, SLUICE_MEMORY, "no memory; nothing was changed");

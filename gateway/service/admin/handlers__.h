@@ -69,6 +69,8 @@ void ticket__create(struct service_call *call);
 void nodes__add(struct service_call *call);
 void nodes__remove(struct service_call *call);
 void nodes__replace(struct service_call *call);
+void nodes__enable_balancing(struct service_call *call);
+void nodes__disable_balancing(struct service_call *call);
 void nodes__recover(struct service_call *call);
 void nodes__transfer(struct service_call *call);
 

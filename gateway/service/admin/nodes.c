@@ -65,6 +65,16 @@ void nodes__replace(struct service_call *call)
                      given(call, "id")));
 }
 
+void nodes__enable_balancing(struct service_call *call)
+{
+    change(call, "balancing_set", json_pack("{s:b}", "enabled", true));
+}
+
+void nodes__disable_balancing(struct service_call *call)
+{
+    change(call, "balancing_set", json_pack("{s:b}", "enabled", false));
+}
+
 void nodes__transfer(struct service_call *call)
 {
     if (call->arguments == NULL) {

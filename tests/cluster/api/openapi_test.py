@@ -687,6 +687,10 @@ def members(port):
     for method in ("POST", "GET"):
         call(port, method, "/v1/cluster/scrub", 200)
         call(port, method, "/v1/cluster/scrub?shard=1", 400)
+    for method in ("DELETE", "POST"):
+        call(port, method, "/v1/cluster/balancing", 200)
+        call(port, method, "/v1/cluster/balancing?shard=1", 400)
+    call(port, "POST", "/v1/cluster/balancing", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
     call(port, "POST", "/v1/cluster/scrub", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
     call(port, "POST", "/v1/cluster/transfer", 200, b'{"shard":1,"to":1}', JSON)
     call(port, "POST", "/v1/cluster/transfer", 404, b'{"shard":99999}', JSON)
@@ -779,6 +783,17 @@ def recovery():
         call(cluster.http_port, "POST", "/v1/cluster/recover", 200, b'{"keep":[1],"generation":0}', JSON)
 
 
+def below_the_level():
+    cluster = Cluster(nodes=3)
+    del cluster.nodes[3]  # the level waits for this founder
+    try:
+        cluster.start(wait=False).wait_ready()
+        for method in ("POST", "DELETE"):
+            call(cluster.http_port, method, "/v1/cluster/balancing", 409)
+    finally:
+        cluster.__exit__(None, None, None)
+
+
 def long_targets(port):
     for template, item in DOCUMENT["paths"].items():
         for method in set(item) - {"parameters"}:
@@ -816,5 +831,6 @@ def test_the_gateway_gives_every_documented_response_and_no_other():
             tokens(port, cluster.http_port)
             refused_mirror(cluster.http_port, port)
     recovery()
+    below_the_level()
     missing()
     assert not problems, "\n".join(problems)

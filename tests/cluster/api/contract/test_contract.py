@@ -219,3 +219,5 @@ def test_members(client, transport):
     assert ok(client.call("removeNode", id=node, force=True, domain="host"))["node"] == node
     assert ok(client.call("transferLead", shard=0, to=1))["shards"] == []
     assert client.call("recoverCluster", keep=[1], generation=7).code == "conflict"
+    for operation, setting in ("disableBalancing", False), ("enableBalancing", True):
+        assert ok(client.call(operation))["balancing"] is ok(client.call("getCluster"))["balancing"] is setting
