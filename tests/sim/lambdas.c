@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/lambda/runs.h"
+#include "tests/sim/dispatch.h"
 #include "tests/sim/lambdas.h"
 
 #define NAME         "counter"
@@ -19,6 +20,7 @@ struct item {
     uint32_t operation;
     uint64_t batch_end; /* the last event of the batch that it runs or finishes; 0: none */
     bool inherited;
+    bool ran;     /* on the node that sim_dispatch chose */
     bool writing; /* a request for it is on its way */
     struct sim_run run;
 };
@@ -177,6 +179,18 @@ static void go_on(struct flight *flight, struct item *item, bool at_once)
     again_later(feed, 1 + random_below(&sim.random, at_once ? 100 * NS_PER_US : 50 * NS_PER_MS));
 }
 
+void sim_lambda_ran(const struct sim_ticket *ticket, bool succeeded)
+{
+    struct item *item = landed(&(struct flight){.feed = ticket->feed,
+                                                .generation = ticket->generation,
+                                                .revision = ticket->revision,
+                                                .operation = ticket->operation});
+    if (item == NULL)
+        return;
+    item->ran = succeeded;
+    again_later(ticket->feed, 1);
+}
+
 static void counter_read(void *arg, const struct sluice_answer *answer)
 {
     struct flight *flight = arg;
@@ -197,7 +211,7 @@ static void committed(void *arg, const struct sluice_answer *answer)
     const struct run_commit *commit = &flight->commit;
     struct item *item = landed(flight);
     if (item != NULL && answer->status == SLUICE_CONFLICT) {
-        item->run.drawn = false;
+        item->run.drawn = item->ran = false;
         sim.totals.conflicts++;
     } else if (item != NULL && answer->status == SLUICE_OK) {
         item->run.committed = true;
@@ -299,8 +313,13 @@ static void take_step(struct sim_feed *feed, struct item *item, struct sluice_cl
 {
     const struct sluice_call call = {.timeout_ms = 1000};
     const struct sluice_get counter = {.call = call, .key = RUN_COUNTER_KEY, .key_size = strlen(RUN_COUNTER_KEY)};
-    struct flight *flight = flight_of(feed, item->revision, item->operation);
     item->writing = true;
+    if (sim_dispatches && !item->ran) {
+        sim_dispatch(feed->node, feed->group,
+                     &(struct sim_ticket){feed, feed->generation, item->revision, item->operation});
+        return;
+    }
+    struct flight *flight = flight_of(feed, item->revision, item->operation);
     if (!item->run.drawn && sim_runs_count()) {
         sluice_get(client, &counter, counter_read, flight);
         return;
@@ -409,6 +428,8 @@ void sim_lambda_start(struct sim_node *node)
     if (node->lambda == NULL)
         node->lambda = calloc(1, sizeof(*node->lambda));
     ASSERT(node->lambda != NULL);
+    if (sim_dispatches)
+        sim_dispatch_start(node);
     node->lambda->user.id = 100 + node->id;
     node->lambda->user.wake_at = 0;
     sim.user = &node->lambda->user;

@@ -9,6 +9,7 @@
 
 #include "tests/sim/balance.h"
 #include "tests/sim/delivered.h"
+#include "tests/sim/dispatch.h"
 #include "tests/sim/healing.h"
 #include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
@@ -53,12 +54,17 @@ static void aborted(int number)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
-        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
-        {"verbose", no_argument, NULL, 'v'},       {"zones", required_argument, NULL, 'z'},
-        {"healing", no_argument, NULL, 'h'},       {"balance", no_argument, NULL, 'b'},
-        {"slow-disks", no_argument, NULL, 'd'},    {0}};
+    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
+                                            {"seeds", required_argument, NULL, 'n'},
+                                            {"minutes", required_argument, NULL, 'm'},
+                                            {"steps", required_argument, NULL, 't'},
+                                            {"verbose", no_argument, NULL, 'v'},
+                                            {"zones", required_argument, NULL, 'z'},
+                                            {"healing", no_argument, NULL, 'h'},
+                                            {"balance", no_argument, NULL, 'b'},
+                                            {"dispatch", no_argument, NULL, 'p'},
+                                            {"slow-disks", no_argument, NULL, 'd'},
+                                            {0}};
     uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
@@ -81,6 +87,8 @@ int main(int argc, char **argv)
             balance = true;
         else if (option == 'd')
             slow_disks = true;
+        else if (option == 'p')
+            sim_dispatches = true;
         else if (option == 'v')
             sim.verbose = true;
         else
@@ -128,5 +136,5 @@ int main(int argc, char **argv)
     printf("seeds %llu to %llu: ", COUNT(seed), COUNT(seed + done - 1));
     print(&totals);
     printf(": no violation\n");
-    return 0;
+    return sim_dispatches && !sim_dispatch_summary() && done >= 10;
 }

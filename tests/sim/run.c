@@ -5,6 +5,7 @@
 #include "tests/sim/bulk.h"
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
+#include "tests/sim/dispatch.h"
 #include "tests/sim/expiry.h"
 #include "tests/sim/frames.h"
 #include "tests/sim/lambdas.h"
@@ -41,7 +42,7 @@ static void draw(void)
     sim.client_count = 2 + (uint32_t)random_below(&sim.random, SIM_CLIENTS_MAX - 1);
     sim.user_count = (uint32_t)random_below(&sim.random, SIM_USERS_MAX + 1);
     sim.replica_count = sim.node_count == 5 && random_below(&sim.random, 2) == 0 ? 3 : sim.node_count;
-    sim.lambdas = random_below(&sim.random, 3) == 0;
+    sim.lambdas = random_below(&sim.random, 3) == 0 || sim_dispatches;
     sim.memory_only = random_below(&sim.random, 4) == 0;
     sim.real_log = random_below(&sim.random, 3) == 0;
     sim.keep_versions = !sim.memory_only && random_below(&sim.random, 4) == 0;
