@@ -76,7 +76,10 @@ static int check(struct site *self)
     code = code == CLI_OK ? run_step(self, INSPECT) : code;
     code = code == CLI_OK ? site_preview(self, self->count) : code;
     code = code == CLI_OK ? run_step(self, PLAN) : code;
-    return code == CLI_OK ? site_preview(self, self->count) : code;
+    for (size_t i = 0; code == CLI_OK && i < self->count; i++)
+        if (site_changes(&self->entries[i]))
+            return site_preview(self, self->count);
+    return code;
 }
 
 static int confirm(struct site *self)

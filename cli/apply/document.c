@@ -182,7 +182,7 @@ static json_t *read_name(struct document *self, const yaml_node_pair_t *pair, co
     const bool alone = value->start_mark.index == value->end_mark.index;
     if (json_object_get(siblings, text) != NULL)
         source_fail(&self->error, line_of(node), "%s is given twice", text);
-    else if (strncmp(text, "\u00a0", 2) == 0)
+    else if (strncmp(text, "\u00a0", 2) == 0 || strstr(text, ":\u00a0") != NULL)
         source_fail(&self->error, line_of(node), "replace the no-break spaces in this line with ordinary ones");
     else if (alone && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE && strpbrk(text, ":=") != NULL)
         source_fail(&self->error, line_of(node), "expected NAME: VALUE, with a space after the colon");

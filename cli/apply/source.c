@@ -102,6 +102,12 @@ static bool syntax_error(const yaml_parser_t *parser, const struct bytes *text, 
     const size_t line = parser->problem_mark.line + 1;
     if (parser->error == YAML_SCANNER_ERROR && parser->unread > 0 && *parser->buffer.pointer == '\t')
         return source_fail(error, line, "invalid YAML: indent with spaces, not with tabs");
+    if (parser->error == YAML_SCANNER_ERROR && parser->unread > 0 && *parser->buffer.pointer == '`')
+        return source_fail(error, line, "invalid YAML: remove the backticks, or put the text in quotes");
+    const uint8_t *space = memmem(text->data, text->size, ":\u00a0", 3);
+    const size_t space_line = space != NULL ? line_at(text, (size_t)(space - text->data)) : 0;
+    if (space != NULL && space_line <= line && space_line + 1 >= line)
+        return source_fail(error, space_line, "invalid YAML: replace the no-break space after the colon");
     if (parser->context == NULL)
         return source_fail(error, line, "invalid YAML: %s", parser->problem);
     return source_fail(error, line, "invalid YAML: %s (%s at line %zu)", parser->problem, parser->context,

@@ -163,8 +163,11 @@ static void send_changes(struct job *job, json_t *health)
     for (size_t i = 0; good && i < json_array_size(self->entries); i++)
         good = add_entry(self, i, health);
     json_decref(health);
-    if (!good || !change__send(&self->change, job,
-                               json_pack("{s:s, s:O}", "change", PREVIEW_CHANGE, "changes", self->changes), on_reply))
+    if (good && json_array_size(self->changes) == 0)
+        respond(self, job->client->map);
+    else if (!good ||
+             !change__send(&self->change, job,
+                           json_pack("{s:s, s:O}", "change", PREVIEW_CHANGE, "changes", self->changes), on_reply))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
 }
 

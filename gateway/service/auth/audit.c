@@ -87,12 +87,25 @@ static void emit_value(struct emit *out, const json_t *value)
         emit_text(out, "\"(left out)\"");
 }
 
+static bool asks_for_dry_run(const char *name, const json_t *value)
+{
+    if (!json_is_string(value) || (strcmp(name, "manifest") != 0 && strcmp(name, "definition") != 0))
+        return false;
+    json_auto_t *document = json_loads(json_string_value(value), JSON_REJECT_DUPLICATES, NULL);
+    return json_is_true(json_object_get(document, "dry_run"));
+}
+
 static void emit_arguments(struct emit *out, const struct service_call *call)
 {
     const char *name, *separator = ",\"arguments\":{";
     const json_t *value;
     json_object_foreach(call->arguments, name, value)
     {
+        if (asks_for_dry_run(name, value)) {
+            emit_text(out, separator);
+            emit_text(out, "\"dry_run\":true");
+            separator = ",";
+        }
         const struct parameter *parameter = operation_parameter(call->operation, name);
         /* Documents can hold secrets, and a private key may be sent in place of a public one. */
         if ((parameter != NULL && parameter->place == IN_BODY) || strcmp(name, "public_key") == 0)

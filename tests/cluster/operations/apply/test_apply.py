@@ -11,6 +11,7 @@ import zipfile
 
 import pytest
 from harness import BUILD, Cluster, Empty, Http, free_ports
+from mixed import Mixed
 from waiting import wait_for
 
 RELAY = BUILD.resolve() / "lambdas/relay.so"
@@ -22,7 +23,7 @@ class Guarded(Empty):
         super().__init__(nodes=1)
         tokens = [{"token": token, "role": "admin", "prefix": prefix} for token, prefix in ((ADMIN, ""), (SECOND, ""), (TEAM, "team"))]
         (self.directory / "tokens.json").write_text(json.dumps({"tokens": tokens}))
-        self.gateway.command += ["--tokens", str(self.directory / "tokens.json")]
+        self.gateway.command += ["--tokens", str(self.directory / "tokens.json"), "--audit-log", str(self.directory / "audit.jsonl")]
 
     def get(self, path):
         return Http(self.http_port).call("GET", "/v1/" + path, Authorization="Bearer " + ADMIN)
@@ -130,6 +131,7 @@ MISTAKES = [  # each is in the last line, unless a comment marks another
     ("pools:\n  a: {}\n  a/: {}", "given twice"),
     ("pools:\n  a: {}\n  a: {}", "given twice"),
     ("pools:\n  a: {shards:1}", "space after the colon"),
+    ("pools:\u00a0{a: {}}", "no-break space"),
     ("pools:\n\ta: {}", "tabs"),
     ("pools:\n  /:\n    kind: volatile", "cannot be changed"),
     ("pools:\n  /:\n    replicas: 7", "node"),
@@ -272,6 +274,12 @@ def test_a_team_applies_only_what_its_token_allows(hub, apply):
     own += "pools: {team: {shards: 1}}\nquotas: {team/a: {objects: 9}}\nobjects: {team/model: {value: 1}}"
     apply(own, **team)
     assert apply(own, **team).stdout == "0 changed, 5 unchanged\n"
+
+    def uploads():
+        lines = [line for line in (hub.directory / "audit.jsonl").read_text().splitlines() if '"uploadLambda"' in line]
+        return ['"dry_run":true' in line for line in lines]
+
+    wait_for(lambda: uploads() == [True, True, False, True], 20, "the audit log does not tell dry runs from the upload")
     for option in ("--reset", "permissions"), ("--write", "other/"), ("--isolation", "inprocess"):
         assert "forbidden" in hub.cli("lambda", "set", "own", *option, env=team["env"], status=1).stderr
 
@@ -294,3 +302,24 @@ def test_a_cluster_gets_signed_code_a_large_model_and_more_replicas(apply, tmp_p
         assert changes(apply(site % 3, "--json", to=cluster)) == {"update pool models": ["replicas: 1 -> 3"]}
         (tmp_path / "large.bin").write_bytes(bytes(65 << 20) + b"2")
         assert list(changes(apply(site % 3, "--json", "--diff", to=cluster))) == ["update object models/large"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("old_gateway", [True, False])
+def test_an_earlier_release_is_told_to_upgrade(apply, released_5, old_gateway):
+    with Mixed(nodes_from=released_5, gateway_from=released_5 if old_gateway else BUILD, nodes=1) as cluster:
+        assert "level 6" in apply("pools: {a: {}}", to=cluster, status=1).stderr
+        cluster.cli("lambda", "put", released_5 / "lambdas/hello.so")
+        done = cluster.cli("lambda", "set", "hello", "--order", "free", status=int(old_gateway))
+        assert "earlier release" in done.stderr if old_gateway else cluster.http().call("GET", "/v1/lambdas/hello").json["order"] == "free"
+
+
+def test_a_mirror_pulls_only_into_an_empty_prefix(store, hub, apply):
+    site = f"mirrors: {{down: {{prefix: shared/, into: %s, from: '{hub.url}', token: {ADMIN}}}}}"
+    store.http().put("taken/a", b"1")
+    assert "is not empty" in apply(site % "taken", "--diff", status=1).stderr
+    apply("objects: {shared/model: {value: new}}", to=hub, env={"SLUICE_TOKEN": ADMIN})
+    apply(site % "pulled")
+    arrives(store, "pulled/model", b"new")
+    assert apply(site % "pulled").stdout == "0 changed, 1 unchanged\n"
+    assert "only the mirror can write" in apply("objects: {pulled/a: {value: 1}}", "--diff", status=1).stderr
