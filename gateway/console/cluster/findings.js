@@ -50,6 +50,12 @@ function* nodeFindings(node, outage) {
   else if (node.not_ready && !outage) yield { tone: 'warn', text: `${name} is not ready.`, advice: sentence(node.not_ready) };
 }
 
+// A lambda that is stalled or cannot be loaded appears among the stalled activities.
+export function lambdaFindings(lambdas) {
+  return lambdas.filter(({ health }) => ['failing', 'lagging'].includes(health.status))
+    .map(({ name, health }) => ({ tone: 'warn', text: `Lambda ${name} ${health.summary}.`, advice: health.advice }));
+}
+
 export function findings(cluster) {
   const shards = [...shardFindings(cluster)];
   const outage = shards.some(({ tone }) => tone === 'bad');

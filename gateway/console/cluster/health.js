@@ -3,14 +3,16 @@ import { get, orError, session } from '../base/api.js';
 import { sentence } from '../base/format.js';
 import { loop } from '../base/loop.js';
 import { activities, stallFindings } from './activities.js';
-import { findings } from './findings.js';
+import { findings, lambdaFindings } from './findings.js';
 
 const POLL_MS = 1500;
 const MIRRORS_MS = 2000;
+const LAMBDAS_MS = 5000;
 
 class Health extends EventTarget {
   cluster = null; // the latest status that arrived
   mirroring = { mirrors: [] };
+  lambdas = [];
   activities = [];
   findings = [];
   failure = null;
@@ -20,7 +22,7 @@ class Health extends EventTarget {
       Object.assign(this, changes);
       if (this.cluster) {
         this.activities = activities(this.cluster, this.mirroring.mirrors);
-        this.findings = [...findings(this.cluster), ...stallFindings(this.activities)];
+        this.findings = [...findings(this.cluster), ...stallFindings(this.activities), ...lambdaFindings(this.lambdas)];
       }
       this.dispatchEvent(new Event('change'));
     };
@@ -29,13 +31,19 @@ class Health extends EventTarget {
       update({ cluster, failure: null });
       return POLL_MS;
     }, (failure) => update({ failure }));
-    // A token for a prefix may not list mirrors. Asking again would fill the audit log with denials.
+    // A token for a prefix may not list mirrors or lambdas. Asking again would fill the audit log with denials.
     loop(new AbortController().signal, async (signal) => {
       const { mirrors = [], error } = await get('v1/mirrors', {}, signal).catch(orError);
       if (error?.status >= 500) throw error;
       update({ mirroring: { mirrors } });
       return error ? Infinity : MIRRORS_MS;
     }, (failure) => update({ mirroring: { ...this.mirroring, failure } }));
+    loop(new AbortController().signal, async (signal) => {
+      const { lambdas = [], error } = await get('v1/lambdas', {}, signal).catch(orError);
+      if (error?.status >= 500) throw error;
+      update({ lambdas });
+      return error ? Infinity : LAMBDAS_MS;
+    }, () => update({ lambdas: [] }));
   }
 
   // `headline` is set if requests fail.

@@ -6,9 +6,11 @@ import time
 
 import pytest
 from delivery_kit import Feeder, kill_leader, names, pool, upload, wait_status
+from designated_kit import Designated
 from harness import ROOT, Cluster
 from lambda_kit import value
 from lambda_upload import install_lambda, lambda_status, upload_lambda
+from mixed import Mixed
 from reads_kit import act, fresh_name, put, result
 
 S = 10**9
@@ -77,9 +79,10 @@ class Site:
         return result(self.cluster, self.name + out, f"{self.name}/{out}/{version}")
 
 
+@pytest.mark.deep
 def test_retries_replays_and_backfills_see_the_slower_sensor(store):
     site = Site(store, "3s")
-    site.install(failures=1)
+    site.install(failures=1, isolation="process")
     site.install("eager", wait_for=[])
     broken = site.install("replayed", failures=99, cut="origin")
     expected = [site.shoot("1"), site.shoot("2")]
@@ -94,6 +97,7 @@ def test_retries_replays_and_backfills_see_the_slower_sensor(store):
     assert [site.result(1, "backfill"), site.result(2, "backfill")] == expected
 
 
+@pytest.mark.deep
 def test_the_wait_takes_no_worker_and_follows_the_lateness(store):
     site = Site(store)
     name = site.install(processes=1)
@@ -130,6 +134,7 @@ def join(frames, context):
 
 
 @pytest.mark.parametrize("options", [{"order": "latest"}, {"order": "latest", "batch": 4}, {"batch": 4, "batch_ms": 2000}], ids=["latest", "both", "batch"])
+@pytest.mark.long_variants("batch")
 def test_a_busy_camera_neither_starves_nor_runs_early(store, options):
     site = Site(store, "500ms")
     name = site.install(source=SLOW, **options)
@@ -199,7 +204,7 @@ def test_timers_and_windows_wait_too(store):
     assert [site.result(1), site.result(2)] == [[True], [True]]
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_retention_keeps_the_readings_during_the_wait(store):
     site = Site(store, "5s", retention={"count": 1})
     pool(store, f"{site.name}/cams", retention={"count": 1})
@@ -223,7 +228,7 @@ SLUICE_LAMBDA(config)
 """
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_cpp_reads_say_whether_they_are_final(store, tmp_path):
     site = Site(store, "3s")
     subprocess.run(["g++", "-std=c++17", "-shared", "-fPIC", f"-I{ROOT}", "-xc++", "-", "-o", tmp_path / "join.so"],
@@ -243,3 +248,36 @@ def test_a_new_leader_and_other_nodes_see_the_same_readings():
         kill_leader(cluster, site.camera)
         assert [site.result(version) for version in range(1, 6)] == expected
         assert site.result(5, "latest") == expected[-1]
+
+
+@pytest.mark.long
+def test_a_restored_stage_of_a_graph_still_waits(tmp_path):
+    with Cluster(nodes=1) as cluster:
+        site = Site(cluster, "3s")
+        install_lambda(cluster, "join", JOIN, enabled=False)
+        vertex = {"name": "v", "prefix": f"{site.name}/cams/", "lambda": "join", "wait_for": [site.sensors], "config": {"name": site.name, "out": "out"}}
+        (tmp_path / "g.json").write_text(json.dumps({"vertices": [vertex], "edges": []}))
+        cluster.cli("graph", "apply", tmp_path / "g.json")
+        cluster.cli("backup", tmp_path / "backup")
+    with Cluster(nodes=1) as cluster:
+        cluster.cli("restore", tmp_path / "backup")
+        site.cluster, site.client = cluster, cluster.http()
+        assert site.shoot("1") == site.result()
+
+
+@pytest.mark.long
+def test_a_compute_node_sees_the_readings():
+    with Designated("") as cluster:
+        cluster.join(2, "gpu=yes")
+        site = Site(cluster, "3s")
+        name = site.install(selector="gpu", failures=1)
+        assert site.shoot("1") == site.result()
+        assert [node["runs"] for node in lambda_status(cluster, name)["nodes"]] == [0, 2]
+
+
+def test_old_nodes_refuse_the_option_and_still_get_a_health(released_5):
+    with Mixed(released_5, nodes=1) as mixed:
+        mixed.wait_level(5)
+        assert "wait_for needs cluster level 6" in upload_lambda(mixed, "old", SLOW, config={"name": "x"}, wait_for="a/").json["detail"]
+        install_lambda(mixed, "old", SLOW, config={"name": "x"})
+        assert mixed.cli("lambda", "ls", "--wide").stdout.split()[-6:] == ["ok", "-", "-", "-", "-", "-"]
