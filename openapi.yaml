@@ -3373,7 +3373,7 @@ components:
         deadline_ms: {description: "Time limit of one run; by default the node's `--lambda-deadline-ms`.", type: integer, minimum: 0, maximum: 600000, default: 0}
         memory_mib: {description: "Resident memory of each sandboxed process; 1,024 by default.", type: integer, minimum: 0, maximum: 1048576, default: 0}
         threads: {description: "Threads of a sandbox; 256 by default.", type: integer, minimum: 0, maximum: 4096, default: 0}
-        processes: {description: "Sandboxes per node; by default one per worker.", type: integer, minimum: 0, maximum: 64, default: 0}
+        processes: {description: "Sandboxes per node; by default one per worker, as memory allows.", type: integer, minimum: 0, maximum: 64, default: 0}
         subprocesses: {description: "Child processes that a sandbox may run at a time; none by default.", type: integer, minimum: 0, maximum: 256, default: 0}
         scratch_mib: {description: "Size of a sandbox's scratch folder; 64 by default.", type: integer, minimum: 0, maximum: 1048576, default: 0}
         network: {description: The sandbox may open outbound TCP and UDP connections., type: boolean, default: false}
@@ -3381,6 +3381,7 @@ components:
         selector: {description: "Only the nodes that match validate, load and run the lambda; 409 if none of them is running. Not with the placement `all` or for a delta codec. A canary without one gets the current version's.", $ref: "#/components/schemas/Selector"}
         label: {description: "Only deletes and the versions whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}, default: []}
         wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness. Needs cluster level 6.", type: [array, string], items: {type: string}, default: []}
+        profile: {description: "Selects the default limits. `model` gives a sandbox 120 s to load, 60 s for a run and 4,096 MiB, within the node's caps. It needs cluster level 6, and is then the default for a bundle with Python packages or an environment.", enum: [standard, model], default: standard}
     Cut:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]

@@ -37,7 +37,7 @@ struct node_options {
     uint64_t volatile_bytes;     /* of volatile pools, at most; 0: 1 GiB */
     uint64_t history_ms_min;     /* history of so long is kept whatever a pool's retention says; 0: 60,000 */
     uint64_t catch_up_rate;      /* bytes a second to replicas that lag, while clients work; 0: adapts to the load */
-    uint32_t lambda_workers;     /* 0: one a processor, at most 4 */
+    uint32_t lambda_workers;     /* 0: one for each usable CPU */
     uint64_t lambda_deadline_ms; /* of a run; 0: 5 s */
     bool allow_inprocess;        /* lambdas may run in this process, and not only in their own */
     bool allow_compiler;         /* uploads may be C, compiled here by the system's cc */

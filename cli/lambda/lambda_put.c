@@ -350,7 +350,8 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     /* A bundle can have a load timeout that this manifest does not show. */
     if (self->object == NULL && !bundle_is(file->data, file->size))
         request.silence_s =
-            (self->common.timeout_ms + 2L * self->options.limits.load_timeout_ms + TRIAL_TIMEOUT_MS) / 1000;
+            (self->common.timeout_ms + (long)(lambda_options_upload_ns(&self->options) / 1000000) + TRIAL_TIMEOUT_MS) /
+            1000;
     json_auto_t *json = NULL;
     int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK)

@@ -293,7 +293,7 @@ static void named_shows(struct job *job)
         return;
     }
     /* The nodes take about as long to load it as the validation did. */
-    uint64_t load_ns = self->options.limits.load_timeout_ms != 0 || is_bundle(self) ? 2 * self->checked_ns : 0;
+    uint64_t load_ns = lambda_options_upload_ns(&self->options) != 0 || is_bundle(self) ? 2 * self->checked_ns : 0;
     uint64_t by = clock_monotonic_ns() + SETTLE_NS + load_ns;
     self->again.fire = settle_again;
     self->settled_by_ns = by < job->deadline_ns ? by : job->deadline_ns - NS_PER_MS;
@@ -533,6 +533,7 @@ static void check_at(struct lambda_job *self, uint16_t node)
     self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
                          (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
                          (permissions_owner(self->permissions) != NULL ? WIRE_FLAG_OWNED : 0) |
+                         (self->options.profile == LAMBDA_PROFILE_MODEL ? WIRE_FLAG_MODEL : 0) |
                          (lambda_job__has_limits(self) ? WIRE_FLAG_LIMITS : 0);
     self->checked_ns = clock_monotonic_ns();
     self->check.target = node == 0 ? ASK_ANY : ASK_NODE;
@@ -577,6 +578,10 @@ void lambda_job__validate(struct lambda_job *self)
     struct signature_claim claim;
     char words[256];
     const char *why = words;
+    if (self->implies_model) {
+        const bool known = self->job.client->map->level >= lambda_option_level("profile");
+        self->options.profile = known ? LAMBDA_PROFILE_MODEL : LAMBDA_PROFILE_STANDARD;
+    }
     /* The file is stored under the name before the map judges the change. */
     if (((self->job.grants != NULL || self->dry_run) && change__renew(&self->change, &self->job, upload_go)) ||
         !lambda_job__name_permitted(self))

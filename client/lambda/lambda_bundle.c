@@ -20,7 +20,7 @@ static bool add_defaults(const struct bundle *bundle, json_t *manifest)
     return true;
 }
 
-bool lambda_bundle__complete(struct job *job, const void *file, size_t size, json_t *manifest)
+bool lambda_bundle__complete(struct job *job, const void *file, size_t size, json_t *manifest, bool *implies_model)
 {
     char error[BUNDLE_ERROR_BYTES];
     struct bundle bundle;
@@ -47,6 +47,8 @@ bool lambda_bundle__complete(struct job *job, const void *file, size_t size, jso
     }
     const char *why = bundle_inprocess_error(bundle.python, bundle.libraries);
     bool good = !wanted || add_defaults(&bundle, manifest);
+    *implies_model =
+        wanted && bundle.python && json_object_get(manifest, "profile") == NULL && bundle_has_packages(&bundle);
     bundle_close(&bundle);
     if (good && why != NULL && json_object_get(manifest, "isolation") == NULL)
         good = json_object_set_new(manifest, "isolation", json_string("process")) == 0;

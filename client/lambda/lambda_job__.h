@@ -26,6 +26,7 @@ struct lambda_job {
     json_t *manifest;    /* with a bundle's defaults */
     json_t *reset;       /* see lambda_settings__reset */
     json_t *permissions; /* NULL: unrestricted */
+    bool implies_model;  /* its profile is "model" if the cluster's level allows that */
     struct lambda_options options;
     struct pinning pinning;
     uint64_t from_ns;  /* 0: no backfill */

@@ -159,6 +159,10 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
 static bool take_limits(struct lambda_job *self)
 {
     const char *sandboxed = lambda_limits_need_sandbox(&self->options.limits);
+    if (self->implies_model)
+        self->options.profile = LAMBDA_PROFILE_MODEL;
+    if (sandboxed == NULL && self->options.profile == LAMBDA_PROFILE_MODEL)
+        sandboxed = "profile";
     if (sandboxed != NULL && strcmp(self->isolation, "inprocess") == 0) {
         job__refuse(&self->job, SLUICE_INVALID,
                     "the manifest's %s needs the isolation \"process\": an in-process lambda has no sandbox",
@@ -193,7 +197,8 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
     self->dry_run = json_is_true(dry_run);
     json_object_del(manifest, "dry_run");
     if (good && self->file != NULL)
-        good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest);
+        good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest,
+                                       &self->implies_model);
     json_object_foreach(manifest, name, value)
     {
         size_t i = 0;

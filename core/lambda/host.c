@@ -341,19 +341,27 @@ static void defaults(struct lambda_host_options *options)
 
 uint64_t lambda__deadline_ns(const struct lambda *self)
 {
-    return self->options.limits.deadline_ms != 0 ? self->limits.deadline_ms * NS_PER_MS
-                                                 : self->host->options.deadline_ns;
+    return self->options.limits.deadline_ms != 0 || self->options.profile == LAMBDA_PROFILE_MODEL
+               ? self->limits.deadline_ms * NS_PER_MS
+               : self->host->options.deadline_ns;
 }
 
-bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_limits *wanted,
+bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_options *options,
                             struct lambda_limits *out, char error[LAMBDA__ERROR_BYTES])
 {
-    const struct lambda_limits usual = {.load_timeout_ms = (uint32_t)(host->options.check_ns / NS_PER_MS),
-                                        .deadline_ms = (uint32_t)(host->options.deadline_ns / NS_PER_MS),
-                                        .memory_mib = SANDBOX_MEMORY_MIB,
-                                        .threads = SANDBOX_THREADS,
-                                        .processes = UINT32_MAX,
-                                        .scratch_mib = SANDBOX_SCRATCH_MIB};
+    const struct lambda_limits *wanted = &options->limits;
+    struct lambda_limits usual = {.load_timeout_ms = (uint32_t)(host->options.check_ns / NS_PER_MS),
+                                  .deadline_ms = (uint32_t)(host->options.deadline_ns / NS_PER_MS),
+                                  .memory_mib = SANDBOX_MEMORY_MIB,
+                                  .threads = SANDBOX_THREADS,
+                                  .processes = UINT32_MAX,
+                                  .scratch_mib = SANDBOX_SCRATCH_MIB};
+    if (options->profile == LAMBDA_PROFILE_MODEL) {
+        usual.load_timeout_ms = LAMBDA_MODEL_LOAD_TIMEOUT_MS;
+        usual.memory_mib = LAMBDA_MODEL_MEMORY_MIB;
+        if (usual.deadline_ms < LAMBDA_MODEL_DEADLINE_MS)
+            usual.deadline_ms = LAMBDA_MODEL_DEADLINE_MS;
+    }
     if (!lambda_limits_resolve(wanted, &usual, &host->options.caps, out, error, LAMBDA__ERROR_BYTES))
         return false;
     /* An OpenCL runtime compiles kernels, and starts a linker for that. */

@@ -468,10 +468,10 @@ typedef void (*lambda_checked)(void *arg, enum sluice_status status, const char 
 /* Loads and initialises `file` in a throw-away process, within limits of time and memory, and calls `done` on a thread
  * of the host; also when the host is destroyed meanwhile (CLOSED). Unless it is trusted, it may do there what a lambda
  * in a process of its own may. BUSY when several checks run: `done` is not called then. `claim` is judged first: code
- * that may not run here is not tried either. `limits` are the manifest's, or NULL. */
+ * that may not run here is not tried either. `wanted` has the manifest's limits and profile, or is NULL. */
 enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file, const char *config, size_t config_size,
                                      const struct signature_claim *claim, enum lambda_trust trust,
-                                     const struct lambda_limits *limits, lambda_checked done,
+                                     const struct lambda_options *wanted, lambda_checked done,
                                      void *arg) SLUICE_MUST_CHECK;
 
 /* A host runs users' code in its own program, started again. So main calls this before anything else, and returns what

@@ -616,8 +616,9 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
     uint32_t config_size = 0;
     struct wire_signed proof = {0};
     const uint32_t proof_size = (header->flags & WIRE_FLAG_SIGNED) != 0 ? sizeof(proof) : 0;
-    struct lambda_limits limits = {0};
-    const uint32_t limits_size = (header->flags & WIRE_FLAG_LIMITS) != 0 ? sizeof(limits) : 0;
+    struct lambda_options wanted = {.profile = (header->flags & WIRE_FLAG_MODEL) != 0 ? LAMBDA_PROFILE_MODEL
+                                                                                      : LAMBDA_PROFILE_STANDARD};
+    const uint32_t limits_size = (header->flags & WIRE_FLAG_LIMITS) != 0 ? sizeof(wanted.limits) : 0;
     static const char malformed[] =
         "an upload is a 4-byte size, the configuration, the signature and the limits if any, and the shared object";
     if (header->body_size < 4 + proof_size + limits_size ||
@@ -633,7 +634,7 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
         return;
     }
     const uint32_t file_at = 4 + config_size + proof_size + limits_size;
-    memcpy(&limits, body + file_at - limits_size, limits_size);
+    memcpy(&wanted.limits, body + file_at - limits_size, limits_size);
     struct signature_claim claim;
     memcpy(&proof, body + 4 + config_size, proof_size);
     proof.name[sizeof(proof.name) - 1] = proof.signature[sizeof(proof.signature) - 1] = '\0';
@@ -648,7 +649,7 @@ static void start_check(struct node *node, struct fabric_link *link, const struc
         enum lambda_trust trust = (header->flags & WIRE_FLAG_OWNED) != 0 ? LAMBDA_OWNED
                                   : jailed                               ? LAMBDA_SANDBOXED
                                                                          : LAMBDA_TRUSTED;
-        status = lambda_host_check(self->host, file, (const char *)body + 4, config_size, &claim, trust, &limits,
+        status = lambda_host_check(self->host, file, (const char *)body + 4, config_size, &claim, trust, &wanted,
                                    checked, check);
         if (status != SLUICE_OK)
             self->checks = check->next;

@@ -335,6 +335,16 @@ bool bundle_open(struct bundle *self, const void *data, size_t size, char error[
     return self->zip != NULL;
 }
 
+bool bundle_has_packages(const struct bundle *self)
+{
+    char name[BUNDLE_NAME_BYTES];
+    bool found = self->wheel_count > 0 || json_object_get(self->manifest, "environment") != NULL;
+    for (int64_t i = 0; !found && i < zip_get_num_entries(self->zip, 0); i++)
+        found = bundle_entry_name(self->zip, (uint64_t)i, self->skip, name) == BUNDLE_ENTRY_FILE &&
+                strncmp(name, BUNDLE_WHEELS "/", sizeof(BUNDLE_WHEELS)) == 0;
+    return found;
+}
+
 void bundle_close(struct bundle *self)
 {
     if (self->zip != NULL)

@@ -46,6 +46,8 @@ bool bundle_is(const void *data, size_t size);
  * failure nothing is open. */
 bool bundle_open(struct bundle *self, const void *data, size_t size, char error[BUNDLE_ERROR_BYTES]);
 void bundle_close(struct bundle *self);
+/* Does it have wheels, in its lock or among its files, or an environment? */
+bool bundle_has_packages(const struct bundle *self);
 /* Why a bundle cannot run in a node's own process; NULL: it can. */
 const char *bundle_inprocess_error(bool python, bool libraries);
 /* The lambda's name in an archive's manifest, on the heap. NULL: there is none, or these bytes are no valid bundle. */

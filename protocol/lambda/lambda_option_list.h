@@ -29,7 +29,7 @@
           "Resident memory of a sandboxed process, in MiB (default: 1024)")                                            \
     LIMIT(threads, "threads", NUMBER, 4, 4096, "N", "Threads of a sandbox (default: 256)")                             \
     LIMIT(processes, "processes", NUMBER, 4, 64, "N",                                                                  \
-          "Sandboxes per node, each of which loads the lambda (default: one per worker)")                              \
+          "Sandboxes per node, each of which loads the lambda (default: one per worker, as memory allows)")            \
     LIMIT(subprocesses, "subprocesses", NUMBER, 4, 256, "N",                                                           \
           "Let a sandbox run up to N child processes at a time (default: none)")                                       \
     LIMIT(scratch_mib, "scratch-mib", NUMBER, 4, 1U << 20, "N",                                                        \
@@ -43,6 +43,9 @@
            "Run only for deletes and for versions whose labels match NAME=VALUE, NAME!=VALUE, NAME or !NAME; "         \
            "repeatable. video-index=0 selects a camera's key frames")                                                  \
     OPTION(wait_for, "wait-for", PREFIXES, 6, 0, "PREFIX",                                                             \
-           "Start each run once its event time is final below this prefix, whose pool needs a lateness; repeatable")
+           "Start each run once its event time is final below this prefix, whose pool needs a lateness; repeatable")   \
+    OPTION(profile, "profile", CHOICE, 6, 1, "standard|model",                                                         \
+           "Default limits. model selects a sandbox with 120 s to load, 60 s for a run and 4096 MiB (default: model "  \
+           "for a bundle with Python packages or an environment)")
 
 #endif

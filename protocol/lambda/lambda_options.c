@@ -235,5 +235,6 @@ bool lambda_options_accept(const struct lambda_options *self, bool deleted, cons
 
 uint64_t lambda_options_upload_ns(const struct lambda_options *self)
 {
-    return 2 * UINT64_C(1000000) * self->limits.load_timeout_ms;
+    const bool by_profile = self->limits.load_timeout_ms == 0 && self->profile == LAMBDA_PROFILE_MODEL;
+    return 2 * UINT64_C(1000000) * (by_profile ? LAMBDA_MODEL_LOAD_TIMEOUT_MS : self->limits.load_timeout_ms);
 }

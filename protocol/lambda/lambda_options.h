@@ -21,6 +21,14 @@ struct json_t;
 
 enum lambda_cut { LAMBDA_CUT_EVENT, LAMBDA_CUT_ORIGIN };
 
+/* A profile selects the defaults of the limits. Unlike a limit that the manifest sets, a default yields to a cap. */
+enum lambda_profile { LAMBDA_PROFILE_STANDARD, LAMBDA_PROFILE_MODEL };
+#define LAMBDA_MODEL_LOAD_TIMEOUT_MS 120000U
+#define LAMBDA_MODEL_DEADLINE_MS     60000U
+#define LAMBDA_MODEL_MEMORY_MIB      4096U
+/* In WIRE_LAMBDA_CHECK, from level 6 on: the upload has LAMBDA_PROFILE_MODEL. */
+#define WIRE_FLAG_MODEL (1U << 21)
+
 #define LAMBDA_MEMBER_FLAG(name)                    uint32_t name;
 #define LAMBDA_MEMBER_CHOICE(name)                  uint32_t name; /* the index of the value */
 #define LAMBDA_MEMBER_NUMBER(name)                  uint32_t name;

@@ -22,7 +22,8 @@ struct lambda__check {
     char *config;
     size_t config_size;
     struct signature_claim claim;
-    struct lambda_limits wanted, limits; /* by the manifest, and in effect */
+    struct lambda_options wanted; /* the manifest's limits and profile */
+    struct lambda_limits limits;  /* in effect */
     lambda_checked done;
     void *arg;
     uint64_t number;
@@ -217,7 +218,7 @@ static void *check(void *arg)
 
 enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file, const char *config, size_t config_size,
                                      const struct signature_claim *claim, enum lambda_trust trust,
-                                     const struct lambda_limits *limits, lambda_checked done, void *arg)
+                                     const struct lambda_options *wanted, lambda_checked done, void *arg)
 {
     struct lambda__check *fresh = calloc(1, sizeof(*fresh));
     if (fresh == NULL)
@@ -234,8 +235,8 @@ enum sluice_status lambda_host_check(struct lambda_host *self, struct buf *file,
     fresh->file = buf_ref(file);
     fresh->jailed = trust != LAMBDA_TRUSTED;
     fresh->owned = trust == LAMBDA_OWNED;
-    if (limits != NULL)
-        fresh->wanted = *limits;
+    if (wanted != NULL)
+        fresh->wanted = *wanted;
     fresh->done = done;
     fresh->arg = arg;
 

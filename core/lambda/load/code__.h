@@ -168,7 +168,7 @@ void lambda__processes_kill(struct lambda__process *first);
 void lambda__processes_end(struct lambda__process *first);
 
 /* host.c: the limits in effect for a manifest's. False: one exceeds this node's cap, and `error` says which. */
-bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_limits *wanted,
+bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_options *options,
                             struct lambda_limits *out, char error[LAMBDA__ERROR_BYTES]);
 
 /* elf.c: NULL, or why these bytes can't be a lambda on this machine (within `words`). */

@@ -65,7 +65,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->permissions = json_incref(entry->permissions);
     self->selects = entry->options.selector[0] != '\0';
     self->absent = !map_loads(entry->options.selector, host->options.compute, host->options.labels);
-    (void)lambda__limits_resolve(host, &self->options.limits, &self->limits, self->error); /* judged by load */
+    (void)lambda__limits_resolve(host, &self->options, &self->limits, self->error); /* judged by load */
     self->identity = entry->identity;
     self->from_ns = entry->from_ns;
     self->pins = json_incref(entry->pins);
@@ -232,7 +232,7 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
         return SLUICE_FORBIDDEN;
     if (self->absent)
         return SLUICE_OK;
-    if (!lambda__limits_resolve(host, &self->options.limits, &(struct lambda_limits){0}, error))
+    if (!lambda__limits_resolve(host, &self->options, &(struct lambda_limits){0}, error))
         return SLUICE_FORBIDDEN;
     if (!self->isolated && !host->options.allow_inprocess) {
         snprintf(error, error_size,

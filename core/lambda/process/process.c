@@ -358,10 +358,18 @@ static void lane_close(struct lambda *lambda, int lane)
     lambda->lanes.open &= ~LANE_BIT(lane);
 }
 
+/* Under host->lock. The estimate follows the largest sandbox, and decays once that is gone. */
+static void note_memory(struct lambda *lambda, const struct lambda__process *process)
+{
+    const uint64_t peak_bytes = sandbox_peak_bytes(process->sandbox);
+    lambda->sandbox_bytes = MAX(peak_bytes, lambda->sandbox_bytes - lambda->sandbox_bytes / 64);
+}
+
 /* Frees a process that has ended. Its lane stays open, so that a key that crashes it does not go on to the others. */
 static void process_forget(struct lambda *lambda, struct lambda__process *process)
 {
     pthread_mutex_lock(&lambda->host->lock);
+    note_memory(lambda, process);
     lambda->process_lanes &= ~LANE_BIT(process->lane);
     pthread_mutex_unlock(&lambda->host->lock);
     process_free(process);
@@ -378,8 +386,7 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
     channel_trim(channel_taken(process->channel), CHANNEL_TAKEN_BYTES, process->taken);
     process->idle_since_ns = clock_monotonic_ns();
     pthread_mutex_lock(&host->lock);
-    const uint64_t peak_bytes = sandbox_peak_bytes(process->sandbox);
-    lambda->sandbox_bytes = MAX(peak_bytes, lambda->sandbox_bytes - lambda->sandbox_bytes / 64);
+    note_memory(lambda, process);
     lambda->process_lanes |= LANE_BIT(process->lane);
     lambda->lanes.open |= LANE_BIT(process->lane);
     if (process->serial != 0 && (unsigned)__builtin_popcountll(lambda->lanes.open) > lambda->lanes.limit) {

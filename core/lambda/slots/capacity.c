@@ -47,11 +47,11 @@ static unsigned count(uint64_t lanes)
     return (unsigned)__builtin_popcountll(lanes);
 }
 
-/* A model is loaded by the first run, so until that has ended, only the limit is known. */
+/* A model is loaded by the first run, so until one has succeeded, only the limit is known. */
 static uint64_t expected_bytes(const struct lambda *lambda)
 {
     const uint64_t limit = (uint64_t)lambda->limits.memory_mib << 20, seen = lambda->sandbox_bytes;
-    return lambda->warm_lanes == 0 ? limit : MIN(limit, seen + seen / 4 + HEADROOM_BYTES);
+    return lambda->trial.run_ns == 0 ? limit : MIN(limit, seen + seen / 4 + HEADROOM_BYTES);
 }
 
 /* What its sandboxes that are in their first run may yet take. */
