@@ -6,9 +6,12 @@ import signal
 import time
 
 import pytest
+from designated_kit import Designated
 from harness import Cluster
 from lambda_kit import PATIENCE_S, value
 from ledger import Events, install, keys, kill_in_turn, make_pool, settled, status
+
+import sluice
 
 KILLS = int(os.environ.get("SLUICE_KILL_SECONDS", "0")) // 2
 
@@ -60,6 +63,32 @@ def test_random_keys_values_and_counts_while_nodes_are_killed(scatter, options):
         with Events(cluster, "in") as events:
             kill_in_turn(cluster, KILLS or 3)
         check_ledger(cluster, events)
+
+
+SLOW = RANDOM + """
+    import os, time
+    time.sleep(0.03)
+    context.put("order/" + event.key, f"{event.version} {os.environ['NODE']}")
+"""
+
+
+@pytest.mark.deep
+def test_the_ledger_and_the_order_of_keys_hold_while_runs_move_between_nodes_that_are_killed(scatter):
+    scatter.write_text(SLOW)
+    with Designated("", "", "", sluiced_options=("--lambda-workers", 1)) as cluster:
+        make_pool(cluster, "in", shards=1)
+        install(cluster, scatter)
+
+        def runs(key):
+            return [tuple(map(int, each.value.split())) for each in sorted(client.history("order/" + key, values=True), key=lambda each: each.version)]
+
+        client = sluice.Client(cluster.url)
+        with Events(cluster, "in", pause=0.04) as events:
+            cluster.wait_for(lambda: len({value(cluster, key).split()[1] for key in keys(cluster, "order/")}) == 3, PATIENCE_S, "a node stays idle")
+            kill_in_turn(cluster, KILLS or 3)
+        check_ledger(cluster, events)
+        for key, count in collections.Counter(key for key, _ in events.done).items():
+            assert [version for version, _ in runs(key)] == list(range(1, count + 1)), key
 
 
 @pytest.mark.deep
