@@ -7,7 +7,7 @@ import time
 import pytest
 from delivery_kit import Feeder, kill_leader, names, pool, upload, wait_status
 from designated_kit import Designated
-from harness import ROOT, Cluster
+from harness import ROOT, Cluster, Empty
 from lambda_kit import value
 from lambda_upload import install_lambda, lambda_status, upload_lambda
 from mixed import Mixed
@@ -259,7 +259,7 @@ def test_a_restored_stage_of_a_graph_still_waits(tmp_path):
         (tmp_path / "g.json").write_text(json.dumps({"vertices": [vertex], "edges": []}))
         cluster.cli("graph", "apply", tmp_path / "g.json")
         cluster.cli("backup", tmp_path / "backup")
-    with Cluster(nodes=1) as cluster:
+    with Empty(nodes=1) as cluster:
         cluster.cli("restore", tmp_path / "backup")
         site.cluster, site.client = cluster, cluster.http()
         assert site.shoot("1") == site.result()
