@@ -1,6 +1,7 @@
 #include <string.h>
 
 #include "client/lambda/lambda_settings__.h"
+#include "protocol/lambda/placement.h"
 
 static const struct map_lambda *in_service(const struct lambda_job *self)
 {
@@ -39,13 +40,15 @@ static const char *text_or(const char *text, const json_t *current, const char *
 
 static json_t *new_settings(const struct lambda_job *self, const json_t *current)
 {
-    json_auto_t *settings =
-        json_pack("{s:s, s:o, s:s*, s:s*, s:s*, s:b, s:s*, s:O*, s:o*}", "sha256", self->sha256, "config",
-                  json_loads(json_string_value(self->config), 0, NULL), "placement",
-                  text_or(self->placement, current, "placement"), "isolation",
-                  text_or(self->isolation, current, "isolation"), "order", text_or(self->order, current, "order"),
-                  "enabled", !self->idle, "signature", self->signature[0] != '\0' ? self->signature : NULL,
-                  "permissions", self->permissions, "from", time_json(self->from_ns));
+    const char *placement = self->placement[0] == '\0' && self->share == 0
+                                ? lambda_default_placement(self->job.client->map, self->job.name)
+                                : self->placement;
+    json_auto_t *settings = json_pack(
+        "{s:s, s:o, s:s*, s:s*, s:s*, s:b, s:s*, s:O*, s:o*}", "sha256", self->sha256, "config",
+        json_loads(json_string_value(self->config), 0, NULL), "placement", text_or(placement, current, "placement"),
+        "isolation", text_or(self->isolation, current, "isolation"), "order", text_or(self->order, current, "order"),
+        "enabled", !self->idle, "signature", self->signature[0] != '\0' ? self->signature : NULL, "permissions",
+        self->permissions, "from", time_json(self->from_ns));
     return lambda_options_write(&self->options, true, settings) ? json_incref(settings) : NULL;
 }
 
@@ -95,7 +98,7 @@ void lambda_settings__respond(struct lambda_job *self)
                                    "warning", self->warning));
 }
 
-bool lambda_settings__patch(json_t *manifest, const struct map_lambda *lambda, json_t *patch)
+bool lambda_settings__patch(json_t *manifest, const struct map *map, const struct map_lambda *lambda, json_t *patch)
 {
     const char *name;
     json_t *value;
@@ -112,5 +115,7 @@ bool lambda_settings__patch(json_t *manifest, const struct map_lambda *lambda, j
         else
             good = good && json_object_set(manifest, name, value) == 0;
     }
+    if (json_is_null(json_object_get(patch, "placement"))) /* that of a new lambda */
+        good = good && json_object_set_new(manifest, "placement", json_string(lambda_default_placement(map, ""))) == 0;
     return good;
 }

@@ -9,6 +9,7 @@
 #include "core/cluster/cluster.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
+#include "protocol/lambda/placement.h"
 #include "protocol/lambda/run.h"
 #include "protocol/lambda/run_load.h"
 
@@ -68,14 +69,6 @@ static enum sluice_status lambda_watches(struct map_lambda *lambda, const json_t
 static bool runs_everywhere(const struct map_lambda *lambda)
 {
     return strcmp(lambda->placement, "all") == 0;
-}
-
-/* A new version must not take away what a lambda from before "auto" may rely on: that a key's runs share one node. */
-static const char *default_placement(const struct map *map, const char *name)
-{
-    const struct map_lambda *former = map_lambda_find(map, name);
-    return map->level >= RUN_LOAD_LEVEL && (former == NULL || strcmp(former->placement, "auto") == 0) ? "auto"
-                                                                                                      : "leader";
 }
 
 /* By the map's level: a release that knows no other placement than the leader refuses them all. */
@@ -183,7 +176,7 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
         .config = json_is_string(config)   ? strdup(json_string_value(config))
                   : json_is_object(config) ? json_dumps(config, JSON_COMPACT)
                                            : strdup("{}"),
-        .placement = strdup(placement == NULL ? default_placement(edit->next, name) : placement),
+        .placement = strdup(placement == NULL ? lambda_default_placement(edit->next, name) : placement),
         .isolation = strdup(isolation == NULL ? "inprocess" : isolation),
         .enabled = !json_is_false(json_object_get(edit->document, "enabled")),
         .registered_ns = edit->change->time,

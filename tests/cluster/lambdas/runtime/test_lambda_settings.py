@@ -37,9 +37,12 @@ def test_an_identical_version_keeps_the_rollback(store):
 
 
 def test_an_upload_names_the_options_that_it_resets(store):
-    put(store, "reset", "--order", "latest", "--retry-ms", "1m", "--max-hops", 5, "--deadline-ms", 9000)
-    assert "this reset order (was latest), retry_ms (was 60000);" in put(store, "reset", "--max-hops", 0, "--deadline-ms", 8000).stderr
+    put(store, "reset", "--placement", "spread", "--order", "latest", "--retry-ms", "1m", "--max-hops", 5, "--deadline-ms", 9000)
+    warning = put(store, "reset", "--max-hops", 0, "--deadline-ms", 8000).stderr
+    assert "this reset placement (was spread), order (was latest), retry_ms (was 60000);" in warning
     assert put(store, "reset", "--deadline-ms", 8000).stderr == ""
+    store.cli("lambda", "set", "reset", "--reset", "placement")
+    assert settings(store, "reset", "placement") == ["auto"]
 
 
 def test_set_changes_only_what_it_names(store):
