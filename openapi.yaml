@@ -2298,7 +2298,6 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
-        "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}

@@ -105,21 +105,23 @@ static int confirm(struct site *self)
  * deletes. */
 static int apply_all(struct site *self, size_t total)
 {
+    struct site_entry *const end = self->entries + self->count;
     size_t done = 0;
-    for (size_t i = 0; i < 2 * self->count; i++) {
-        struct site_entry *entry = &self->entries[i % self->count];
-        if (i < self->count ? !site_changes(entry) : !entry->deletes)
-            continue;
+    int code = CLI_OK;
+    for (struct site_entry *entry = self->entries; code == CLI_OK && entry < end; entry++) {
         site_focus(self, entry, "");
-        const int code = i < self->count ? entry->section->apply(self, entry) : site_put(self, entry);
-        if (code != CLI_OK) {
-            site_focus(self, NULL, "");
-            (void)site_error(NULL, NULL, "stopped after %zu of %zu changes; run it again to continue", done, total);
-            return code;
-        }
-        done += i >= self->count || !entry->deletes;
+        code = site_changes(entry) ? entry->section->apply(self, entry) : CLI_OK;
+        done += code == CLI_OK && site_changes(entry) && !entry->deletes;
     }
-    return CLI_OK;
+    for (struct site_entry *entry = self->entries; code == CLI_OK && entry < end; entry++) {
+        site_focus(self, entry, "");
+        code = entry->deletes ? site_put(self, entry) : CLI_OK;
+        done += code == CLI_OK && entry->deletes;
+    }
+    site_focus(self, NULL, "");
+    if (code != CLI_OK)
+        (void)site_error(NULL, NULL, "stopped after %zu of %zu changes; run it again to continue", done, total);
+    return code;
 }
 
 static int run(struct site *self)

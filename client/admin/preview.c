@@ -179,7 +179,7 @@ static void start(struct job *job)
     const struct map *map = job->client->map;
     if (map->level < PREVIEW_LEVEL) {
         if (!change__await_nodes(job, start))
-            job__fail(job, SLUICE_UNPROCESSABLE, "a preview needs cluster level 6; finish upgrading the nodes");
+            job__fail(job, SLUICE_INVALID, "a preview needs cluster level 6; finish upgrading the nodes");
         return;
     }
     bool needs_health = false;

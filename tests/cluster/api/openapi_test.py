@@ -650,6 +650,7 @@ def graphs(port):
     call(port, "PUT", "/v1/graphs/dairy", 200, body, JSON)
     call(port, "POST", "/v1/lambdas?name=dairy.greet", 409, hello, raw, seconds=30)
     call(port, "PUT", "/v1/lambdas/dairy.greet/config", 409, b"{}", JSON)
+    call(port, "PATCH", "/v1/lambdas/dairy.greet", 409, b"{}", JSON)
     call(port, "DELETE", "/v1/lambdas/greeter", 409)
     call(port, "DELETE", "/v1/graphs/dairy?x=1", 400)
     call(port, "DELETE", "/v1/graphs/dairy", 200)
@@ -661,6 +662,14 @@ def graphs(port):
     call(port, "PUT", "/v1/lambdas/greeter/config", 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
     call(port, "POST", "/v1/lambdas", 201, form=[("file", (pycurl.FORM_FILE, str(BUILD / "lambdas/relay.so"))), ("manifest", '{"name":"relay","enabled":false}')], seconds=30)
     call(port, "PUT", "/v1/lambdas/relay/config", 422, b"{}", JSON, seconds=30)
+    for name, status, body in (("relay", 200, b'{"dry_run":true}'), ("greeter", 200, b'{"max_hops":9}'), ("relay", 422, b'{"hops":9}'), ("none", 404, b"{}")):
+        call(port, "PATCH", f"/v1/lambdas/{name}", status, body, JSON, seconds=30)
+    for policy in (b"{}", b'{"shards":0}'):
+        call(port, "POST", "/v1/preview", 200, b'{"entries":[{"kind":"pool","name":"previewed","value":%s}]}' % policy, JSON)
+    for method, path in (("PATCH", "/v1/lambdas/relay"), ("POST", "/v1/preview")):
+        call(port, method, path, 400, b"7", JSON)
+        call(port, method, path, 415, b"{}", ("Content-Type: text/plain",))
+        call(port, method, path, 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
 
 
 def members(port):
