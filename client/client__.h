@@ -157,6 +157,7 @@ struct sluice_client {
     struct map *map; /* NULL: not known yet */
     uint32_t map_crc;
     size_t map_size;
+    uint64_t maps_taken;
     struct pattern **affinities; /* one per pool of the map, NULL without */
     struct route **routes;       /* one per shard of the map, in its order */
     struct route *map_group;

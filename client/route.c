@@ -497,6 +497,7 @@ static bool install(struct sluice_client *self, struct map *map)
     }
     affinities_free(self->affinities, old_map == NULL ? 0 : old_map->pool_count);
     self->map = map;
+    self->maps_taken++;
     self->affinities = affinities;
     self->routes = routes;
     routes_retire(self, old, old_count);

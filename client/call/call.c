@@ -110,10 +110,13 @@ void call__release_write(struct call *self)
 /* A pipeline is behind if calls have waited for longer than this one would, and no later one has been served. */
 static bool admit(const struct call *self, struct job *write)
 {
-    unsigned all = 0, same = 0, overdue = 0;
+    unsigned all = 0, expired = 0, same = 0, overdue = 0;
     for (struct list *item = self->link.prev; item != &self->calls->all; item = item->prev) {
-        const struct call *other = LIST__OF(item, struct call, link);
-        all++;
+        struct call *other = LIST__OF(item, struct call, link);
+        if (other->done != NULL)
+            all++;
+        else if (++expired > CALLS_MAX) /* those of one stuck pipeline must not keep out the calls of others */
+            timer__set(&write->client->timers, &other->deadline, self->started_ns);
         if (!same_prefix(self, other))
             continue;
         same++;
@@ -232,5 +235,6 @@ void calls__destroy(struct calls *self)
         return;
     ASSERT(list__empty(&self->all) && list__empty(&self->watches));
     timer__stop(&self->client->timers, &self->poll_timer);
+    call_stages_destroy(self->stages);
     free(self);
 }

@@ -37,7 +37,7 @@ struct call {
     uint64_t searched;   /* no result is stored up to this time */
     uint64_t search_end; /* without a candidate, the search goes this far */
     bool gaps;           /* retention may have removed a result */
-    bool finished;       /* the pipeline is, although reports are missing */
+    bool finished;       /* the call ends with that search */
 
     /* poll.c */
     json_t *reports;
@@ -55,6 +55,8 @@ struct calls {
     struct sluice_client *client;
     struct list all; /* the oldest first */
     struct list watches;
+    struct call_stages *stages; /* of the map; NULL: not compiled yet */
+    uint64_t stages_map;        /* client->maps_taken at that time */
     struct timer poll_timer;
     bool polling, sweeping;
     uint64_t horizon; /* all lambdas have finished their events before this cluster time */

@@ -68,10 +68,13 @@ void call_failure__report(struct call *self, const struct call_outcome *outcome)
 
 struct call_outcome call_failure__outcome(const struct call *self)
 {
-    struct call_stages *stages = call_stages_create(self->calls->client->map);
-    const struct call_outcome outcome = call_outcome_of(stages, self->reports, self->key, self->prefix);
-    call_stages_destroy(stages);
-    return outcome;
+    struct calls *calls = self->calls;
+    if (calls->stages == NULL || calls->stages_map != calls->client->maps_taken) {
+        call_stages_destroy(calls->stages);
+        calls->stages = call_stages_create(calls->client->map);
+        calls->stages_map = calls->client->maps_taken;
+    }
+    return call_outcome_of(calls->stages, self->reports, self->key, self->prefix);
 }
 
 void call_failure__timeout(struct call *self)

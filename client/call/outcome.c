@@ -12,6 +12,7 @@
 struct stage {
     const struct map_lambda *lambda, *version;
     struct pattern **patterns; /* by watch; NULL where that is no pattern */
+    size_t pattern_count;
 };
 
 struct call_stages {
@@ -26,7 +27,7 @@ static bool stage_add(struct call_stages *self, const struct map_lambda *lambda,
     struct pattern **patterns = calloc(version->watch_count, sizeof(struct pattern *));
     if (patterns == NULL)
         return false;
-    self->each[self->count++] = (struct stage){lambda, version, patterns};
+    self->each[self->count++] = (struct stage){lambda, version, patterns, version->watch_count};
     for (size_t i = 0; i < version->watch_count; i++) {
         const struct map_watch *watch = &version->watches[i];
         char error[256];
@@ -53,7 +54,7 @@ struct call_stages *call_stages_create(const struct map *map)
 void call_stages_destroy(struct call_stages *self)
 {
     for (size_t i = 0; self != NULL && i < self->count; i++) {
-        for (size_t k = 0; k < self->each[i].version->watch_count; k++)
+        for (size_t k = 0; k < self->each[i].pattern_count; k++)
             pattern_destroy(self->each[i].patterns[k]);
         free(self->each[i].patterns);
     }

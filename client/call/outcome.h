@@ -30,7 +30,7 @@ struct call_outcome {
     bool uncertain;                  /* the reports may lack writes */
 };
 
-/* The compiled patterns of the map's lambdas. It borrows from the map. NULL: no memory. */
+/* The compiled patterns of the map's lambdas. After the map is gone, it can only be destroyed. NULL: no memory. */
 struct call_stages *call_stages_create(const struct map *map);
 void call_stages_destroy(struct call_stages *self);
 

@@ -112,10 +112,10 @@ static bool merge_reports(const struct poll *poll, size_t index, struct call *ca
 
 /* Without all reports, a pipeline is finished if every lambda has passed the time of its last report, and none has
  * reported anything since. */
-static void judge(const struct poll *poll, const struct call_stages *stages, struct call *call)
+static void judge(const struct poll *poll, struct call *call)
 {
     const struct sluice_client *client = poll->job.client;
-    const struct call_outcome outcome = call_outcome_of(stages, call->reports, call->key, call->prefix);
+    const struct call_outcome outcome = call_failure__outcome(call);
     const uint64_t quiet = call->quiet + HLC_AHEAD_MAX_NS + outcome.fan_in_ns;
     /* The lambdas of a retry's first attempt may have been others, so its search ends first. */
     const bool certain = !outcome.uncertain && !call->partial && call->lambdas == call_poll__lambdas(client->map) &&
@@ -126,6 +126,7 @@ static void judge(const struct poll *poll, const struct call_stages *stages, str
             call->gone_ns = clock_monotonic_ns() + RESULT_NS;
         else
             call->search_end = client->seen_time;
+        call->finished = clock_monotonic_ns() > call->gone_ns;
     } else if (certain && outcome.awaited == NULL) {
         call_failure__report(call, &outcome);
         call__end(call);
@@ -142,7 +143,6 @@ static void judge(const struct poll *poll, const struct call_stages *stages, str
 static void gathered(struct gather *gather)
 {
     struct poll *self = LIST__OF(gather, struct poll, gather);
-    struct call_stages *stages = call_stages_create(self->job.client->map);
     CALLS_EACH(item, self->job.client->calls)
     {
         struct call *call = LIST__OF(item, struct call, link);
@@ -155,9 +155,8 @@ static void gathered(struct gather *gather)
         if (call->candidate != NULL || call->finished)
             call_search__advance(call);
         else if (merge_reports(self, index, call))
-            judge(self, stages, call);
+            judge(self, call);
     }
-    call_stages_destroy(stages);
     job__answer(&self->job, &(struct sluice_answer){.detail = ""});
 }
 

@@ -89,8 +89,11 @@ static void page_came(void *arg, const struct sluice_answer *answer)
     struct call *self = arg;
     if (!call__resume(self))
         return;
-    if (answer->status != SLUICE_OK) /* the next poll tries again */
+    if (answer->status != SLUICE_OK) {
+        if (self->candidate != NULL) /* otherwise the next poll tries again */
+            call_search__deliver(self);
         return;
+    }
     size_t at = 0;
     while (at < answer->object_count && answer->objects[at].deleted)
         at++;
@@ -121,7 +124,7 @@ void call_search__advance(struct call *self)
         read_origin(self, &range, page_came);
     } else if (self->candidate != NULL) {
         call_search__deliver(self);
-    } else if (self->gone_ns != 0 && clock_monotonic_ns() > self->gone_ns) {
+    } else if (self->finished && self->gone_ns != 0) {
         fail(self, &(struct call_outcome){.reason = REASON_GONE});
     } else if (self->finished) {
         range.call.admin = range.values = true;

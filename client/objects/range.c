@@ -55,7 +55,7 @@ struct range_job {
     size_t prefix_size, filter_size;
     uint32_t *shards;
     size_t shard_count;
-    struct run *runs; /* two for each shard */
+    struct run *runs; /* up to two for each shard */
     size_t run_count;
     uint64_t step_ns; /* that each step may take */
     uint64_t from, to;
@@ -390,10 +390,12 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
 
 static void start(struct range_job *self)
 {
-    self->runs = calloc(self->shard_count * 2, sizeof(*self->runs));
+    /* After its time, a cut shows only what lambdas wrote, and so nothing that was restored. */
+    const size_t each = self->seen.until != 0 && self->from > self->seen.time ? 1 : 2;
+    self->runs = calloc(self->shard_count * each, sizeof(*self->runs));
     bool good = self->runs != NULL;
-    for (size_t i = 0; good && i < self->shard_count * 2; i++) {
-        good = run_init(self, &self->runs[i], self->shards[i / 2], i % 2 == 1);
+    for (size_t i = 0; good && i < self->shard_count * each; i++) {
+        good = run_init(self, &self->runs[i], self->shards[i / each], i % each == 1);
         self->run_count = i + 1;
     }
     if (!good) {
