@@ -287,7 +287,9 @@ static void period_end(struct lanes *lanes, struct key_table *table, uint64_t no
                           .length_us = (double)(now - lanes->period_start_ns) / (double)NS_PER_US};
     measure(&self);
     for (unsigned step = 0; step < 2 * LANES_MAX && self.sources != 0; step++) {
-        const int from = extreme(&self, self.sources, 1), to = target(&self, from);
+        const int from = extreme(&self, self.sources, 1);
+        ASSERT(from != LANE_NONE);
+        const int to = target(&self, from);
         struct key_record *key = key_to_move(&self, from, to);
         if (key != NULL)
             move(&self, key, to);

@@ -34,6 +34,7 @@ struct lambda__event *lambda__lanes_next(struct lambda *lambda)
     const uint64_t now = clock_monotonic_ns();
     struct lambda__event *event = lambda->ready_first;
     int lane = LANE_NONE;
+    ASSERT(event != NULL);
     for (unsigned seen = 0; event != NULL && seen < SCAN_MAX; seen++, event = event->list_next) {
         if (event->sending)
             return event;

@@ -1,8 +1,11 @@
 """Which sandbox runs a key, how many there are, and how a handler learns that its key has arrived."""
 
+import base64
+import itertools
 import json
 import pathlib
 import subprocess
+import time
 
 import pytest
 from doctor_kit import in_namespace
@@ -69,22 +72,24 @@ def cluster():
 
 
 def test_processes_allows_more_runs_than_the_node_has_workers(cluster):
-    Tracker(cluster, "many", "--processes", 4).hang("abcd", 4)
+    track = Tracker(cluster, "many", "--processes", 4)
+    track.hang("abcd", 4)
+    assert track.status()["failures"] == 0
+    cluster.cli("lambda", "rm", "many")
 
 
 def test_a_key_keeps_its_sandbox_until_that_crashes_or_hangs(cluster):
     track = Tracker(cluster, "keeps", "--processes", 2)
-    wait_for(lambda: track.processes() == 2)
-    homes = {key: track(key)["pid"] for key in "abcdef"}
-    a = "a"
-    b = next(key for key in homes if homes[key] != homes[a])
+    a, b = "ab"
+    wait_for(lambda: len({each["pid"] for each in track.burst((a, b), "time.sleep(0.5)")}) == 2)
+    home = track(b)["pid"]
     runs = [track(key) for key in (a, b, b, a, b, a)]
     assert all(each["follows"] and not each["arrived"] for each in runs), runs
 
     assert track(a, "event.attempt > 2 or os._exit(1)")["arrived"]
-    assert track(b) == {"pid": homes[b], "arrived": False, "follows": True}
+    assert track(b) == {"pid": home, "arrived": False, "follows": True}
 
-    neighbor = a if track("new")["pid"] != homes[b] else b
+    neighbor = a if track("new")["pid"] != home else b
     track.hang(["new"], 1)
     assert [track(neighbor)["arrived"] for _ in range(2)] == [True, False]
 
@@ -104,6 +109,26 @@ def test_skipped_versions_are_no_arrival(cluster):
     while (run := track.result([track.send("a", "time.sleep(0.1)") for _ in range(4)][-1]))["follows"]:
         pass
     assert not run["arrived"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("nodes", "processes"), [(1, 12), (3, 2)])
+def test_overloading_cameras_rarely_move_and_every_move_is_an_arrival(nodes, processes):
+    with Cluster(nodes=nodes) as own:
+        track = Tracker(own, "cams", "--processes", processes, "--order", "latest")
+        frames = "".join(json.dumps({"key": f"cams/{n}", "data": base64.b64encode(b"time.sleep(0.1)").decode()}) + "\n" for n in range(16))
+        for _ in range(400):
+            assert track.client.call("POST", "/v1/bulk", frames, Content_Type="application/x-ndjson").status == 200
+            time.sleep(0.04)
+        settled = []
+        for camera in range(16):
+            listed = track.client.call("GET", f"/v1/objects?prefix=out/cams/{camera}/&limit=1000").json["objects"]
+            versions = sorted(int(each["key"].rpartition("/")[2]) for each in listed)
+            runs = [track.client.get(f"out/cams/{camera}/{version}").json for version in versions]
+            assert all(run["arrived"] for before, run in itertools.pairwise(runs) if run["pid"] != before["pid"])
+            settled.append([run["arrived"] for version, run in zip(versions, runs, strict=True) if version > 150])
+        print("runs", [len(each) for each in settled], "arrivals", [sum(each) for each in settled])
+        assert sum(map(sum, settled)) < sum(map(len, settled)) / 5
 
 
 @pytest.mark.long
