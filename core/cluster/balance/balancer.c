@@ -8,6 +8,7 @@
 #define REPLICA_MARGIN 0.92
 #define LEADER_MARGIN  0.88
 #define URGENT         0.8 /* from this utilization on, a disk cannot wait for an absent node */
+#define NEARLY_FULL    0.95
 #define BUSY_SHARD     (2 * USAGE_WRITE_COST)
 #define BUSY_NODE      (20 * USAGE_WRITE_COST)
 
@@ -24,7 +25,7 @@
 #define PAUSE_SHARE    4u /* of the time that the moves took, in addition */
 #define PAUSE_NS_MAX   (300 * NS_PER_S)
 #define RETURN_NS      (3600 * NS_PER_S) /* until a shard may return to a node */
-#define FULL_RETURN_NS (60 * NS_PER_S)   /* if it is on a full one */
+#define FULL_RETURN_NS (60 * NS_PER_S)   /* if it is on a nearly full one */
 #define STUCK_NS       (10 * NS_PER_S)   /* a move waits for so long for its target to get space */
 #define ABSENT_NS      (60 * NS_PER_S)   /* and for it to return */
 
@@ -87,9 +88,9 @@ static uint16_t way_out(const struct round *self, size_t index, const struct map
     const struct map_shard *shard = &self->map->shards[index];
     const struct shard_usage *usage = &self->shards[index];
     const struct monitor__node *node = &self->participant->monitor.nodes[replica->node];
-    const bool full =
-        (self->usage.full & ~usage->voting & healing__bit(replica->node)) != 0 && node->full_ns >= STUCK_NS;
-    if (replica->since == 0 || !(full || (replica->reserved_bytes != 0 && node->absent_ns >= ABSENT_NS)))
+    const bool planned = replica->reserved_bytes != 0, full = node->full_ns >= STUCK_NS;
+    const bool learns = replica->since != 0 && (self->usage.full & ~usage->voting & healing__bit(replica->node)) != 0;
+    if (!(full && (planned || learns)) && !(planned && node->absent_ns >= ABSENT_NS))
         return 0;
     struct targets targets = self->usage.targets;
     targets.healthy &= rebalance__eligible(self->map, &self->map->pools[shard->pool]);
@@ -99,7 +100,7 @@ static uint16_t way_out(const struct round *self, size_t index, const struct map
         return healing__first(sources);
     const struct target_request request = {.shard = shard, .from = replica->node, .bytes = usage->bytes};
     targets.healthy &= ~left_within(self, &usage->replicas, FULL_RETURN_NS);
-    return full ? target_choose(self->map, &self->loads, &targets, request, lacking) : 0;
+    return learns ? target_choose(self->map, &self->loads, &targets, request, lacking) : 0;
 }
 
 static bool redirect_stuck_move(struct round *self)
@@ -124,9 +125,12 @@ static bool plan_replicas(struct round *self)
                                .items = self->items,
                                .utilization_min = self->usage.degraded ? URGENT : 0,
                                .margin = REPLICA_MARGIN};
+    uint64_t nearly_full = 0;
     for (size_t node = 0; node < TOPOLOGY_NODES_MAX; node++) {
         model.nodes[node] = self->usage.nodes[node];
         model.nodes[node].room -= MIN(model.nodes[node].room, self->loads.reserved_bytes[node]);
+        if ((double)model.nodes[node].load > NEARLY_FULL * (double)model.nodes[node].capacity)
+            nearly_full |= healing__bit(node);
     }
     uint64_t eligible = 0;
     for (size_t i = 0; i < self->map->shard_count; i++) {
@@ -137,7 +141,8 @@ static bool plan_replicas(struct round *self)
             eligible = rebalance__eligible(self->map, &self->map->pools[shard->pool]);
         if (!is_large(self, i) || shard->moving != 0 || (holders & ~usage->voting & ~full) != 0)
             continue;
-        const uint64_t barred = left_within(self, &usage->replicas, full != 0 ? FULL_RETURN_NS : RETURN_NS);
+        const uint64_t barred =
+            left_within(self, &usage->replicas, (holders & nearly_full) != 0 ? FULL_RETURN_NS : RETURN_NS);
         model.items[model.item_count++] = (struct plan_item){shard->id, usage->bytes, holders, eligible & ~barred};
     }
     return add_planned(self, self->replicas, &model);

@@ -70,11 +70,12 @@ static bool move_replica(struct map *map, const json_t *item)
         return false;
     struct placement_shard placement;
     const size_t at = position_of(shard, from);
+    const bool has_copy = map_replica_find(shard, (uint16_t)to) != NULL;
     replicas__take(shard, 0, &placement);
     placement.nodes[at] = (uint16_t)to;
     if (!replicas__give(map, &placement, shard))
         return false;
-    shard->replicas[at].reserved_bytes = healing__number(item, "bytes");
+    shard->replicas[at].reserved_bytes = has_copy ? 0 : healing__number(item, "bytes");
     return true;
 }
 

@@ -8,7 +8,7 @@
 #include "core/shard/refill/refill.h"
 
 #define REPORT_EVERY_NS (30 * NS_PER_S)
-#define REPEATS         3u  /* after a change, because the measurement of sizes lags behind */
+#define REPEATS         10u /* after a change, because the measurement of sizes lags behind */
 #define CHANGE_SHARE    64u /* of the stored bytes or of the free space */
 #define CHANGE_BYTES    (UINT64_C(1) << 20)
 #define LAG_MAX         1024u /* entries */
