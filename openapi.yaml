@@ -2029,6 +2029,25 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/lambdas/{name}/cancel-backfill:
+    parameters:
+      - $ref: "#/components/parameters/LambdaName"
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      tags: [lambdas]
+      operationId: cancelBackfill
+      summary: Ends a lambda's backfill. New events continue. Needs cluster level 6.
+      responses:
+        "200": {description: The lambda's new state., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaEnabled"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
   /v1/lambdas/{name}/log:
     get:
       tags: [lambdas]
@@ -3381,6 +3400,7 @@ components:
         label: {description: "Only deletes and the versions whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}, default: []}
         wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness. Needs cluster level 6.", type: [array, string], items: {type: string}, default: []}
         profile: {description: "Selects the default limits. `model` gives a sandbox 120 s to load, 60 s for a run and 4,096 MiB, within the node's caps. It needs cluster level 6, and is then the default for a bundle with Python packages or an environment.", enum: [standard, model], default: standard}
+        sample: {description: "With the order `latest`: a backfill too skips to each key's newest version. By default it handles every old event. Needs cluster level 6.", type: boolean, default: false}
     Cut:
       description: "The time at which a run reads. `event`: its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]
@@ -3417,7 +3437,8 @@ components:
         placement: {description: "Which nodes run it. `auto`: the leader of the key's shard, or another storage node when the leader is busy. `leader`: only the leader. `spread`: one replica of the shard, chosen by load. These three apply writes exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove. The default is `auto`, but `leader` if the lambda exists with another placement, and below cluster level 6.", type: string, examples: [auto, leader, spread, all]}
         isolation: {description: "`inprocess`: in the node's process, for trusted code. `process`: in a sandboxed process that cannot use the network, start programs or write files. The default is `inprocess` if the nodes allow it.", type: string, examples: [process, inprocess]}
         order: {description: "`key`: the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. `latest`: like `key`, but a waiting event is skipped when a newer one of its key arrives. A canary has the order of the current version.", type: string, examples: [key, shard, free, latest], default: key}
-        from: {description: "Backfill: handle the changes since this commit timestamp, then continue with new ones. Each upload that has it starts the lambda's subscription again.", type: [string, number]}
+        from: {description: "Backfill: handle the changes since this commit timestamp, then continue with new ones. Each upload that has it starts again.", type: [string, number]}
+        to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key. Needs cluster level 6.", type: [string, number]}
         pins: {$ref: "#/components/schemas/Pins"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
@@ -3720,8 +3741,10 @@ components:
           required: [from, done, total, finished, gap]
           properties:
             from: {type: string, format: date-time}
+            to: {description: Only for a backfill that runs beside new events., type: string, format: date-time}
+            cancelled: {description: Only if it was cancelled. It then counts as finished., type: boolean}
             done: {description: Log entries that it has passed., type: integer}
-            total: {description: "Log entries between `from` and the upload, in the shards that responded.", type: integer}
+            total: {description: "Log entries between `from` and `to` or the upload, in the shards that responded.", type: integer}
             finished: {type: boolean}
             gap: {description: "Why some of that history is missing, if any is.", type: [string, "null"]}
             pins: {$ref: "#/components/schemas/PinnedVersions"}

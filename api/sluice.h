@@ -454,7 +454,8 @@ void sluice_graph_delete(struct sluice_client *client, const struct sluice_call 
                          sluice_done done, void *arg);
 void sluice_graph_get(struct sluice_client *client, const struct sluice_call *call, const char *name /* NULL: all */,
                       sluice_done done, void *arg);
-/* "enable", "disable"; "rollback": the version before, with its configuration, as the next version. */
+/* "enable", "disable", "cancel-backfill"; "rollback": the version before, with its configuration, as the next version.
+ */
 void sluice_lambda_action(struct sluice_client *client, const struct sluice_call *call, const char *name,
                           const char *action, sluice_done done, void *arg);
 /* Events that a lambda has parked, see its status. To replay one is to have it handled again, by the lambda as it is

@@ -16,7 +16,7 @@ static bool sample_lambdas(const struct node__lambdas *lambdas, struct activitie
         return true;
     large_collector_sample(lambdas->collector, out);
     for (const struct node__feed *feed = lambdas->feeds; feed != NULL; feed = feed->next) {
-        const uint64_t revision = host_feed_unread(feed->source);
+        const uint64_t revision = feed->background.read ? 0 : host_feed_unread(feed->source);
         const struct activity_sample sample = {.kind =
                                                    revision < feed->backfill.end ? ACTIVITY_BACKFILL : ACTIVITY_LAMBDA,
                                                .lambda = lambda_name(feed->lambda),

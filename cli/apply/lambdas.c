@@ -120,8 +120,11 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
     entry->current = json_is_object(current) ? json_incref(current) : NULL;
     entry->wanted = json_incref(json_object_get(response, "settings"));
     site_compare(entry, "", entry->current, entry->current != NULL ? entry->wanted : entry->fields);
-    if (json_equal(json_object_get(current, "from"), json_object_get(entry->wanted, "from"))) {
+    if (json_equal(json_object_get(current, "from"), json_object_get(entry->wanted, "from")) &&
+        (site_text(current, "to") == NULL ||
+         json_equal(json_object_get(current, "to"), json_object_get(entry->wanted, "to")))) {
         json_object_del(entry->fields, "from"); /* an upload with it would repeat the backfill */
+        json_object_del(entry->fields, "to");
         json_object_del(entry->fields, "pins");
     }
     if (site_changes(entry))

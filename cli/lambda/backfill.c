@@ -3,9 +3,11 @@
 #include <unistd.h>
 
 #include "cli/common/http.h"
+#include "cli/lambda/lambda.h"
 
-#define POLL_US       200000u
-#define POLLS_PER_LOG 25u /* between progress lines where standard error is no terminal */
+#define STATUS_TIMEOUT_MS 10000u
+#define POLL_US           200000u
+#define POLLS_PER_LOG     25u /* between progress lines where standard error is no terminal */
 
 static void show_progress(const char *name, const json_t *backfill, unsigned poll)
 {
@@ -43,6 +45,10 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
                      error != NULL ? error : "the lambda was disabled or replaced");
         return CLI_ERROR;
     }
+    if (json_is_true(json_object_get(backfill, "cancelled"))) {
+        cli_complain(common, "%s: the backfill was cancelled", name);
+        return CLI_ERROR;
+    }
     if (!json_is_true(json_object_get(backfill, "finished")))
         return -1;
     if (isatty(STDERR_FILENO))
@@ -51,6 +57,22 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
         printf("%s: backfill finished%s, %lld events parked; it now handles new changes\n", name,
                *gap_shown ? " with gaps" : "", json_integer_value(json_object_get(status, "parked")));
     return CLI_OK;
+}
+
+bool cli_lambda_is_live(const struct cli_common *common, const char *name)
+{
+    struct bytes path = {0};
+    struct http_answer answer = {0};
+    cli_lambda_path(&path, name, NULL);
+    const struct http_request request = {.method = "GET", .path = cli_text(&path)};
+    const bool found = http_attempt(common, &request, STATUS_TIMEOUT_MS, &answer) == CURLE_OK && answer.status == 200;
+    json_auto_t *status = found ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
+    const char *state = json_string_value(json_object_get(status, "state"));
+    const json_t *backfill = json_object_get(status, "backfill");
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return state != NULL && strcmp(state, "active") == 0 && json_array_size(json_object_get(status, "timers")) == 0 &&
+           (!json_is_false(json_object_get(backfill, "finished")) || json_object_get(backfill, "to") != NULL);
 }
 
 int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path)

@@ -166,6 +166,18 @@ static int lambda_disable(int argc, char **argv)
     return act(&argp, argc, argv, "disable", "disabled");
 }
 
+static int lambda_cancel_backfill(int argc, char **argv)
+{
+    static const struct argp argp = {.parser = cli_lambda_parse,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc =
+                                         "Ends a lambda's backfill. Its results so far stay, and new events continue.\v"
+                                         "Example:\n"
+                                         "  sluice lambda cancel-backfill shapes\n" CLI_EXIT_DOC};
+    return act(&argp, argc, argv, "cancel-backfill", "backfill cancelled");
+}
+
 /* --- log --------------------------------------------------------------------------------------------------------- */
 
 static bool on_line(void *arg, const struct http_event *event)
@@ -214,6 +226,7 @@ int cli_lambda(int argc, char **argv)
         {"rm", "remove a lambda", lambda_rm},
         {"enable", "resume a disabled lambda", lambda_enable},
         {"disable", "pause a lambda", lambda_disable},
+        {"cancel-backfill", "end a backfill", lambda_cancel_backfill},
         {"parked", "list failed events (the dead-letter queue)", cli_lambda_parked},
         {"replay", "retry parked events", cli_lambda_replay},
         {"skip", "discard parked events", cli_lambda_skip},

@@ -24,6 +24,8 @@ enum {
     OPTION_SHA256,
     OPTION_FORCE,
     OPTION_FROM,
+    OPTION_TO,
+    OPTION_IN_ORDER,
     OPTION_NO_WAIT,
     OPTION_ENVIRONMENT,
     OPTION_READ,
@@ -47,6 +49,7 @@ struct lambda {
     uint64_t version;                          /* of that object, or 0 */
     char sha256[2 * SHA256_DIGEST_LENGTH + 1]; /* of that object, or "" */
     char from[CLI_TIME_BYTES];                 /* --from, or "" */
+    char to[CLI_TIME_BYTES];                   /* --to, or "" */
     const char *environment;                   /* --environment, or NULL */
     struct lambda_options options;
     json_t *given; /* those of the options that are on the command line, or NULL */
@@ -54,7 +57,7 @@ struct lambda {
     json_t *permissions; /* --read, --write and --owner, or NULL */
     json_t *pins;        /* --pin, or NULL */
     double canary;       /* --canary, or 0 */
-    bool for_graphs, force, no_wait;
+    bool for_graphs, force, no_wait, in_order, from_now;
 };
 
 /* An argp parser for the one argument that `expected` names. */
@@ -69,6 +72,8 @@ void cli_lambda_show_pins(const struct lambda *self, const char *name, const jso
 int cli_lambda_ls(int argc, char **argv);
 int cli_lambda_put(int argc, char **argv);
 int cli_lambda_set(int argc, char **argv);
+/* Is the lambda handling new events, which a backfill in order would hold up? */
+bool cli_lambda_is_live(const struct cli_common *common, const char *name);
 int cli_lambda_config(int argc, char **argv);
 int cli_lambda_parked(int argc, char **argv);
 int cli_lambda_replay(int argc, char **argv);

@@ -27,7 +27,9 @@ int cli_lambda_upload(const struct cli_common *common, struct http_request *requ
     add_part(request->mime, "manifest", "application/json", NULL, text, strlen(text));
     if (file != NULL)
         add_part(request->mime, "file", "application/octet-stream", "lambda.so", cli_text(file), file->size);
-    const int code = http_call(common, request, &answer);
+    int code = http_call(common, request, &answer);
+    if (answer.status != 0 && (answer.status == request->quiet[0] || answer.status == request->quiet[1]))
+        code = -1; /* the caller handles it */
     *out = code == CLI_OK ? http_json(common, &answer) : NULL;
     http_answer_free(&answer);
     free(text);

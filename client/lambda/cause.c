@@ -265,6 +265,9 @@ static bool find_source(const struct map *map, uint64_t feed, struct source *out
         map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, backfill);
         if (find_shard(map, lambda->name, feed, out) || (lambda->from_ns != 0 && find_shard(map, backfill, feed, out)))
             return true;
+        map_cursor_name(lambda->name, lambda->background.from_ns, lambda->background.started_ns, backfill);
+        if (lambda->background.started_ns != 0 && find_shard(map, backfill, feed, out))
+            return true;
     }
     return false;
 }

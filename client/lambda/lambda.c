@@ -205,6 +205,13 @@ static void disable_go(struct job *job)
                     json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 0));
 }
 
+static void cancel_backfill_go(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (grants__admit(job, &self->change, cancel_backfill_go))
+        send_change(self, json_pack("{s:s, s:s}", "change", "lambda_cancel_backfill", "name", self->job.name));
+}
+
 static void crashed_go(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
@@ -345,6 +352,8 @@ static void kept(void *arg, const struct sluice_answer *answer)
         json_object_set(document, "permissions", self->permissions != NULL ? self->permissions : json_null()) != 0 ||
         (self->from_ns != 0 &&
          json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
+        (self->to_ns != 0 &&
+         json_object_set_new(document, "to", json_sprintf("%llu", (unsigned long long)self->to_ns)) != 0) ||
         (self->pinning.pins != NULL && json_object_set(document, LAMBDA_PINS, self->pinning.pins) != 0) ||
         (self->identity[0] != '\0' && json_object_set_new(document, "identity", json_string(self->identity)) != 0) ||
         ((self->idle || self->paused) && json_object_set_new(document, "enabled", json_false()) != 0) ||
@@ -594,12 +603,13 @@ void lambda_job__validate(struct lambda_job *self)
         map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
     if (status == SLUICE_OK && self->order[0] != '\0')
         status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
-    const char *used = self->pinning.pins != NULL  ? LAMBDA_PINS
-                       : self->permissions != NULL ? "a lambda with permissions"
-                       : self->from_ns != 0        ? "from"
-                       : self->identity[0] != '\0' ? "identity"
-                       : is_bundle(self)           ? "a bundle"
-                                                   : NULL;
+    const char *used = self->to_ns != 0             ? "\"to\""
+                       : self->pinning.pins != NULL ? LAMBDA_PINS
+                       : self->permissions != NULL  ? "a lambda with permissions"
+                       : self->from_ns != 0         ? "from"
+                       : self->identity[0] != '\0'  ? "identity"
+                       : is_bundle(self)            ? "a bundle"
+                                                    : NULL;
     used = lambda_options_used(&self->options, used);
     if (status == SLUICE_OK)
         status = map_option_admit(self->job.client->map, used, words, sizeof(words));
@@ -662,9 +672,11 @@ void sluice_lambda_action(struct sluice_client *client, const struct sluice_call
         job__later(&self->job, enable_go);
     else if (strcmp(action, "disable") == 0)
         job__later(&self->job, disable_go);
+    else if (strcmp(action, "cancel-backfill") == 0)
+        job__later(&self->job, cancel_backfill_go);
     else if (strcmp(action, "rollback") == 0)
         lambda_job__roll_back(self);
     else
-        job__refuse(&self->job, SLUICE_INVALID, "\"%.32s\" is not a lambda action; use enable, disable or rollback",
-                    action);
+        job__refuse(&self->job, SLUICE_INVALID,
+                    "\"%.32s\" is not a lambda action; use cancel-backfill, enable, disable or rollback", action);
 }

@@ -30,6 +30,7 @@ struct lambda_job {
     struct lambda_options options;
     struct pinning pinning;
     uint64_t from_ns;  /* 0: no backfill */
+    uint64_t to_ns;    /* 0: it does not run in the background */
     char identity[24]; /* in decimal, from a backup; "": the map chooses it */
     char placement[32];
     char isolation[32];                       /* "": as the nodes have it */

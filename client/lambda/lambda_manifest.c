@@ -134,8 +134,19 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
         job__refuse(&self->job, SLUICE_INVALID, "the manifest's from: %s", time_error);
         return false;
     }
+    const json_t *to = json_object_get(manifest, "to");
+    if (json_is_string(to) && strcmp(json_string_value(to), "now") == 0) {
+        self->to_ns = INT64_MAX; /* the map lowers it to the time of the upload */
+    } else if (to != NULL && !read_from(to, &self->to_ns, time_error)) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's to: %s", time_error);
+        return false;
+    }
     if (!lambda_options_read(&self->options, manifest, error, sizeof(error)))
         why = error;
+    else if (to != NULL && (from == NULL || self->to_ns < self->from_ns))
+        why = "to ends a backfill, so it needs an earlier from (--from)";
+    else if (from != NULL && self->options.sample != 0 && strcmp(self->order, "latest") != 0)
+        why = "sample needs the order \"latest\"";
     else if (identity != NULL && !is_identity(self->identity))
         why = "identity must be a 64-bit number in decimal, as a backup has it";
     else if ((from != NULL || identity != NULL) && self->share != 0)
@@ -177,8 +188,9 @@ static bool take_limits(struct lambda_job *self)
 
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",      "config", "placement", "isolation", "order",       "enabled",
-                                        "signature", "canary", "from",      "identity",  "permissions", LAMBDA_PINS};
+    static const char *const known[] = {"name",     "config",      "placement", "isolation", "order",
+                                        "enabled",  "signature",   "canary",    "from",      "to",
+                                        "identity", "permissions", LAMBDA_PINS};
     json_error_t where = {0};
     const char *name;
     json_t *value;

@@ -25,11 +25,16 @@ static json_t *current_settings(const struct lambda_job *self)
     const struct map_lambda *lambda = in_service(self);
     if (lambda == NULL)
         return NULL;
+    const struct map_background *background = &lambda->background;
+    const uint64_t from = self->to_ns != 0 ? background->from_ns : lambda->from_ns;
+    const bool lowered = background->to_ns == background->started_ns && self->to_ns > background->to_ns;
+    const uint64_t to = lowered ? self->to_ns : background->to_ns;
     json_auto_t *settings =
-        json_pack("{s:s, s:o, s:s, s:s, s:s, s:b, s:s*, s:O*, s:o*}", "sha256", lambda->sha256, "config",
+        json_pack("{s:s, s:o, s:s, s:s, s:s, s:b, s:s*, s:O*, s:o*, s:o*}", "sha256", lambda->sha256, "config",
                   lambda__config_json(lambda), "placement", lambda->placement, "isolation", lambda->isolation, "order",
                   map_lambda_order(lambda), "enabled", runs_alone(lambda), "signature", lambda->signature,
-                  "permissions", lambda->permissions, "from", time_json(self->from_ns != 0 ? lambda->from_ns : 0));
+                  "permissions", lambda->permissions, "from", time_json(self->from_ns != 0 ? from : 0), "to",
+                  time_json(self->to_ns != 0 ? to : 0));
     return lambda_options_write(&lambda->options, true, settings) ? json_incref(settings) : NULL;
 }
 
@@ -44,11 +49,11 @@ static json_t *new_settings(const struct lambda_job *self, const json_t *current
                                 ? lambda_default_placement(self->job.client->map, self->job.name)
                                 : self->placement;
     json_auto_t *settings = json_pack(
-        "{s:s, s:o, s:s*, s:s*, s:s*, s:b, s:s*, s:O*, s:o*}", "sha256", self->sha256, "config",
+        "{s:s, s:o, s:s*, s:s*, s:s*, s:b, s:s*, s:O*, s:o*, s:o*}", "sha256", self->sha256, "config",
         json_loads(json_string_value(self->config), 0, NULL), "placement", text_or(placement, current, "placement"),
         "isolation", text_or(self->isolation, current, "isolation"), "order", text_or(self->order, current, "order"),
         "enabled", !self->idle, "signature", self->signature[0] != '\0' ? self->signature : NULL, "permissions",
-        self->permissions, "from", time_json(self->from_ns));
+        self->permissions, "from", time_json(self->from_ns), "to", time_json(self->to_ns));
     return lambda_options_write(&self->options, true, settings) ? json_incref(settings) : NULL;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/cluster/backfills__.h"
 #include "core/cluster/changes__.h"
 
 static bool read_share(struct edit *edit, uint32_t *out)
@@ -70,9 +71,7 @@ static enum sluice_status put(struct edit *edit, struct map_lambda *lambda)
     *canary = fresh;
     canary->share = share;
     canary->identity = lambda->identity;
-    canary->from_ns = lambda->from_ns;
-    json_decref(canary->pins);
-    canary->pins = json_incref(lambda->pins);
+    change__backfill_inherit(canary, lambda);
     lambda->canary = canary;
     return SLUICE_OK;
 

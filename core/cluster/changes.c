@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/cluster/backfills__.h"
 #include "core/cluster/balance/balance__.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
@@ -161,6 +162,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__lambda_put(edit);
     if (strcmp(name, "lambda_delete") == 0)
         return change__lambda_delete(edit);
+    if (strcmp(name, "lambda_cancel_backfill") == 0 && edit->next->level >= MAP_LEVEL_BACKGROUND)
+        return change__backfill_cancel(edit);
     if (strcmp(name, "lambda_enable") == 0)
         return change__lambda_enable(edit);
     if (strncmp(name, "lambda_canary_", 14) == 0)

@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/base/text.h"
+#include "core/cluster/backfills__.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "protocol/lambda/lambda_pins.h"
@@ -196,6 +197,7 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
         status = take_permissions(edit, lambda);
     if (status == SLUICE_OK)
         status = lambda_watches(lambda, json_object_get(edit->document, "watches"));
+    change__backfill_range(edit, lambda);
     return status == SLUICE_OK && edit->change->outcome == SLUICE_OK ? change__lambda_signed(edit, lambda) : status;
 }
 
@@ -245,8 +247,7 @@ enum sluice_status change__lambda_put(struct edit *edit)
         } else {
             if (runs_everywhere(lambda) == runs_everywhere(&fresh) && fresh.from_ns == 0) {
                 fresh.registered_ns = lambda->registered_ns; /* its cursors go on */
-                fresh.from_ns = lambda->from_ns;
-                fresh.pins = json_incref(lambda->pins);
+                change__backfill_inherit(&fresh, lambda);
             }
             map_lambda_clear(lambda);
             *lambda = fresh;

@@ -355,12 +355,18 @@ bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version,
 /* The same for a feed whose lambda has the order "latest", if the shard holds a newer event of the key. */
 bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
                                   const struct run_origin *origin) SLUICE_MUST_CHECK;
-/* Is this version of a watched key an event? The feed ignores those that the lambda's label filter rejects. */
+/* Is this version of a watched key an event? The feed ignores the others. */
 bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *version);
 /* Must this version still wait for a join? It then supersedes no other. */
 bool lambda_feed_postpones(const struct lambda_feed *feed, const struct version *version);
-/* Does it have the order "latest"? */
-bool lambda_skips(const struct lambda *self);
+/* May a newer event of its key supersede an event with this origin? */
+bool lambda_feed_skips(const struct lambda_feed *feed, const struct run_origin *origin);
+/* The background backfill that the map had for this version when it was loaded. */
+const struct map_background *lambda_background(const struct lambda *self);
+/* Like lambda_feed_start, for that backfill. Its events run only when no live event of the lambda is ready. */
+enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
+                                                uint64_t epoch, uint64_t from_revision, uint64_t tag,
+                                                struct lambda_feed **out) SLUICE_MUST_CHECK;
 /* As map_cursor_name gives it. */
 const char *lambda_cursor_name(const struct lambda *self);
 /* The revisions of a shard that lie between the start of a backfill and the upload that asked for it. */

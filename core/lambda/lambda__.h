@@ -94,6 +94,7 @@ struct lambda {
     uint64_t identity;           /* under which its state is filed */
     uint64_t from_ns;            /* as in struct map_lambda */
     struct json_t *pins;         /* likewise */
+    struct map_background background;
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];
     bool latest;                     /* its order is "latest", see latest.c */
     _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */

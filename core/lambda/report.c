@@ -186,7 +186,7 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
     if (slot->host->turn_first != NULL)
         lambda__worker_wake(slot->host);
     for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next) {
-        if (feed->slot != slot || feed->stop_seen)
+        if (feed->slot != slot || feed->stop_seen || feed->background != 0)
             continue;
         unsigned events = atomic_load(&feed->queued_events) + atomic_load(&feed->deferred.count);
         *queued += events;
@@ -218,8 +218,9 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
 static const struct lambda_feed *behind_of(const struct lambda__slot *slot)
 {
     const struct lambda_feed *feed = slot->host->feeds;
-    while (feed != NULL && (feed->slot != slot || feed->stop_seen || !lambda__feed_behind(feed) ||
-                            feed->behind_upto < feed->backfill.end)) /* a backfill reports its own gaps */
+    while (feed != NULL &&
+           (feed->slot != slot || feed->stop_seen || !lambda__feed_behind(feed) || feed->background != 0 ||
+            feed->behind_upto < feed->backfill.end)) /* a backfill reports its own gaps */
         feed = feed->next;
     return feed;
 }

@@ -349,6 +349,7 @@ struct host_feed_options {
     /* So many wanted versions were removed before they could be offered. Not `exact`: at most so many. May be NULL. */
     void (*missed)(void *arg, uint64_t count, bool exact);
     const char *lambda; /* its name, valid until the feed is stopped; NULL: missed versions are not counted exactly */
+    const char *beside; /* of a background backfill: the `lambda` of the live feed; otherwise NULL */
     void *arg;
 };
 enum sluice_status host_feed_start(struct host *self, const struct host_feed_options *options,

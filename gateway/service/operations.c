@@ -221,6 +221,8 @@ const struct operation operation_table[] = {
      .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = lambda__enable, .parameters = TAKES(NAME)},
     {"disableLambda", "POST", "/v1/lambdas/{name}/disable", "/sluice.v1.Lambdas/Disable",
      .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = lambda__disable, .parameters = TAKES(NAME)},
+    {"cancelBackfill", "POST", "/v1/lambdas/{name}/cancel-backfill", "/sluice.v1.Lambdas/CancelBackfill",
+     .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = lambda__cancel_backfill, .parameters = TAKES(NAME)},
     {"rollbackLambda", "POST", "/v1/lambdas/{name}/rollback", "/sluice.v1.Lambdas/Rollback",
      .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = lambda__rollback, .loads_code = true, .parameters = TAKES(NAME)},
     {"shareWithCanary", "POST", "/v1/lambdas/{name}/canary", "/sluice.v1.Lambdas/ShareWithCanary",

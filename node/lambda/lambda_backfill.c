@@ -5,6 +5,9 @@
 #include "core/versions/scopes.h"
 #include "node/lambda/lambda_env.h"
 
+/* The cursor of a finished background backfill. The log cannot tell its end once retention has passed that. */
+#define FINISHED (UINT64_C(1) << 43)
+
 /* Can the pool hold a key that the lambda watches? A backfill neither reads other pools nor reports their gaps. */
 static bool is_watched(const struct map *map, const struct map_pool *pool, const struct lambda *lambda)
 {
@@ -34,25 +37,76 @@ static struct scope_cutoffs watched_cutoffs(const struct versions *versions, con
     return versions_cutoffs(versions, scopes);
 }
 
-enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,
-                                         const struct map_lambda *entry, uint64_t next, struct lambda_backfill *out)
+static bool is_past_range(const struct node__feed *feed, uint64_t *applied)
 {
+    uint64_t time = 0;
+    *applied = versions_applied(host_group_versions(feed->lambdas->node->host, feed->group), &time);
+    return time > feed->background.to_ns;
+}
+
+enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct map_lambda *entry, uint64_t next)
+{
+    struct node *node = feed->lambdas->node;
+    struct lambda_backfill *out = &feed->backfill;
+    const uint64_t to = feed->background.started_ns != 0 ? feed->background.to_ns : entry->registered_ns;
+    uint64_t applied;
+    feed->background.end_known = is_past_range(feed, &applied);
     const struct map *map = node__map(node);
     const struct map_shard *shard = map_shard_find(map, feed->group);
     struct versions *versions = host_group_versions(node->host, feed->group);
     *out = (struct lambda_backfill){0};
-    enum sluice_status status = host_revision_after(node->host, feed->group, entry->registered_ns, &out->end);
+    enum sluice_status status = host_revision_after(node->host, feed->group, to, &out->end);
     out->first = out->end;
     if (status != SLUICE_OK || shard == NULL || feed->triggers ||
         !is_watched(map, &map->pools[shard->pool], feed->lambda))
         return status;
-    status = host_revision_after(node->host, feed->group, map_lambda_after(entry), &out->first);
+    status = host_revision_after(node->host, feed->group, feed->after, &out->first);
     const struct scope_cutoffs cutoffs = watched_cutoffs(versions, feed->lambda);
-    if (entry->from_ns <= cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end)
+    if (feed->after < cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end)
         out->gap = "retention has dropped some of the versions since that time";
-    else if (map->history.cause == MAP_HISTORY_RESTORED && entry->from_ns <= map->history.id)
+    else if (map->history.cause == MAP_HISTORY_RESTORED && feed->after < map->history.id)
         out->gap = "the store was restored from a backup after that time, and restored versions are not events";
     else if (shard->epoch > 1 && out->first <= 1)
         out->gap = "this volatile shard has lost its memory, and with it the versions until then";
     return status;
+}
+
+uint64_t lambda_backfill__wanted(const struct node *node, const struct lambda *lambda)
+{
+    const uint64_t started_ns = lambda_background(lambda)->started_ns;
+    const struct map_lambda *entry = started_ns == 0 ? NULL : map_lambda_find(node__map(node), lambda_name(lambda));
+    return entry != NULL && entry->background.started_ns == started_ns && !entry->background.cancelled ? started_ns : 0;
+}
+
+void lambda_backfill__adopt(struct node__feed *feed)
+{
+    const struct map_background *background = lambda_background(feed->lambda);
+    feed->background.started_ns = background->started_ns;
+    feed->background.to_ns = background->to_ns;
+    memcpy(feed->background.beside, feed->cursor, sizeof(feed->cursor));
+    map_cursor_name(lambda_name(feed->lambda), background->from_ns, background->started_ns, feed->cursor);
+}
+
+bool lambda_backfill__obsolete(const struct node__feed *feed)
+{
+    const struct node *node = feed->lambdas->node;
+    if (feed->background.started_ns != 0)
+        return feed->background.started_ns != lambda_backfill__wanted(node, feed->lambda);
+    const struct map_lambda *entry =
+        feed->backfill.first == feed->backfill.end ? NULL : map_lambda_find(node__map(node), lambda_name(feed->lambda));
+    return entry != NULL && entry->from_cancelled && feed->after != map_lambda_after(entry);
+}
+
+void lambda_backfill__passed(struct node__feed *feed, uint64_t revision)
+{
+    uint64_t applied;
+    if (feed->background.end_known ? revision + 1 >= feed->backfill.end
+                                   : is_past_range(feed, &applied) && revision >= applied)
+        feed->background.read = true;
+    lambda_feed_passed(feed->sink, feed->background.read ? FINISHED : revision);
+}
+
+bool lambda_backfill__finished(const struct node__feed *feed)
+{
+    return feed->background.read && lambda_feed_settled(feed->sink) >= FINISHED;
 }

@@ -19,7 +19,14 @@ struct node__feed {
     char cursor[LAMBDA_NAME_BYTES_MAX + 1]; /* its name */
     struct lambda_backfill backfill;
     struct lambda_feed *sink;
-    struct host_feed *source;
+    struct host_feed *source; /* NULL: its background backfill has finished */
+    uint64_t after;           /* it gets the versions after this commit timestamp */
+    struct {
+        uint64_t started_ns, to_ns;             /* as in struct map_background; 0: this is the live feed */
+        char beside[LAMBDA_NAME_BYTES_MAX + 1]; /* the live feed's cursor */
+        bool end_known;                         /* the shard had an entry after the range when `backfill` was planned */
+        bool read;                              /* all of its events have been offered */
+    } background;
     uint32_t group;
     uint64_t epoch;
     bool triggers;   /* of a trigger pool */
@@ -38,9 +45,18 @@ struct node__feed {
 bool lambda_latest__superseded(struct node__feed *feed, const struct version *version, bool *out) SLUICE_MUST_CHECK;
 
 /* lambda_backfill.c. `next` is the revision after the feed's cursor. */
-enum sluice_status lambda_backfill__plan(struct node *node, const struct node__feed *feed,
-                                         const struct map_lambda *entry, uint64_t next,
-                                         struct lambda_backfill *out) SLUICE_MUST_CHECK;
+enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct map_lambda *entry,
+                                         uint64_t next) SLUICE_MUST_CHECK;
+/* The started_ns of the background backfill that this version is to run, or 0. */
+uint64_t lambda_backfill__wanted(const struct node *node, const struct lambda *lambda);
+/* Makes a new feed that of its lambda's background backfill. */
+void lambda_backfill__adopt(struct node__feed *feed);
+/* Has the feed's backfill been cancelled or replaced? */
+bool lambda_backfill__obsolete(const struct node__feed *feed);
+/* For a background feed, in place of lambda_feed_passed. */
+void lambda_backfill__passed(struct node__feed *feed, uint64_t revision);
+/* Is it a background feed that needs its shard no more? */
+bool lambda_backfill__finished(const struct node__feed *feed);
 
 /* lambda_deferred.c. Lets the feed defer events if the cluster's level allows it. True: it could not before. */
 bool lambda_deferred__allow(struct node__feed *feed);

@@ -4,7 +4,6 @@
  * 2. Otherwise search forward from the event for a version that the filter accepts, a few versions in each round.
  *
  * A search ends at the next event, so all searches together visit each version once. */
-#include "core/versions/backdated.h"
 #include "core/versions/step.h"
 #include "node/lambda/lambda_env.h"
 
@@ -17,18 +16,12 @@ struct search {
     bool found, postponed;
 };
 
-/* A restatement causes no event. */
-static bool supersedes(const struct node__feed *feed, const struct version *version)
-{
-    return lambda_feed_accepts(feed->sink, version) && !version_is_restated(version);
-}
-
 static bool visit(void *arg, const struct version *version)
 {
     struct search *self = arg;
     if (versions_deferred(self->versions))
         return false;
-    self->found = supersedes(self->feed, version);
+    self->found = lambda_feed_accepts(self->feed->sink, version);
     self->postponed = self->found && lambda_feed_postpones(self->feed->sink, version);
     if (!self->found)
         self->feed->search.next = version->version + 1;
@@ -69,7 +62,7 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
     if (status != SLUICE_OK)
         return !is_temporary(status);
     const bool newer = latest.version > version->version;
-    *out = newer && supersedes(feed, &latest) && !lambda_feed_postpones(feed->sink, &latest);
+    *out = newer && lambda_feed_accepts(feed->sink, &latest) && !lambda_feed_postpones(feed->sink, &latest);
     version_release(&latest);
     return *out || !newer || search_forward(feed, versions, version, out);
 }

@@ -122,13 +122,18 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
 static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
     struct node__feed *feed = arg;
+    if (feed->background.started_ns != 0 && version->time > feed->background.to_ns) {
+        feed->background.read = true;
+        lambda_backfill__passed(feed, version->revision - 1);
+        return false;
+    }
     lambda_resources__follow(feed, version->time);
     if (run_origin_is_call(origin))
         lambda_calls__offering(feed, version, origin);
     if (version->value_size >= REFERENCE_BYTES_MIN)
         lambda_feed_ballot(feed->sink, version->revision,
                            host_entry_ballot(feed->lambdas->node->host, feed->group, version->revision));
-    if (!lambda_skips(feed->lambda) || wire_key_internal(version->key, version->key_size))
+    if (!lambda_feed_skips(feed->sink, origin) || wire_key_internal(version->key, version->key_size))
         return lambda_feed_offer(feed->sink, version, origin);
     bool superseded = false;
     if (!lambda_latest__superseded(feed, version, &superseded)) {
@@ -164,8 +169,11 @@ static bool feed_accepts(void *arg, const struct version *version)
 
 static void feed_passed(void *arg, uint64_t revision)
 {
-    const struct node__feed *feed = arg;
-    lambda_feed_passed(feed->sink, revision);
+    struct node__feed *feed = arg;
+    if (feed->background.started_ns != 0)
+        lambda_backfill__passed(feed, revision);
+    else
+        lambda_feed_passed(feed->sink, revision);
 }
 
 static uint64_t feed_settled(void *arg)
@@ -174,6 +182,8 @@ static uint64_t feed_settled(void *arg)
     const uint64_t deferred = lambda_feed_deferred_from(feed->sink);
     if (deferred != 0)
         host_feed_check_behind(feed->source, deferred);
+    if (lambda_backfill__finished(feed))
+        atomic_store(&feed->lambdas->changed, true);
     return lambda_feed_settled(feed->sink);
 }
 
@@ -226,7 +236,8 @@ static void versions_set(struct node__feed *feed, struct lambda *lambda, struct 
 
 static void feed_free(struct node__lambdas *self, struct node__feed *feed)
 {
-    host_feed_stop(feed->source);
+    if (feed->source != NULL)
+        host_feed_stop(feed->source);
     if (feed->everywhere)
         replicas__reached(self, feed);
     lambda_feed_stop(feed->sink);
@@ -235,7 +246,7 @@ static void feed_free(struct node__lambdas *self, struct node__feed *feed)
 }
 
 /* Events begin where the shard's cursor stands, or with the lambda's registration or backfill where it has none. */
-static enum sluice_status first_revision(struct node *node, struct node__feed *feed, uint64_t *from, uint64_t *after)
+static enum sluice_status first_revision(struct node *node, struct node__feed *feed, uint64_t *from)
 {
     const struct map_lambda *entry = map_lambda_find(node__map(node), lambda_name(feed->lambda));
     struct versions *versions = host_group_versions(node->host, feed->group);
@@ -247,17 +258,17 @@ static enum sluice_status first_revision(struct node *node, struct node__feed *f
         return status;
     if (!feed->everywhere)
         *from = host_cursor(node->host, feed->group, feed->cursor) + 1;
-    if (entry->from_ns != 0) {
-        status = lambda_backfill__plan(node, feed, entry, *from, &feed->backfill);
+    /* A replica that lags will apply what came before. */
+    feed->after = feed->background.started_ns != 0 ? entry->background.from_ns - 1 : map_lambda_after(entry);
+    const bool backfills = entry->from_ns != 0 || feed->background.started_ns != 0;
+    if (backfills) {
+        status = lambda_backfill__plan(feed, entry, *from);
         registered = feed->backfill.first;
     }
     /* `registered` is the first entry that is left. If retention has passed it, the feed must count those before it. */
-    const bool passed =
-        !feed->everywhere && entry->from_ns == 0 && *from > 1 && registered < versions_whole_from(versions);
+    const bool passed = !feed->everywhere && !backfills && *from > 1 && registered < versions_whole_from(versions);
     if (*from < registered && !passed)
         *from = registered;
-    /* A replica that lags will apply what came before. */
-    *after = map_lambda_after(entry);
     return status;
 }
 
@@ -286,8 +297,8 @@ static enum sluice_status sink_start(struct node__lambdas *self, struct node__fe
     if (feed->triggers) /* times never repeat */
         return lambda_feed_start_triggers(self->host, feed->lambda, feed->group, host_time(self->node->host), tag,
                                           &feed->sink);
-    enum sluice_status status =
-        lambda_feed_start(self->host, feed->lambda, feed->group, feed->epoch, from, tag, &feed->sink);
+    enum sluice_status status = (feed->background.started_ns != 0 ? lambda_feed_start_background : lambda_feed_start)(
+        self->host, feed->lambda, feed->group, feed->epoch, from, tag, &feed->sink);
     if (status != SLUICE_OK || feed->everywhere)
         return status;
     lambda_feed_inherits(feed->sink, host_time(self->node->host));
@@ -306,10 +317,10 @@ static bool is_chunk_shard(const struct node *node, uint32_t group)
 }
 
 /* `from`: the first revision for a lambda that runs on every replica; 0: the shard is led here. */
-static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_t group, uint64_t epoch, uint64_t from)
+static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_t group, uint64_t epoch, uint64_t from,
+                      bool background)
 {
     struct node *node = self->node;
-    uint64_t after = 0;
     struct lambda *canary;
     uint32_t share;
     if (is_chunk_shard(node, group))
@@ -327,12 +338,17 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
     feed->epoch = epoch;
     feed->everywhere = from != 0;
     feed->triggers = is_trigger_shard(node, group);
-    status = first_revision(node, feed, &from, &after);
+    if (background)
+        lambda_backfill__adopt(feed);
+    status = first_revision(node, feed, &from);
     if (status == SLUICE_OK)
         status = sink_start(self, feed, from);
     if (status != SLUICE_OK)
         goto fail_after_ref;
-    lambda_feed_locate(feed->sink, node__map(node));
+    if (background)
+        lambda_backfill__passed(feed, from - 1);
+    else
+        lambda_feed_locate(feed->sink, node__map(node));
     (void)lambda_deferred__allow(feed);
     lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
     if (feed->backfill.first != 0)
@@ -341,9 +357,9 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .group = group,
         .epoch = epoch,
         .from = from,
-        .after = after,
+        .after = feed->after,
         .unawaited = feed->everywhere,
-        .internal_keys = true, /* the sink takes what asks for a replay */
+        .internal_keys = !background, /* the sink takes what asks for a replay */
         .pattern = feed_pattern,
         .accepts = feed_accepts,
         .offer = feed->triggers ? feed_offer_trigger : feed_offer,
@@ -354,9 +370,11 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .behind = feed->triggers ? NULL : feed_behind,
         .missed = feed->triggers ? NULL : feed_missed,
         .lambda = feed->triggers ? NULL : feed->cursor,
+        .beside = background ? feed->background.beside : NULL,
         .arg = feed,
     };
-    status = host_feed_start(node->host, &options, &feed->source);
+    if (!feed->background.read)
+        status = host_feed_start(node->host, &options, &feed->source);
     if (status != SLUICE_OK)
         goto fail_after_sink;
     feed->next = self->feeds;
@@ -385,10 +403,12 @@ static const struct node__led *led_find(const struct node__lambdas *self, uint32
     return NULL;
 }
 
-static bool fed(const struct node__lambdas *self, const struct lambda *lambda, uint32_t group, uint64_t epoch)
+static bool fed(const struct node__lambdas *self, const struct lambda *lambda, uint32_t group, uint64_t epoch,
+                uint64_t background)
 {
     const struct node__feed *feed = self->feeds;
-    while (feed != NULL && (feed->lambda != lambda || feed->group != group || feed->epoch != epoch))
+    while (feed != NULL && (feed->lambda != lambda || feed->group != group || feed->epoch != epoch ||
+                            feed->background.started_ns != background))
         feed = feed->next;
     return feed != NULL;
 }
@@ -399,16 +419,25 @@ static void feed_where_missing(void *arg, struct lambda *lambda)
     bool everywhere = lambda_placement(lambda) == LAMBDA_ALL;
     if (!lambda_active(lambda))
         return;
+    const uint64_t background = lambda_backfill__wanted(self->node, lambda);
     /* An event of a trigger pool is known to one replica alone. */
     for (size_t i = 0; i < self->led_count; i++) {
         const struct node__led *led = &self->led[i];
-        if ((!everywhere || is_trigger_shard(self->node, led->group)) && !fed(self, lambda, led->group, led->epoch))
-            feed_make(self, lambda, led->group, led->epoch, 0);
+        if (background != 0 && !is_trigger_shard(self->node, led->group) &&
+            !fed(self, lambda, led->group, led->epoch, background)) {
+            feed_make(self, lambda, led->group, led->epoch, 0, true);
+            /* Until the live feed starts, retention keeps all history. */
+            if (!fed(self, lambda, led->group, led->epoch, background) && atomic_load(&self->changed))
+                continue;
+        }
+        if ((!everywhere || is_trigger_shard(self->node, led->group)) && !fed(self, lambda, led->group, led->epoch, 0))
+            feed_make(self, lambda, led->group, led->epoch, 0, false);
     }
     for (size_t i = 0; everywhere && i < self->replica_count; i++) {
         const struct node__replica *replica = &self->replicas[i];
-        if (!is_trigger_shard(self->node, replica->group) && !fed(self, lambda, replica->group, replica->epoch))
-            feed_make(self, lambda, replica->group, replica->epoch, replicas__from(self, lambda_name(lambda), replica));
+        if (!is_trigger_shard(self->node, replica->group) && !fed(self, lambda, replica->group, replica->epoch, 0))
+            feed_make(self, lambda, replica->group, replica->epoch, replicas__from(self, lambda_name(lambda), replica),
+                      false);
     }
 }
 
@@ -428,7 +457,11 @@ static void feed_follow(struct node__lambdas *self, struct node__feed *feed, str
     bool others = before.lambda != lambda || before.canary != canary || before.upcoming != feed->upcoming;
     if (lambda_deferred__allow(feed) || others || before.share != share)
         lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
-    if (others) {
+    if (feed->source != NULL && lambda_backfill__finished(feed)) {
+        host_feed_stop(feed->source);
+        feed->source = NULL;
+    }
+    if (others && feed->source != NULL) {
         feed->wanted = host_feed_rewatch(feed->source) == SLUICE_OK;
         host_feed_kick(feed->source); /* what had to wait for the version that was being loaded */
         self->refilling = true;
@@ -460,7 +493,7 @@ static void sync_feeds(struct node__lambdas *self)
         bool there = feed->everywhere ? !self->closed : led_find(self, feed->group, feed->epoch) != NULL;
         bool outdated =
             !feed->fenced && !feed->everywhere && !feed->triggers && node__map(self->node)->level >= RUN_LEVEL;
-        if (feed->wanted && there && !outdated) {
+        if (feed->wanted && there && !outdated && !lambda_backfill__obsolete(feed)) {
             at = &feed->next;
         } else {
             *at = feed->next;
@@ -546,7 +579,8 @@ void lambdas__round(struct node *node)
         lambda_deferred__refill(self);
     if (room)
         for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
-            host_feed_kick(feed->source);
+            if (!feed->background.read)
+                host_feed_kick(feed->source);
     if (call_journal_has_intake(&self->calls))
         call_journal_drain(&self->calls, host_time(node->host));
     spread__round(self);
@@ -769,7 +803,8 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
                  (int)(header->body_size < sizeof(name) ? header->body_size : sizeof(name) - 1),
                  header->body_size == 0 ? "" : (const char *)body);
         for (const struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
-            lambda_feed_reading(feed->sink, !feed->triggers && host_feed_reading(feed->source));
+            lambda_feed_reading(feed->sink,
+                                !feed->triggers && !feed->background.read && host_feed_reading(feed->source));
         char *text = lambda_host_status(self->host, header->body_size == 0 ? NULL : name);
         /* Whoever hears that a version is active may put what only that one watches: by the end of this round it is
          * fed.

@@ -46,6 +46,8 @@
            "Start each run once its event time is final below this prefix, whose pool needs a lateness; repeatable")   \
     OPTION(profile, "profile", CHOICE, 6, 1, "standard|model",                                                         \
            "Default limits. model selects a sandbox with 120 s to load, 60 s for a run and 4096 MiB (default: model "  \
-           "for a bundle with Python packages or an environment)")
+           "for a bundle with Python packages or an environment)")                                                     \
+    OPTION(sample, "sample", FLAG, 6, 1, NULL,                                                                         \
+           "With --order latest: let a backfill skip to each key's newest version too (default: it handles all)")
 
 #endif

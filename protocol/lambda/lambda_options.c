@@ -221,6 +221,8 @@ uint32_t lambda_option_level(const char *name)
 {
     if (name != NULL && strcmp(name, LAMBDA_PINS) == 0)
         return LAMBDA_PINS_LEVEL;
+    if (name != NULL && strcmp(name, "\"to\"") == 0)
+        return MAP_LEVEL_BACKGROUND;
     const struct lambda_option *option = name == NULL ? NULL : lambda_option_find(name);
     return option != NULL ? option->level : MAP_LEVEL_OPTIONS;
 }

@@ -25,6 +25,7 @@ void map_lambda_clear(struct map_lambda *self)
     free(self->signed_by);
     json_decref(self->permissions);
     json_decref(self->pins);
+    json_decref(self->background.pins);
     if (self->canary != NULL)
         map_lambda_clear(self->canary);
     free(self->canary);

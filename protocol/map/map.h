@@ -141,6 +141,15 @@ struct map_watch {
 #define MAP_WATCH_TIMED 6
 bool map_watch_is_fan_in(int kind, const char *pattern);
 
+#define MAP_LEVEL_BACKGROUND 6u
+/* A backfill that runs beside the lambda's live events, as a second subscription. All zero: there is none. */
+struct map_background {
+    uint64_t from_ns, to_ns; /* commit timestamps, both included */
+    uint64_t started_ns;     /* identifies it */
+    bool cancelled;
+    struct json_t *pins; /* see lambda_pins.h; NULL: none */
+};
+
 #define MAP_LAMBDA_NAME_BYTES_MAX 48u
 #define MAP_SHARE_WHOLE           1000000u /* shares are millionths of all keys */
 struct map_lambda {
@@ -168,9 +177,11 @@ struct map_lambda {
     /* Distinguishes the lambda from earlier ones of its name, and lasts until it is removed. 0: it was first uploaded
      * below MAP_LEVEL_OPTIONS. */
     uint64_t identity;
-    uint64_t from_ns; /* if not 0, events from this time on run it, including those before registered_ns */
+    uint64_t from_ns;    /* if not 0, events from this time on run it, including those before registered_ns */
+    bool from_cancelled; /* those no longer do */
     /* Of that backfill, resolved; see lambda_pins.h. NULL: none. */
     struct json_t *pins;
+    struct map_background background;
 };
 
 #define MAP_KEYS_MAX  16u
@@ -290,7 +301,7 @@ void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_n
 /* Versions after this time are the lambda's events. */
 static inline uint64_t map_lambda_after(const struct map_lambda *self)
 {
-    return self->from_ns != 0 ? self->from_ns - 1 : self->registered_ns;
+    return self->from_ns != 0 && !self->from_cancelled ? self->from_ns - 1 : self->registered_ns;
 }
 /* Frees what it points to. */
 void map_lambda_clear(struct map_lambda *self);

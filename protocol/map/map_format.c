@@ -208,6 +208,16 @@ static json_t *format_watches(const struct map_lambda *lambda)
     return NULL;
 }
 
+static json_t *format_background(const struct map_background *self)
+{
+    json_t *item = json_pack("{s:o, s:o, s:o, s:b}", "from", number_text(self->from_ns), "to", number_text(self->to_ns),
+                             "started_ns", number_text(self->started_ns), "cancelled", self->cancelled);
+    if (item == NULL || self->pins == NULL || set(item, LAMBDA_PINS, json_deep_copy(self->pins)))
+        return item;
+    json_decref(item);
+    return NULL;
+}
+
 static json_t *format_lambda(const struct map_lambda *lambda)
 {
     json_t *item = json_pack("{s:s, s:o, s:s, s:s, s:s, s:s, s:b, s:o, s:o, s:o, s:s*, s:s*, s:s*, s:s*, s:s*, s:s*}",
@@ -224,6 +234,10 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "identity", number_text(lambda->identity));
     if (good && lambda->from_ns != 0)
         good = set(item, "from", number_text(lambda->from_ns));
+    if (good && lambda->background.started_ns != 0)
+        good = set(item, "background", format_background(&lambda->background));
+    if (good && lambda->from_cancelled)
+        good = set(item, "from_cancelled", json_true());
     if (good && lambda->pins != NULL)
         good = set(item, LAMBDA_PINS, json_deep_copy(lambda->pins));
     if (good && lambda->share != 0)

@@ -129,6 +129,21 @@ static enum sluice_status read_permissions(const struct map__reading *reading, c
 static enum sluice_status read_lambda(const struct map__reading *reading, const json_t *item,
                                       struct map_lambda *lambda);
 
+static enum sluice_status read_background(const struct map__reading *reading, const json_t *item,
+                                          struct map_background *out)
+{
+    out->cancelled = json_is_true(json_object_get(item, "cancelled"));
+    out->pins = json_incref(json_object_get(item, LAMBDA_PINS));
+    if (out->pins != NULL && !lambda_pins_resolved(out->pins))
+        return map__refuse(reading, "cluster map: a backfill has malformed pins");
+    enum sluice_status status = map__number_of(reading, item, "a backfill", "from", 1, UINT64_MAX, &out->from_ns);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "a backfill", "to", out->from_ns, UINT64_MAX, &out->to_ns);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "a backfill", "started_ns", out->to_ns, UINT64_MAX, &out->started_ns);
+    return status;
+}
+
 static enum sluice_status read_canary(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
 {
     uint64_t share = 0;
@@ -189,6 +204,9 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__number_of(reading, item, "a lambda", "identity", 0, UINT64_MAX, &lambda->identity);
     if (status == SLUICE_OK && json_object_get(item, "from") != NULL)
         status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
+    if (status == SLUICE_OK && json_object_get(item, "background") != NULL)
+        status = read_background(reading, json_object_get(item, "background"), &lambda->background);
+    lambda->from_cancelled = json_is_true(json_object_get(item, "from_cancelled"));
     lambda->pins = json_incref(json_object_get(item, LAMBDA_PINS));
     if (status == SLUICE_OK && lambda->pins != NULL && !lambda_pins_resolved(lambda->pins))
         status = map__refuse(reading, "cluster map: lambda %.64s has malformed pins", lambda->name);

@@ -413,11 +413,14 @@ class Client:
 
     def put_lambda(self, path: str | os.PathLike[str] | None = None, *, source: str | bytes | None = None,
                    progress: Progress | None = None, **manifest: Any) -> dict[str, Any]:
-        """Uploads a file, or `source` with a `name`, and returns its status. `start` stands for the manifest's `from`."""
+        """Uploads a file, or `source` with a `name`, and returns its status. `start` and `end` stand for the manifest's `from` and `to`."""
         if [path, source, manifest.get("object")].count(None) != 2:
             raise TypeError("put_lambda takes exactly one of path, source and object")
         if "start" in manifest:
             manifest["from"] = str(self._resolve(manifest.pop("start"), "commit", ""))
+        if "end" in manifest:
+            end = manifest.pop("end")
+            manifest["to"] = end if end == "now" else str(self._resolve(end, "commit", ""))
         file_name = "-"  # the gateway names the lambda after its file, unless a manifest has a name
         if path is not None:
             file = pathlib.Path(path)
@@ -449,7 +452,7 @@ class Client:
         """Runs the same code with another configuration."""
         return dict(self.request("PUT", _http.path("lambdas", name) + "/config", json=dict(config)))
 
-    def control_lambda(self, name: str, action: Literal["enable", "disable", "rollback", "promote", "replay", "skip"], *,
+    def control_lambda(self, name: str, action: Literal["enable", "disable", "rollback", "promote", "replay", "skip", "cancel-backfill"], *,
                        key: str | None = None, version: int | None = None, pins: Mapping[str, int | str] | None = None) -> dict[str, Any]:
         """`key` and `version` select among the parked events for "replay" and "skip".
 

@@ -14,7 +14,6 @@
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
-#include "core/versions/backdated.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)
 {
@@ -29,13 +28,15 @@ static void intake_push(struct lambda_host *host, struct lambda__item *item)
 }
 
 /* A full queue must not hide newer frames from a lambda that skips, nor keep a batch from filling. */
-static uint64_t queue_bytes_max(const struct lambda *lambda)
+static uint64_t queue_bytes_max(const struct lambda *lambda, bool skips)
 {
-    return lambda->host->options.queue_bytes_max * (lambda->latest ? 16 : lambda->options.batch > 1 ? 4 : 1);
+    return lambda->host->options.queue_bytes_max * (skips ? 16 : lambda->options.batch > 1 ? 4 : 1);
 }
 
+enum feed_kind { FEED_LIVE, FEED_TRIGGERS, FEED_BACKGROUND };
+
 static enum sluice_status start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
-                                uint64_t from_revision, uint64_t tag, bool triggers, struct lambda_feed **out)
+                                uint64_t from_revision, uint64_t tag, enum feed_kind kind, struct lambda_feed **out)
 {
     struct lambda_feed *feed = calloc(1, sizeof(*feed));
     if (feed == NULL)
@@ -51,10 +52,16 @@ static enum sluice_status start(struct lambda_host *self, struct lambda *lambda,
     feed->shard = shard;
     feed->epoch = epoch;
     feed->tag = tag;
-    feed->triggers = triggers;
-    feed->forgetful = triggers || lambda->placement == LAMBDA_ALL;
-    feed->queued_bytes_max = queue_bytes_max(lambda);
+    feed->triggers = kind == FEED_TRIGGERS;
+    feed->forgetful = feed->triggers || lambda->placement == LAMBDA_ALL;
+    feed->queued_bytes_max = queue_bytes_max(lambda, lambda->latest);
     memcpy(feed->name, lambda->cursor, sizeof(feed->name));
+    feed->backfill_to = lambda->from_ns != 0 ? lambda->registered_ns : 0;
+    if (kind == FEED_BACKGROUND) {
+        feed->background = lambda->background.started_ns;
+        feed->backfill_to = lambda->background.to_ns;
+        map_cursor_name(lambda_name(lambda), lambda->background.from_ns, feed->background, feed->name);
+    }
     feed->client = author_feed(feed->name, shard, epoch);
     feed->parked_client = lambda__parked_client(lambda_name(lambda), shard, epoch);
     feed->durable = before;
@@ -69,13 +76,20 @@ static enum sluice_status start(struct lambda_host *self, struct lambda *lambda,
 enum sluice_status lambda_feed_start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
                                      uint64_t from_revision, uint64_t tag, struct lambda_feed **out)
 {
-    return start(self, lambda, shard, epoch, from_revision, tag, false, out);
+    return start(self, lambda, shard, epoch, from_revision, tag, FEED_LIVE, out);
 }
 
 enum sluice_status lambda_feed_start_triggers(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
                                               uint64_t feed, uint64_t tag, struct lambda_feed **out)
 {
-    return start(self, lambda, shard, feed, 1, tag, true, out);
+    return start(self, lambda, shard, feed, 1, tag, FEED_TRIGGERS, out);
+}
+
+enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
+                                                uint64_t epoch, uint64_t from_revision, uint64_t tag,
+                                                struct lambda_feed **out)
+{
+    return start(self, lambda, shard, epoch, from_revision, tag, FEED_BACKGROUND, out);
 }
 
 void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct lambda *canary, uint32_t share,
@@ -86,7 +100,8 @@ void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct l
     feed->serving = lambda_ref(lambda);
     feed->canary = canary == NULL ? NULL : lambda_ref(canary);
     feed->share = share;
-    atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda) * (lambda__deferred_follow(feed) ? 2 : 1));
+    atomic_store(&feed->queued_bytes_max,
+                 queue_bytes_max(lambda, lambda->latest) * (lambda__deferred_follow(feed) ? 2 : 1));
     feed->upcoming = upcoming == NULL ? NULL : lambda_ref(upcoming);
     lambda_unref(before);
     lambda_unref(canary_before);
@@ -124,17 +139,15 @@ static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
            (events == 0 || queued + bytes <= atomic_load(&feed->queued_bytes_max));
 }
 
-static bool accepts(const struct lambda *lambda, const struct version *version)
+static bool accepts(const struct lambda_feed *feed, const struct lambda *lambda, const struct version *version)
 {
-    if (lambda->latest && version_is_backdated(version))
-        return false;
-    return lambda_options_accept(&lambda->options, (version->flags & VERSION_TOMBSTONE) != 0, version->content_type,
-                                 version->content_type_size);
+    return (feed->background == 0 || version->time <= feed->backfill_to) &&
+           version_is_event(version, lambda__rule(feed, lambda));
 }
 
-static bool subscribes(const struct lambda *lambda, const struct version *version)
+static bool subscribes(const struct lambda_feed *feed, const struct lambda *lambda, const struct version *version)
 {
-    return lambda__watched(lambda, version->key, version->key_size) && accepts(lambda, version);
+    return lambda__watched(lambda, version->key, version->key_size) && accepts(feed, lambda, version);
 }
 
 /* The version that has the key; NULL: that one does not subscribe to the event. Where there is one alone, the caller
@@ -142,14 +155,11 @@ static bool subscribes(const struct lambda *lambda, const struct version *versio
 static struct lambda *whose(const struct lambda_feed *feed, const struct version *version, bool replays)
 {
     if (feed->canary == NULL && feed->upcoming == NULL)
-        return (feed->serving->options.label[0] == '\0' && !feed->serving->latest) || replays ||
-                       accepts(feed->serving, version)
-                   ? feed->serving
-                   : NULL;
+        return replays || accepts(feed, feed->serving, version) ? feed->serving : NULL;
     uint32_t place = replays ? lambda__replayed_place(version->value, version->value_size)
                              : map_key_place(version->key, version->key_size);
     struct lambda *lambda = place < feed->share ? feed->canary : feed->serving;
-    return replays || subscribes(lambda, version) ? lambda : NULL;
+    return replays || subscribes(feed, lambda, version) ? lambda : NULL;
 }
 
 bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *version)
@@ -183,13 +193,15 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     }
     if (internal && (feed->serving->placement == LAMBDA_ALL || !lambda__asks_replay(feed->serving, version)))
         return true;
-    if (internal && feed->serving->from_ns != 0 && version->time <= feed->registered_ns)
+    if (internal && version->time <= feed->backfill_to)
         return true; /* a backfill does not repeat old replays */
     struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
     if (lambda == NULL)
-        return feed->upcoming == NULL || !subscribes(feed->upcoming, version);
+        return feed->upcoming == NULL || !subscribes(feed, feed->upcoming, version);
     if (feed->checkpoint.inherited != 0 && !timer && !internal && lambda__checkpoint_covers(feed, version))
         return true;
+    if (lambda->latest && feed->serving->latest && feed->backfill_to != 0)
+        atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda, lambda_feed_skips(feed, origin)));
     struct lambda__share *share = NULL;
     const enum lambda__admission admission = atomic_load(&feed->deferred.enabled) && !timer && !internal
                                                  ? lambda__deferred_admit(feed, version, &share)
@@ -316,10 +328,14 @@ bool lambda__event_stays(const struct lambda__event *event)
     if (lambda_active(event->lambda) || event->item.feed->guest != NULL)
         return true;
     const struct lambda *heir = in_service(event);
-    return heir != NULL && !event->replays && !event->timer &&
-           (!lambda__watched(heir, event->text, event->key_size) ||
-            !lambda_options_accept(&heir->options, event->deleted, lambda__event_content_type(event),
-                                   event->content_type_size));
+    const struct version version = {.key = event->text,
+                                    .key_size = event->key_size,
+                                    .content_type = lambda__event_content_type(event),
+                                    .content_type_size = event->content_type_size,
+                                    .time = event->time,
+                                    .object_time = event->object_time,
+                                    .flags = event->deleted ? VERSION_TOMBSTONE : VERSION_OBJECT_TIME};
+    return heir != NULL && !lambda__event_internal(event) && !subscribes(event->item.feed, heir, &version);
 }
 
 /* To the next version the event is new; but what has been handled, and only waits to be sent, stays handled. */
@@ -377,7 +393,7 @@ void lambda__event_ready(struct lambda__event *event)
     } else if (event->sending && !waits_for_older(event)) { /* first: it may go on where no further run is allowed */
         event->list_next = lambda->ready_first;
         lambda->ready_first = event;
-    } else {
+    } else if (!lambda__overtake_background(&lambda->ready_first, lambda->ready_last, event)) {
         lambda->ready_last->list_next = event;
         lambda->ready_last = event;
     }
@@ -619,7 +635,7 @@ void lambda__retire(struct lambda *former)
 
 static bool same_place(const struct lambda_feed *a, const struct lambda_feed *b)
 {
-    return a != b && a->shard == b->shard && a->slot == b->slot;
+    return a != b && a->shard == b->shard && a->slot == b->slot && (a->background == 0) == (b->background == 0);
 }
 
 static void feed_enter(struct lambda_feed *feed)

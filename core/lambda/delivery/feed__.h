@@ -5,6 +5,7 @@
 #include "core/lambda/delivery/deferred__.h"
 #include "core/lambda/lambda__.h"
 #include "core/lambda/run/arena__.h"
+#include "core/versions/events.h"
 
 /* What the reactor hands over, in order. */
 enum lambda__item_kind { LAMBDA__ITEM_START, LAMBDA__ITEM_EVENT, LAMBDA__ITEM_STOP };
@@ -165,6 +166,8 @@ struct lambda_feed {
     uint32_t share;
     uint32_t shard;
     uint64_t registered_ns; /* of the lambda, as in struct lambda */
+    uint64_t backfill_to;   /* as in struct event_rule */
+    uint64_t background;    /* the started_ns of the backfill that it runs beside the live feed; 0: it is that feed */
     uint64_t epoch, tag, client;
     uint64_t parked_client;               /* who sends words on events */
     uint64_t inherited;                   /* events up to this time may have been run by a former leader */
@@ -233,6 +236,24 @@ static inline bool lambda__event_may_begin(const struct lambda__event *event)
         return false; /* see lambda_feed_can_serve */
     return order == LAMBDA__BY_KEY ? event->line_end != NULL
                                    : order == LAMBDA__FREE || (order == LAMBDA__BY_SHARD && event->older == NULL);
+}
+
+static inline struct event_rule lambda__rule(const struct lambda_feed *feed, const struct lambda *lambda)
+{
+    return (struct event_rule){.options = &lambda->options, .latest = lambda->latest, .backfill_to = feed->backfill_to};
+}
+
+/* Does it belong to a background backfill? A node that runs it for another goes by its timestamp. */
+static inline bool lambda__in_background(const struct lambda__event *event)
+{
+    return event->time <= event->lambda->background.to_ns &&
+           (event->item.feed->background != 0 || event->item.feed->guest != NULL);
+}
+
+/* May a newer event supersede it? The origin decides, because later stages get a backfill's results as new writes. */
+static inline bool lambda__skips(const struct lambda__event *event, const struct lambda *lambda)
+{
+    return event_rule_skips(lambda__rule(event->item.feed, lambda), event->origin.time);
 }
 
 static inline uint64_t lambda__map_stamp(const struct lambda_feed *feed)

@@ -47,8 +47,8 @@ static void supersede_previous(struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     struct lambda__event *previous = lambda__event_internal(event) ? NULL : previous_of_key(event);
-    if (previous == NULL || previous->state == LAMBDA__HELD || previous->sending || previous->node != 0 ||
-        lambda__event_number(previous) <= feed->pinned)
+    if (previous == NULL || !lambda__skips(previous, event->lambda) || previous->state == LAMBDA__HELD ||
+        previous->sending || previous->node != 0 || lambda__event_number(previous) <= feed->pinned)
         return;
     supersede(previous);
     event->entered_ns = previous->entered_ns; /* or a key that changes often would wait for its batch for ever */
@@ -80,7 +80,8 @@ struct lambda__event *lambda__latest_pick(struct lambda__event *event)
 {
     if (lambda__joins(event->lambda) && event->lambda->options.batch > 1)
         supersede_postponed(event);
-    for (struct lambda__event *next = event->behind; next != NULL && event->lambda->latest; next = event->behind) {
+    for (struct lambda__event *next = event->behind; next != NULL && lambda__skips(event, event->lambda);
+         next = event->behind) {
         if (lambda__event_internal(event) || lambda__event_internal(next) || lambda__join_pending(next))
             break;
         supersede(event);
@@ -95,7 +96,7 @@ struct lambda__event *lambda__latest_pick(struct lambda__event *event)
     return event;
 }
 
-bool lambda_skips(const struct lambda *self)
+bool lambda_feed_skips(const struct lambda_feed *feed, const struct run_origin *origin)
 {
-    return self->latest;
+    return event_rule_skips(lambda__rule(feed, feed->serving), origin->time);
 }

@@ -1,5 +1,6 @@
 #include "core/lambda/dispatch/route__.h"
 
+#include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/remote__.h"
 #include "core/lambda/run/run__.h"
 
@@ -74,6 +75,8 @@ static struct balance_event describe(const struct lambda__event *event, uint64_t
 /* Inserts it before the events that have waited less. False: it belongs at the end. */
 static bool insert_by_age(struct lambda__event **link, const struct lambda__event *last, struct lambda__event *event)
 {
+    if (last != NULL && (lambda__in_background(last) || lambda__in_background(event)))
+        return lambda__overtake_background(link, last, event);
     if (last == NULL || last->routed_ns <= event->routed_ns)
         return false;
     for (unsigned steps = 0; *link != NULL && steps < INSERT_STEPS; steps++, link = &(*link)->list_next) {

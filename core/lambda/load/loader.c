@@ -69,6 +69,8 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->identity = entry->identity;
     self->from_ns = entry->from_ns;
     self->pins = json_incref(entry->pins);
+    self->background = entry->background;
+    json_incref(self->background.pins);
     map_cursor_name(slot->name, entry->from_ns, self->registered_ns, self->cursor);
     self->latest = strcmp(map_lambda_order(entry), "latest") == 0;
     /* Another leader may skip other events or form other batches, so its runs are not the same. */
@@ -114,6 +116,7 @@ void lambda__free(struct lambda *self)
     pattern_destroy(self->timers);
     json_decref(self->permissions);
     json_decref(self->pins);
+    json_decref(self->background.pins);
     free(self->config);
     free(self->path);
     free(self);

@@ -12,10 +12,17 @@ static void forget(const struct lambda *lambda, uint64_t id)
         key->process = 0;
 }
 
-static inline bool arrives(const struct lambda *lambda, uint64_t id, uint64_t version, uint64_t process, uint64_t stay,
-                           bool moved)
+static inline bool arrives(const struct lambda__event *event, uint64_t id, uint64_t version, uint64_t process,
+                           uint64_t stay, bool moved)
 {
+    const struct lambda *lambda = event->lambda;
     const struct lambda__slot *slot = lambda->slot;
+    if (lambda->background.started_ns != 0) { /* in one process, old and new events of a key interrupt each other */
+        id = lambda__stream_id(event, id);
+        struct key_record *other = keys_find(lambda->keys, id ^ LAMBDA__BACKGROUND_ID);
+        if (other != NULL && other->process == process)
+            other->process = 0;
+    }
     struct key_record *key = keys_use(lambda->keys, id);
     const bool follows = key->process == process && (key->version + 1 == version || (key->stay == stay && !moved));
     key->process = process;
@@ -36,16 +43,16 @@ __attribute__((noinline)) static void mark_by_shard(struct lambda__run *run, uin
 {
     const struct lambda__event *event = run->event;
     const struct lambda *lambda = event->lambda;
-    struct key_record *shard = keys_use(lambda->keys, key_id_of_shard(run->feed->shard));
+    struct key_record *shard = keys_use(lambda->keys, lambda__stream_id(event, key_id_of_shard(run->feed->shard)));
     if (shard->version == 0 || shard->stay != run->feed->serial || event->moved)
         shard->version = ++lambda->host->serials;
     shard->stay = run->feed->serial;
     const uint64_t stay = shard->version;
     if (run->batch == NULL && !lambda__event_internal(event))
-        run->arrived = arrives(lambda, key_id(event->text, event->key_size), event->version, process, stay, false);
+        run->arrived = arrives(event, key_id(event->text, event->key_size), event->version, process, stay, false);
     for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++) {
         struct sluice_event *view = &run->batch->members[i].view;
-        view->arrived = arrives(lambda, id_of(view), view->object.version, process, stay, false);
+        view->arrived = arrives(event, id_of(view), view->object.version, process, stay, false);
     }
 }
 
@@ -56,16 +63,16 @@ void lambda__arrived_mark(struct lambda__run *run, uint64_t process)
     if (event->lambda->order == LAMBDA__BY_SHARD)
         mark_by_shard(run, process);
     else if (!lambda__event_internal(event))
-        run->arrived = arrives(event->lambda, key_id(event->text, event->key_size), event->version, process,
-                               run->feed->serial, event->moved);
+        run->arrived = arrives(event, key_id(event->text, event->key_size), event->version, process, run->feed->serial,
+                               event->moved);
 }
 
 void lambda__arrived_undo(const struct lambda__run *run)
 {
     const struct lambda__event *event = run->event;
     if (run->arrived)
-        forget(event->lambda, key_id(event->text, event->key_size));
+        forget(event->lambda, lambda__stream_id(event, key_id(event->text, event->key_size)));
     for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++)
         if (run->batch->members[i].view.arrived != 0)
-            forget(event->lambda, id_of(&run->batch->members[i].view));
+            forget(event->lambda, lambda__stream_id(event, id_of(&run->batch->members[i].view)));
 }

@@ -9,10 +9,10 @@ static uint64_t unit_of(const struct lambda__event *event)
 {
     struct lambda__timer timer;
     if (event->lambda->order == LAMBDA__BY_SHARD)
-        return key_id_of_shard(event->item.feed->shard);
+        return lambda__stream_id(event, key_id_of_shard(event->item.feed->shard));
     if (event->timer && lambda__timer_read(&timer, event->value, event->value_size))
         return key_id(timer.key, timer.head.key_size);
-    return key_id(event->text, event->key_size);
+    return lambda__stream_id(event, key_id(event->text, event->key_size));
 }
 
 static uint64_t waited_ns(const struct lambda__event *event, uint64_t now)

@@ -8,6 +8,13 @@
 
 struct lambda__run;
 
+/* A key's backfill has its own ID, which differs in these bits, so that it can have a sandbox of its own. */
+#define LAMBDA__BACKGROUND_ID UINT64_C(0x1e3779b97f4a7c14)
+static inline uint64_t lambda__stream_id(const struct lambda__event *event, uint64_t id)
+{
+    return lambda__in_background(event) ? id ^ LAMBDA__BACKGROUND_ID : id;
+}
+
 /* capacity.c */
 /* The lambda's `processes`, or else the node's workers as far as memory allows. 0 if this node does not load it. */
 static inline unsigned lambda__slots(const struct lambda *lambda)

@@ -8,18 +8,18 @@
 #include "core/versions/step.h"
 #include "protocol/lambda/lambda_pins.h"
 
-static bool may_be_unfinished(const struct replica *replica, const struct map_lambda *lambda)
+static bool may_be_unfinished(const struct replica *replica, const struct map_lambda *lambda, uint64_t started_ns)
 {
     char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-    if (lambda->watch_count == 0 || lambda->registered_ns < clock__before(replica->host, BACKFILLS_KEEP_NS))
+    if (lambda->watch_count == 0 || started_ns < clock__before(replica->host, BACKFILLS_KEEP_NS))
         return false;
     /* Nodes do not report a backlog of recent events. */
-    if (lambda->registered_ns > clock__before(replica->host, replica->host->options.retain_kept_ns))
+    if (started_ns > clock__before(replica->host, replica->host->options.retain_kept_ns))
         return true;
     map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
     for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next)
         if (feed->feed.lambda != NULL && strcmp(feed->feed.lambda, name) == 0)
-            return backlog__needed(feed) <= lambda->registered_ns;
+            return backlog__needed(feed) <= started_ns;
     return true; /* it is loading or disabled */
 }
 
@@ -57,13 +57,19 @@ uint64_t backfills__cutoff(struct backfills *self, const struct replica *replica
     uint64_t cutoff = UINT64_MAX;
     bool reading = false;
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
-        if (map->lambdas[i].pins == NULL || !may_be_unfinished(replica, &map->lambdas[i]))
+        const struct map_lambda *lambda = &map->lambdas[i];
+        const struct map_background *background = &lambda->background;
+        const bool in_order = lambda->pins != NULL && may_be_unfinished(replica, lambda, lambda->registered_ns);
+        const bool beside = background->pins != NULL && !background->cancelled &&
+                            may_be_unfinished(replica, lambda, background->started_ns);
+        if (!in_order && !beside)
             continue;
         if (!reading && !versions_step_begin(replica->versions, self->fetch))
             return 0;
         reading = true;
-        const uint64_t own = cutoff_of(replica->versions, map->lambdas[i].pins);
-        cutoff = MIN(cutoff, own);
+        const uint64_t first = cutoff_of(replica->versions, in_order ? lambda->pins : NULL);
+        const uint64_t second = cutoff_of(replica->versions, beside ? background->pins : NULL);
+        cutoff = MIN(cutoff, MIN(first, second));
     }
     if (reading && !versions_step_end(replica->versions, &self->fetch))
         return 0;

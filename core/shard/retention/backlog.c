@@ -23,9 +23,10 @@ static uint64_t period_ns(const struct host *host)
     return period > PERIOD_MIN_NS ? period : PERIOD_MIN_NS;
 }
 
+/* The live feeds keep history for a backfill's reads, because its own feeds end shard by shard. */
 static uint64_t lambda_of(const struct host__reader *feed)
 {
-    return author_feed(feed->feed.lambda, 0, 0);
+    return author_feed(feed->feed.beside != NULL ? feed->feed.beside : feed->feed.lambda, 0, 0);
 }
 
 static void add(struct backlog_set *self, struct backlog backlog)
@@ -130,6 +131,13 @@ static bool is_unknown(struct host *host, const struct map *map, const struct ma
     return false;
 }
 
+static uint64_t earliest_event(const struct map_lambda *entry)
+{
+    const struct map_background *background = &entry->background;
+    const uint64_t after = map_lambda_after(entry);
+    return background->started_ns == 0 || background->cancelled ? after : MIN(after, background->from_ns - 1);
+}
+
 /* Such a lambda may need all history. Two surveys in a row must find that, so that an election holds nothing back. */
 void backlog__survey(struct host *host, uint64_t now)
 {
@@ -146,7 +154,7 @@ void backlog__survey(struct host *host, uint64_t now)
         map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
         /* Each shard waits for a disabled lambda by itself. */
         if (entry->enabled && is_unknown(host, map, entry, name))
-            add(&unknown, (struct backlog){author_feed(name, 0, 0), map_lambda_after(entry)});
+            add(&unknown, (struct backlog){author_feed(name, 0, 0), earliest_event(entry)});
     }
     for (uint32_t i = 0; i < unknown.count; i++)
         for (uint32_t k = 0; k < self->unknown.count; k++)

@@ -11,6 +11,7 @@
 
 #include "core/shard/read/read__.h"
 #include "core/shard/retention/retention__.h"
+#include "core/versions/events.h"
 #include "core/versions/step.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
@@ -133,8 +134,11 @@ static bool accepts(const struct subscriber *self, const struct wire_operation_v
     version.content_type_size = view->operation->content_type_size;
     if (self->feed != NULL)
         return watch__accepts(self->feed, &version);
-    return lambda_options_accept(&self->entry->options, (version.flags & VERSION_TOMBSTONE) != 0, version.content_type,
-                                 version.content_type_size);
+    const struct map_lambda *entry = self->entry;
+    return version_is_event(&version,
+                            (struct event_rule){.options = &entry->options,
+                                                .latest = strcmp(map_lambda_order(entry), "latest") == 0,
+                                                .backfill_to = entry->from_ns != 0 ? entry->registered_ns : 0});
 }
 
 /* An operation whose condition failed made no version, and so no event. */

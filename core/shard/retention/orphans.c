@@ -43,6 +43,15 @@ static void mark(struct candidate *candidates, size_t count, uint64_t id)
         found->exists = true;
 }
 
+static void mark_feeds(const struct map *map, const char *cursor, struct candidate *candidates, size_t count)
+{
+    for (size_t i = 0; i < map->shard_count; i++) {
+        uint64_t feed = author_feed(cursor, map->shards[i].id, map->shards[i].epoch);
+        mark(candidates, count, feed);
+        mark(candidates, count, run_own_client(feed));
+    }
+}
+
 static void mark_existing(const struct map *map, struct candidate *candidates, size_t count)
 {
     char cursor[MAP_LAMBDA_NAME_BYTES_MAX + 1];
@@ -50,11 +59,11 @@ static void mark_existing(const struct map *map, struct candidate *candidates, s
     for (size_t i = 0; i < map->lambda_count; i++) {
         const struct map_lambda *lambda = &map->lambdas[i];
         map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, cursor);
-        for (size_t k = 0; k < map->shard_count; k++) {
-            uint64_t feed = author_feed(cursor, map->shards[k].id, map->shards[k].epoch);
-            mark(candidates, count, feed);
-            mark(candidates, count, run_own_client(feed));
-        }
+        mark_feeds(map, cursor, candidates, count);
+        if (lambda->background.started_ns == 0 || lambda->background.cancelled)
+            continue;
+        map_cursor_name(lambda->name, lambda->background.from_ns, lambda->background.started_ns, cursor);
+        mark_feeds(map, cursor, candidates, count);
     }
 }
 

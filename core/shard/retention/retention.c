@@ -518,7 +518,7 @@ static uint64_t time_of_feeds(struct replica *self, uint64_t now)
         if (reader->feed.unawaited)
             continue;
         least = lower(least, time_of_feed(self, reader, shortage));
-        fed++;
+        fed += reader->feed.beside == NULL;
     }
     const bool unfed = fed < self->retain->lambdas && missed__awaits_feed(self);
     if (!disk__overrules(self, &self->retain->unfed, 0, unfed && shortage.disks) && unfed)

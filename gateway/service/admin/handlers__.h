@@ -44,6 +44,7 @@ void lambda__patch(struct service_call *call);
 void lambda__delete(struct service_call *call);
 void lambda__enable(struct service_call *call);
 void lambda__disable(struct service_call *call);
+void lambda__cancel_backfill(struct service_call *call);
 void lambda__rollback(struct service_call *call);
 void lambda__replay(struct service_call *call);
 void lambda__skip(struct service_call *call);

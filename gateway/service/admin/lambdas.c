@@ -101,6 +101,11 @@ void lambda__disable(struct service_call *call)
     sluice_lambda_action(HANDLER_CLIENT(call), service_text(call, "name"), "disable", HANDLER_DONE(call));
 }
 
+void lambda__cancel_backfill(struct service_call *call)
+{
+    sluice_lambda_action(HANDLER_CLIENT(call), service_text(call, "name"), "cancel-backfill", HANDLER_DONE(call));
+}
+
 void lambda__rollback(struct service_call *call)
 {
     sluice_lambda_action(HANDLER_CLIENT(call), service_text(call, "name"), "rollback", HANDLER_DONE(call));

@@ -1,0 +1,49 @@
+#include "core/cluster/backfills__.h"
+
+void change__backfill_range(struct edit *edit, struct map_lambda *lambda)
+{
+    const uint64_t now = edit->change->time;
+    uint64_t to = 0;
+    if (edit->next->level < MAP_LEVEL_BACKGROUND || edit->change->outcome != SLUICE_OK ||
+        !change__number(json_object_get(edit->document, "to"), &to))
+        return;
+    if (lambda->from_ns == 0 || to < lambda->from_ns)
+        change__refuse(edit, SLUICE_INVALID, "\"to\" needs a \"from\" that is not after it");
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_TIMED)
+            change__refuse(edit, SLUICE_UNPROCESSABLE,
+                           "timers, windows and fan-in need their events in order, so their backfill allows no \"to\"");
+    lambda->background = (struct map_background){
+        .from_ns = lambda->from_ns, .to_ns = to < now ? to : now, .started_ns = now, .pins = lambda->pins};
+    lambda->from_ns = 0;
+    lambda->pins = NULL;
+}
+
+void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda *former)
+{
+    fresh->from_ns = former->from_ns;
+    fresh->from_cancelled = former->from_cancelled;
+    json_decref(fresh->pins);
+    fresh->pins = json_incref(former->pins);
+    if (fresh->background.started_ns == 0) {
+        fresh->background = former->background;
+        json_incref(fresh->background.pins);
+    }
+}
+
+enum sluice_status change__backfill_cancel(struct edit *edit)
+{
+    const char *name = text_of(edit, "name");
+    struct map_lambda *lambda = name == NULL ? NULL : map_lambda_find(edit->next, name);
+    if (lambda == NULL) {
+        change__refuse(edit, SLUICE_NOT_FOUND, "there is no lambda %s", name == NULL ? "without a name" : name);
+    } else if (lambda->from_ns == 0 && lambda->background.started_ns == 0) {
+        change__refuse(edit, SLUICE_CONFLICT, "%s has no backfill", name);
+    } else {
+        for (struct map_lambda *each = lambda; each != NULL; each = each->canary) {
+            each->background.cancelled = each->background.started_ns != 0;
+            each->from_cancelled = each->from_ns != 0;
+        }
+    }
+    return SLUICE_OK;
+}

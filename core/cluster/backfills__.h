@@ -1,0 +1,14 @@
+/* The changes of the map that start, keep and cancel backfills. */
+#ifndef CLUSTER_BACKFILLS_INTERNAL_H
+#define CLUSTER_BACKFILLS_INTERNAL_H
+
+#include "core/cluster/changes__.h"
+
+/* For an upload whose watches have been read: with "to", its backfill runs in the background. */
+void change__backfill_range(struct edit *edit, struct map_lambda *lambda);
+/* A new version continues the backfills of the former one, except for one that it replaces. */
+void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda *former);
+/* The change "lambda_cancel_backfill". */
+enum sluice_status change__backfill_cancel(struct edit *edit) SLUICE_MUST_CHECK;
+
+#endif

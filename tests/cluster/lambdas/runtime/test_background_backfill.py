@@ -1,0 +1,146 @@
+"""Backfills with the order latest, and backfills that run beside live events."""
+
+import base64
+import json
+import time
+
+import pytest
+import sluice
+from delivery_kit import Feeder, kill_leader, pool, put, status, upload, wait_status
+from harness import Cluster
+from lambda_kit import PATIENCE_S
+
+# Each run is one version of out/EDITION/KEY. Events with the value in `stuck` fail, and so stand still.
+SOURCE = """
+import time
+from sluice_lambda import config, on_prefix
+
+OPTIONS = config()
+
+@on_prefix("NAME/")
+def run(event, context):
+    if bytes(event.value).decode() == OPTIONS.get("stuck"):
+        raise RuntimeError("stuck")
+    time.sleep(OPTIONS.get("pause", 0))
+    context.put(f"out/{OPTIONS['edition']}/{event.key}", str(event.version))
+"""
+
+
+def install(cluster, folder, name, edition, *options, **config):
+    settings = ("--retry-ms", "3600000", "--load-timeout-ms", "60000", "--config", json.dumps({"edition": edition, **config}))
+    return upload(cluster, folder, f"{name}.py", SOURCE.replace("NAME", name), *settings, *options)
+
+
+def runs(cluster, edition, prefix, count=0):
+    """The versions in the order of their runs, once there are `count`."""
+    def read():
+        history = sluice.Client(cluster.url).history(prefix=f"out/{edition}/{prefix}", values=True)
+        return [int(each.value) for each in sorted(history, key=lambda each: each.time_ns)]
+    cluster.wait_for(lambda: len(read()) >= count, 2 * PATIENCE_S, "runs are missing")
+    return read()
+
+
+def finish(cluster, name):
+    return wait_status(cluster, name, lambda now: now["backfill"]["finished"])
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500)) as running:
+        yield running
+
+
+def test_the_order_latest_handles_all_old_and_imported_rows_unless_a_sample_is_wanted(cluster, tmp_path):
+    for _ in range(5):
+        put(cluster, "rows/a")
+    rows = [{"key": "rows/a", "data": base64.b64encode(b"x").decode(), "object_time_ns": str(time.time_ns() - hours * 3600 * 10**9)} for hours in (4, 3)]
+    response = cluster.http().call("POST", "/v1/bulk", "".join(json.dumps(row) + "\n" for row in rows), Content_Type="application/x-ndjson")
+    assert response.status == 200, response.body
+    assert put(cluster, "rows/a")["version"] == 9  # 8 restates 5
+    everything = [1, 2, 3, 4, 5, 6, 7, 9]
+    for edition, options, expected in (1, (), everything), (2, ("--batch", "4"), everything), (3, ("--sample",), [9]):
+        install(cluster, tmp_path, "rows", edition, "--order", "latest", "--from", "0", *options)
+        assert runs(cluster, edition, "rows/") == expected
+
+
+def test_live_events_pass_a_range_which_continues_after_an_upgrade(cluster, tmp_path):
+    times = [put(cluster, "range/a", b"old")["time_ns"] for _ in range(6)]
+    install(cluster, tmp_path, "range", 1, "--from", times[1], "--to", times[3], "--no-wait", stuck="old")
+    put(cluster, "range/a", b"new")
+    assert runs(cluster, 1, "range/", 1) == [7]
+    assert not status(cluster, "range")["backfill"]["finished"]
+    install(cluster, tmp_path, "range", 1)
+    backfill = finish(cluster, "range")["backfill"]
+    assert runs(cluster, 1, "range/") == [7, 2, 3, 4]
+    assert backfill["done"] == backfill["total"] >= 3 and backfill["gap"] is None
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("mode", ["--to=now", pytest.param("--in-order", marks=pytest.mark.long)])
+def test_a_cancelled_backfill_leaves_the_live_events(cluster, tmp_path, mode):
+    name = "cancel-" + mode[2:4]
+    for value in b"fine", b"old", b"fine":
+        put(cluster, f"{name}/a", value)
+    install(cluster, tmp_path, name, 1, "--from", "0", mode, "--no-wait", stuck="old")
+    assert runs(cluster, 1, name, 1) == [1]
+    put(cluster, f"{name}/a", b"new")
+    cluster.cli("lambda", "cancel-backfill", name)
+    assert runs(cluster, 1, name, 2) == [1, 4]
+    install(cluster, tmp_path, name, 1)
+    put(cluster, f"{name}/a", b"new")
+    assert runs(cluster, 1, name, 3) == [1, 4, 5]
+    assert status(cluster, name)["backfill"]["cancelled"]
+
+
+@pytest.mark.long
+def test_a_live_event_goes_before_the_waiting_events_of_a_backfill(cluster, tmp_path):
+    for number in range(300):
+        put(cluster, f"spare/{number}")
+    install(cluster, tmp_path, "spare", 1, "--processes", "1", pause=0.1)
+    assert "beside new events" in cluster.cli("lambda", "set", "spare", "--from", "0", "--no-wait").stderr
+    runs(cluster, 1, "spare/", 3)
+    put(cluster, "spare/299")
+    begun = len(runs(cluster, 1, "spare/"))
+    assert 2 in runs(cluster, 1, "spare/", begun + 10)
+    cluster.cli("lambda", "rm", "spare")
+
+
+@pytest.mark.long
+def test_retention_waits_for_a_backfill_and_then_goes_on(cluster, tmp_path):
+    pool(cluster, "kept")
+    for _ in range(5):
+        put(cluster, "kept/a", b"old")
+    install(cluster, tmp_path, "kept", 1, "--from", "0", "--to", "now", "--no-wait", stuck="old")
+    pool(cluster, "kept", retention={"count": 1})
+    put(cluster, "kept/a", b"new")
+    wait_status(cluster, "kept", lambda now: now["failures"] >= 7)
+    assert cluster.http().get("kept/a", "?version=2").status == 200
+    install(cluster, tmp_path, "kept", 1)
+    put(cluster, "kept/a", b"new")
+    cluster.wait_for(lambda: cluster.http().get("kept/a", "?version=6").status == 410, PATIENCE_S, "retention stands still")
+    cluster.cli("lambda", "disable", "kept")
+    cluster.cli("lambda", "enable", "kept")
+    now = finish(cluster, "kept")
+    assert (now["backfill"]["gap"], now["skipped"]) == (None, 0)
+    assert sorted(runs(cluster, 1, "kept/")) == [1, 2, 3, 4, 5, 6, 7]
+
+
+@pytest.mark.long
+def test_under_kills_old_and_new_events_each_run_once_and_in_their_order(tmp_path):
+    keys = ["long/a", "long/b"]
+    with Cluster() as cluster:
+        pool(cluster, "long")
+        for key in keys * 300:
+            put(cluster, key)
+        with Feeder(cluster, keys, 0.1):
+            install(cluster, tmp_path, "long", 1, "--from", "0", "--to", "now", "--no-wait", pause=0.03)
+            assert not wait_status(cluster, "long", lambda now: now["backfill"]["done"] > 10)["backfill"]["finished"]
+            for _ in range(2):
+                kill_leader(cluster, keys[0])
+            finish(cluster, "long")
+        for key in keys:
+            last = put(cluster, key)["version"]
+            handled = runs(cluster, 1, key, last)
+            assert sorted(handled) == list(range(1, last + 1)) != handled
+            first_live = next(version for version in handled if version > 300)
+            assert sorted(handled, key=lambda version: version >= first_live) == sorted(handled)
