@@ -3341,6 +3341,12 @@ components:
             bytes: {description: "The maximum total size of the pool's superseded versions: a number, or from cluster level 4 a size such as `10G`.", type: [string, integer]}
             ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h or d, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
             max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
+        backlog:
+          description: "How much history retention keeps for the waiting and parked events of lambdas. Absent or 0: the default. Needs cluster level 6."
+          type: [object, "null"]
+          properties:
+            age: {description: "Nanoseconds, or a duration such as `12h`; at least 1 s. The default is one hour.", type: [string, integer, "null"]}
+            bytes: {description: "A size such as `20GiB`, divided among the shards. The default is 1 GiB for each shard.", type: [string, integer, "null"]}
         event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it. Needs cluster level 4.", enum: [s, ms, us, ns, ""]}
         lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h or d. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         deltas:

@@ -21,6 +21,8 @@ enum {
     OPTION_TTL,
     OPTION_MAX_BYTES,
     OPTION_HISTORY_AGE,
+    OPTION_BACKLOG_AGE,
+    OPTION_BACKLOG_BYTES,
     OPTION_EVENT_TIME_UNIT,
     OPTION_POLICY,
     OPTION_FORCE
@@ -245,6 +247,10 @@ static const struct argp_option put_options[] = {
      "Delete the oldest objects while the pool holds more than this, such as 500MB or 20GiB", 0},
     {"history-age", OPTION_HISTORY_AGE, "DURATION", 0,
      "Keep a version this long after it is overwritten or deleted (default: the TTL, or forever)", 0},
+    {"backlog-age", OPTION_BACKLOG_AGE, "DURATION", 0,
+     "How long retention waits for the waiting and parked events of lambdas (default: 1h)", 0},
+    {"backlog-bytes", OPTION_BACKLOG_BYTES, "SIZE", 0,
+     "How much history it keeps for them (default: 1GiB for each shard)", 0},
     {"event-time-unit", OPTION_EVENT_TIME_UNIT, "s|ms|us|ns", 0,
      "Unit of event times that are whole numbers without one. It stays until you change it; '' removes it", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
@@ -270,6 +276,15 @@ static void add_retention(const struct argp_state *state, struct pool *self)
         json_object_update_missing(self->retention, given) != 0)
         argp_error(state, "--policy: \"retention\" must be an object");
     json_object_set(self->policy, "retention", self->retention);
+}
+
+static error_t set_backlog(const struct argp_state *state, const char *name, json_t *value)
+{
+    const struct pool *self = state->input;
+    json_auto_t *patch = json_pack("{s:{s:o}}", "backlog", name, value);
+    if (json_object_update_recursive(self->policy, patch) != 0)
+        argp_error(state, "--backlog-%s: expected a number with a unit", name);
+    return 0;
 }
 
 static error_t parse_put(int key, char *arg, struct argp_state *state)
@@ -313,6 +328,10 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         if (json_object_set_new(self->retention, "max_bytes", json_string(arg)) != 0)
             argp_error(state, "--max-bytes: expected a size such as 500MB or 20GiB");
         return 0;
+    case OPTION_BACKLOG_AGE:
+        return set_backlog(state, "age", duration_of(state, "--backlog-age", arg, DURATION_NEEDS_UNIT));
+    case OPTION_BACKLOG_BYTES:
+        return set_backlog(state, "bytes", json_string(arg));
     case OPTION_HISTORY_AGE:
         json_object_set_new(self->retention, "age", duration_of(state, "--history-age", arg, DURATION_NEEDS_UNIT));
         return 0;
@@ -325,6 +344,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         policy = bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
         if (!json_is_object(policy))
             argp_error(state, "--policy: expected a JSON object: %s", policy == NULL ? error.text : "got another type");
+        json_object_update_missing(json_object_get(self->policy, "backlog"), json_object_get(policy, "backlog"));
         json_object_update_missing(self->policy, policy);
         json_decref(policy);
         return 0;
@@ -358,7 +378,8 @@ static void tell_resets(const struct pool *self, const json_t *before, const jso
         bool is_duration;
     } settings[] = {{"retention", "count", false}, {"retention", "age", true},        {"retention", "bytes", false},
                     {"retention", "ttl", true},    {"retention", "max_bytes", false}, {NULL, "lateness", true},
-                    {"deltas", "codecs", false},   {"deltas", "lambda", false},       {"deltas", "chain", false}};
+                    {"deltas", "codecs", false},   {"deltas", "lambda", false},       {"deltas", "chain", false},
+                    {"backlog", "age", true},      {"backlog", "bytes", false}};
     struct bytes list = {0};
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         const char *parent = settings[i].parent, *name = settings[i].name;

@@ -6,11 +6,11 @@
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 
-static const char *const created_with[] = {"kind",     "shards", "replicas",        "affinity", "selector",
-                                           "lateness", "deltas", "event_time_unit", NULL};
-static const char *const policy_members[] = {"retention", "lateness", "deltas", "event_time_unit", NULL};
-static const char *const all_members[] = {"kind",     "shards", "replicas",        "affinity",  "selector",
-                                          "lateness", "deltas", "event_time_unit", "retention", NULL};
+static const char *const created_with[] = {"kind",     "backlog",  "shards", "replicas",        "affinity",
+                                           "selector", "lateness", "deltas", "event_time_unit", NULL};
+static const char *const policy_members[] = {"retention", "backlog", "lateness", "deltas", "event_time_unit", NULL};
+static const char *const all_members[] = {"kind",   "shards",          "replicas",  "affinity", "selector", "lateness",
+                                          "deltas", "event_time_unit", "retention", "backlog",  NULL};
 
 static int put_pool(const struct cli_common *common, const json_t *pool, const char *const *members)
 {
@@ -59,7 +59,7 @@ static bool is_live(const json_t *pool)
 /* The root pool is always there, so it gets its selector by a change. Its other policies stay as they are. */
 static int select_root(const struct cli_common *common, const json_t *existing, json_t *selector)
 {
-    static const char *const members[] = {"retention", "lateness", "deltas", "selector", NULL};
+    static const char *const members[] = {"retention", "backlog", "lateness", "deltas", "selector", NULL};
     json_t *pool = cli_must(json_deep_copy(existing));
     json_object_set(pool, "selector", selector);
     int code = put_pool(common, pool, members);

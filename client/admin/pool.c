@@ -84,6 +84,7 @@ static json_t *pool_json(const struct map *map, const struct map_pool *pool)
                                  (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity",
                                  pool->affinity, "retention", map_limits_json(&limits), "lateness",
                                  number_text(pool->lateness_ns), "deltas", map_deltas_json(pool));
+    (void)map_backlog_write(&pool->backlog, document);
     (void)time_unit_write(document, pool->event_time_unit_ns);
     if (pool->selector[0] != '\0')
         add_selector(map, pool, document);

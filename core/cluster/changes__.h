@@ -34,6 +34,8 @@ enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, si
 
 /* retention.c: what a pool keeps, as its policy says it; false: it was refused. And holds. */
 bool change__retention(struct edit *edit, const json_t *policy, struct map_limits *out);
+/* The same for its "backlog". */
+bool change__backlog(struct edit *edit, const json_t *policy, struct map_backlog *out);
 enum sluice_status change__hold(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 
 /* history.c: the changes named "history_*", and what other changes mean for histories. The pool functions are called

@@ -42,6 +42,7 @@ struct policy {
     uint32_t delta_codecs; /* as in struct map_pool */
     const char *delta_lambda;
     char selector[SELECTOR_BYTES];
+    struct map_backlog backlog;
     uint32_t event_time_unit_ns;
     bool has_event_time_unit;
     bool has_kind, has_shards, has_affinity, has_replicas, has_selector;
@@ -205,13 +206,18 @@ static bool policy_read(struct edit *edit, const json_t *object, struct policy *
         size_t i = 0;
         if (strcmp(name, SHARED_MEMBER) == 0 && edit->next->level >= SHARED_POOLS_LEVEL)
             continue;
+        if (strcmp(name, "backlog") == 0 && edit->next->level >= MAP_LEVEL_BACKLOG)
+            continue;
         while (i < known_count && strcmp(known[i], name) != 0)
             i++;
         if (i == known_count) {
             change__refuse(edit, SLUICE_INVALID,
                            "a pool has no \"%s\"; known are kind, shards, replicas, affinity, retention, lateness, "
                            "deltas%s",
-                           name, edit->next->level < MAP_LEVEL_LABELS ? "" : ", selector, event_time_unit");
+                           name,
+                           edit->next->level < MAP_LEVEL_LABELS    ? ""
+                           : edit->next->level < MAP_LEVEL_BACKLOG ? ", selector, event_time_unit"
+                                                                   : ", selector, event_time_unit, backlog");
             return false;
         }
     }
@@ -223,13 +229,23 @@ static bool policy_read(struct edit *edit, const json_t *object, struct policy *
             policy_number(edit, object, "shards", 1, CLUSTER_POOL_SHARDS_MAX, &out->shards, &out->has_shards)) &&
            policy_number(edit, object, "replicas", 1, MAP_REPLICAS_MAX, &out->replicas, &out->has_replicas) &&
            policy_number(edit, object, "lateness", 0, UINT64_MAX, &out->lateness_ns, &out->has_lateness) &&
-           policy_shared(edit, object, out) && change__retention(edit, object, &out->retention);
+           policy_shared(edit, object, out) && change__retention(edit, object, &out->retention) &&
+           change__backlog(edit, object, &out->backlog);
+}
+
+static bool has_backlog(const struct policy *policy)
+{
+    return policy->backlog.age_ns != 0 || policy->backlog.bytes != 0;
 }
 
 /* Nothing is kept there, so nothing can be said of how. */
 static bool policy_fits(struct edit *edit, const struct policy *policy, enum map_pool_kind kind)
 {
     const struct map_limits *retention = &policy->retention;
+    if (kind == MAP_POOL_TRIGGER && has_backlog(policy)) {
+        change__refuse(edit, SLUICE_INVALID, "a trigger pool stores nothing: leave out \"backlog\"");
+        return false;
+    }
     if (kind != MAP_POOL_TRIGGER ||
         (retention->count == 0 && retention->age_ns == 0 && retention->bytes == 0 && retention->ttl_ns == 0 &&
          retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
@@ -271,7 +287,8 @@ static enum sluice_status pool_reply(struct edit *edit, const struct map_pool *p
 static bool keeps_internal_policy(const struct map_pool *pool, const struct policy *policy)
 {
     const struct map_limits *retention = &policy->retention;
-    return policy->event_time_unit_ns == 0 && (retention->count == 0 || retention->count == pool->retention_count) &&
+    return !has_backlog(policy) && policy->event_time_unit_ns == 0 &&
+           (retention->count == 0 || retention->count == pool->retention_count) &&
            (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
            (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && retention->ttl_ns == 0 &&
            retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
@@ -281,6 +298,7 @@ static bool keeps_internal_policy(const struct map_pool *pool, const struct poli
 static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, const struct policy *policy)
 {
     change__history_pool_policy(edit, pool);
+    pool->backlog = policy->backlog;
     pool->lateness_ns = policy->lateness_ns;
     pool->delta_codecs = policy->delta_codecs;
     if (policy->has_event_time_unit) /* if it were dropped by accident, later writes would be misread */
@@ -321,6 +339,8 @@ static const char *other_than_host(const struct map_pool *host, const struct pol
         return "selector";
     if (policy->has_lateness && policy->lateness_ns != host->lateness_ns)
         return "lateness";
+    if (has_backlog(policy) && memcmp(&policy->backlog, &host->backlog, sizeof(host->backlog)) != 0)
+        return "backlog";
     if (policy->has_event_time_unit && policy->event_time_unit_ns != host->event_time_unit_ns)
         return "event_time_unit";
     if (policy->has_deltas && (policy->delta_codecs != host->delta_codecs || policy->delta_chain != host->delta_chain ||
@@ -450,6 +470,7 @@ enum sluice_status change__pool_begin(struct edit *edit)
         .replicas = (uint32_t)policy.replicas,
         .affinity = policy.affinity == NULL ? NULL : strdup(policy.affinity),
         .lateness_ns = policy.lateness_ns,
+        .backlog = policy.backlog,
         .event_time_unit_ns = policy.event_time_unit_ns,
         .delta_codecs = policy.delta_codecs,
         .delta_chain = (uint32_t)policy.delta_chain,
@@ -489,10 +510,12 @@ static json_t *decimal(uint64_t number)
 static json_t *replaceable_policy(const struct map_pool *pool)
 {
     bool has_deltas = pool->delta_codecs != 0 || pool->delta_chain != 0 || pool->delta_lambda != NULL;
-    return json_pack("{s:{s:o, s:o, s:o, s:o, s:o}, s:o, s:o}", "retention", "count", decimal(pool->retention_count),
-                     "age", decimal(pool->retention_age_ns), "bytes", decimal(pool->retention_bytes), "ttl",
-                     decimal(pool->ttl_ns), "max_bytes", decimal(pool->max_bytes), "lateness",
-                     decimal(pool->lateness_ns), "deltas", has_deltas ? map_deltas_json(pool) : json_object());
+    json_auto_t *policy =
+        json_pack("{s:{s:o, s:o, s:o, s:o, s:o}, s:o, s:o}", "retention", "count", decimal(pool->retention_count),
+                  "age", decimal(pool->retention_age_ns), "bytes", decimal(pool->retention_bytes), "ttl",
+                  decimal(pool->ttl_ns), "max_bytes", decimal(pool->max_bytes), "lateness", decimal(pool->lateness_ns),
+                  "deltas", has_deltas ? map_deltas_json(pool) : json_object());
+    return map_backlog_write(&pool->backlog, policy) ? json_incref(policy) : NULL;
 }
 
 /* Spells each null as the default that policy_read takes. A null with an unknown name stays, and is refused there. */

@@ -91,6 +91,29 @@ bool change__retention(struct edit *edit, const json_t *policy, struct map_limit
     return good;
 }
 
+bool change__backlog(struct edit *edit, const json_t *policy, struct map_backlog *out)
+{
+    json_t *backlog = json_object_get(policy, "backlog"), *value;
+    const char *name;
+    bool good = backlog == NULL || json_is_null(backlog) || json_is_object(backlog);
+    *out = (struct map_backlog){0};
+    json_object_foreach(backlog, name, value)
+    {
+        if (strcmp(name, "age") == 0)
+            good = good && (json_is_null(value) || read_duration(value, &out->age_ns));
+        else
+            good = good && strcmp(name, "bytes") == 0 && (json_is_null(value) || read_size(value, &out->bytes));
+    }
+    if (good && (out->age_ns == 0 || out->age_ns >= NS_PER_S) && (out->bytes == 0 || out->bytes >= MAX_BYTES_MIN))
+        return true;
+    change__refuse(
+        edit, SLUICE_INVALID,
+        "\"backlog\" must be an object with \"age\", such as \"12h\" and at least 1 s, or \"bytes\", such as "
+        "\"20GiB\" and at least %u; 0 is the default",
+        MAX_BYTES_MIN);
+    return false;
+}
+
 static bool name_good(const char *name)
 {
     size_t size = name == NULL ? 0 : strlen(name);

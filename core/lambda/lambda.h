@@ -380,6 +380,8 @@ void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);
 /* Up to which revision all is done and the shard's cursor says so; asks that the cursor follow what is done by now. */
 uint64_t lambda_feed_settled(struct lambda_feed *feed);
+/* The lowest revision that the feed has parked since the last call, or 0. It is known before the cursor passes it. */
+uint64_t lambda_feed_take_parked(struct lambda_feed *feed);
 /* Does a quota or a full disk refuse its results? Any thread. */
 bool lambda_feed_blocked(const struct lambda_feed *feed);
 /* For the next status: may the shard hold events that have not been offered yet? */

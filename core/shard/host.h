@@ -343,6 +343,9 @@ struct host_feed_options {
     /* Up to which revision all is done for good, whoever leads next; asks that it become more, since history is to go
      * that comes after it. NULL: what was offered is done. */
     uint64_t (*settled)(void *arg);
+    /* The revision of its oldest parked event; those before `from` need not count. UINT64_MAX: there is none; 0: that
+     * is not known yet. May be NULL. */
+    uint64_t (*parked)(void *arg, uint64_t from);
     bool (*blocked)(void *arg); /* Do its results wait for space? May be NULL. */
     /* Retention did not wait any longer: of these revisions only what is left will be offered. NULL: nobody asks. */
     void (*behind)(void *arg, uint64_t from, uint64_t upto);

@@ -27,6 +27,12 @@ struct node__feed {
         bool end_known;                         /* the shard had an entry after the range when `backfill` was planned */
         bool read;                              /* all of its events have been offered */
     } background;
+    struct {
+        uint64_t oldest;   /* as lambda_parked__oldest gives it */
+        uint64_t unlisted; /* the same, of the events that were parked since the listing began */
+        uint64_t due_ns;
+        struct parked_listing *listing; /* NULL: none is under way */
+    } parked;
     uint32_t group;
     uint64_t epoch;
     bool triggers;   /* of a trigger pool */
@@ -61,6 +67,10 @@ bool lambda_backfill__finished(const struct node__feed *feed);
 /* lambda_deferred.c. Lets the feed defer events if the cluster's level allows it. True: it could not before. */
 bool lambda_deferred__allow(struct node__feed *feed);
 void lambda_deferred__refill(struct node__lambdas *self);
+
+/* lambda_parked.c: host_feed_options.parked, and what to call when the feed's source stops. */
+uint64_t lambda_parked__oldest(void *arg, uint64_t from);
+void lambda_parked__stop(struct node__feed *feed);
 
 /* lambda_resources.c: before the feed is offered an event with this timestamp. */
 void lambda_resources__follow(const struct node__feed *feed, uint64_t time);

@@ -238,6 +238,7 @@ static void feed_free(struct node__lambdas *self, struct node__feed *feed)
 {
     if (feed->source != NULL)
         host_feed_stop(feed->source);
+    lambda_parked__stop(feed);
     if (feed->everywhere)
         replicas__reached(self, feed);
     lambda_feed_stop(feed->sink);
@@ -316,6 +317,13 @@ static bool is_chunk_shard(const struct node *node, uint32_t group)
     return shard != NULL && large_pool_replicas(map->pools[shard->pool].prefix) != 0;
 }
 
+static bool is_internal_shard(const struct node *node, uint32_t group)
+{
+    const struct map *map = node__map(node);
+    const struct map_shard *shard = map_shard_find(map, group);
+    return shard != NULL && run_is_internal_pool(map->pools[shard->pool].prefix);
+}
+
 /* `from`: the first revision for a lambda that runs on every replica; 0: the shard is led here. */
 static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_t group, uint64_t epoch, uint64_t from,
                       bool background)
@@ -366,6 +374,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         /* The log of a trigger pool has nothing for lambdas, and nothing in it waits for them. */
         .passed = feed->triggers ? NULL : feed_passed,
         .settled = feed->triggers ? NULL : feed_settled,
+        .parked = feed->triggers || is_internal_shard(node, group) ? NULL : lambda_parked__oldest,
         .blocked = feed_blocked,
         .behind = feed->triggers ? NULL : feed_behind,
         .missed = feed->triggers ? NULL : feed_missed,
@@ -460,6 +469,7 @@ static void feed_follow(struct node__lambdas *self, struct node__feed *feed, str
     if (feed->source != NULL && lambda_backfill__finished(feed)) {
         host_feed_stop(feed->source);
         feed->source = NULL;
+        lambda_parked__stop(feed);
     }
     if (others && feed->source != NULL) {
         feed->wanted = host_feed_rewatch(feed->source) == SLUICE_OK;

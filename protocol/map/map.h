@@ -101,6 +101,12 @@ struct map_shard {
     uint64_t bytes;    /* roughly, of one replica on disk; 0: small, or not known */
 };
 
+#define MAP_LEVEL_BACKLOG 6u
+/* How much history a pool keeps, beyond its retention, for waiting and parked events. 0: the default. */
+struct map_backlog {
+    uint64_t age_ns, bytes;
+};
+
 struct map_pool {
     char *prefix; /* "" is the root */
     enum map_pool_kind kind;
@@ -111,6 +117,7 @@ struct map_pool {
     size_t shard_count;
     uint64_t retention_count, retention_age_ns, retention_bytes; /* 0: no limit */
     uint64_t ttl_ns, max_bytes; /* limits that also delete objects, from MAP_LEVEL_EXPIRY on; 0: none */
+    struct map_backlog backlog;
     uint64_t lateness_ns;
     /* What patches may be written in: 0: in any; else 1, and 1 << codec for each of those that are named. */
     uint32_t delta_codecs;
@@ -278,6 +285,8 @@ bool map_pool_takes(const struct map_pool *pool, unsigned codec);
 /* {"codecs", "lambda", "chain"}, as users and the document write it; NULL where the pool says nothing of deltas, or
  * without memory. The caller's. */
 struct json_t *map_deltas_json(const struct map_pool *pool);
+/* Adds "backlog" to a pool's document, unless it has the defaults. False: no memory. */
+bool map_backlog_write(const struct map_backlog *self, struct json_t *pool);
 /* A sentence on what a lambda's name is, where this is none; else NULL. Frozen: nodes of different releases must agree
  * on it. */
 const char *map_lambda_name_error(const char *name);

@@ -98,6 +98,15 @@ static json_t *format_retention(const struct map_pool *pool)
     return NULL;
 }
 
+bool map_backlog_write(const struct map_backlog *self, json_t *pool)
+{
+    if (self->age_ns == 0 && self->bytes == 0)
+        return true;
+    json_t *limits = json_object();
+    return set(pool, "backlog", limits) && (self->age_ns == 0 || set(limits, "age", number_text(self->age_ns))) &&
+           (self->bytes == 0 || set(limits, "bytes", number_text(self->bytes)));
+}
+
 static json_t *format_pools(const struct map *self)
 {
     json_t *array = json_array();
@@ -116,6 +125,7 @@ static json_t *format_pools(const struct map *self)
                                         "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool),
                                         "selector", pool->selector[0] == '\0' ? NULL : pool->selector));
         good = good && time_unit_write(json_array_get(array, i), pool->event_time_unit_ns);
+        good = good && map_backlog_write(&pool->backlog, json_array_get(array, i));
         good = good && map__write_shared_pools(pool, json_array_get(array, i));
         if (good && pool->former_replicas != 0)
             good = set(json_array_get(array, i), "former_replicas", json_integer(pool->former_replicas));

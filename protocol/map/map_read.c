@@ -304,6 +304,10 @@ static enum sluice_status read_policy(const struct map__reading *reading, const 
     if (status == SLUICE_OK)
         status = optional_number(reading, retention, "retention", "max_bytes", &pool->max_bytes);
     if (status == SLUICE_OK)
+        status = optional_number(reading, json_object_get(item, "backlog"), "backlog", "age", &pool->backlog.age_ns);
+    if (status == SLUICE_OK)
+        status = optional_number(reading, json_object_get(item, "backlog"), "backlog", "bytes", &pool->backlog.bytes);
+    if (status == SLUICE_OK)
         status = optional_number(reading, item, "a pool", "lateness", &pool->lateness_ns);
     if (status == SLUICE_OK)
         status = read_deltas(reading, json_object_get(item, "deltas"), pool);

@@ -182,7 +182,8 @@ struct lambda_feed {
     struct lambda__checkpoint checkpoint;
     /* Between the reactor and the workers. */
     _Atomic uint64_t passed;
-    atomic_bool reading; /* see lambda_feed_reading */
+    _Atomic uint64_t parked; /* see lambda_feed_take_parked */
+    atomic_bool reading;     /* see lambda_feed_reading */
     _Atomic uint64_t queued_bytes, queued_bytes_max;
     _Atomic uint64_t fresh; /* as in struct run_commit; 0: not known yet */
     atomic_uint queued_events;
@@ -347,6 +348,8 @@ struct lambda__label lambda__event_label(const struct lambda__event *event);
 uint32_t lambda__replayed_place(const void *value, uint64_t size);
 /* Makes the outbox that parks the event; an empty one where that is not noted. False: no memory. */
 bool lambda__park(const struct lambda__event *event, const char *error, struct lambda__outbox *out) SLUICE_MUST_CHECK;
+/* Any thread: the store has the record that parks the event. */
+void lambda__parked_stored(const struct lambda__event *event);
 /* Says why an event whose value is lost cannot be handled. */
 void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ERROR_BYTES]);
 /* The callbacks have returned 0: adds to the event's outbox what is to be said of the event itself. False: no memory.

@@ -152,6 +152,20 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     return false;
 }
 
+void lambda__parked_stored(const struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    uint64_t lowest = atomic_load(&feed->parked);
+    while (!lambda__event_internal(event) && (lowest == 0 || event->revision < lowest) &&
+           !atomic_compare_exchange_weak(&feed->parked, &lowest, event->revision))
+        continue;
+}
+
+uint64_t lambda_feed_take_parked(struct lambda_feed *feed)
+{
+    return atomic_exchange(&feed->parked, 0);
+}
+
 void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ERROR_BYTES])
 {
     snprintf(error, LAMBDA__ERROR_BYTES, "the value of %s is corrupt on all replicas, so no handler can get it",

@@ -151,7 +151,10 @@ static void answered(struct lambda__event *event, enum sluice_status status, uin
         event->parked = true;
         event->outbox.first = NULL;
     } else if (effect->purpose != LAMBDA__EFFECT) {
-        sent->statistics.parked += effect->purpose == LAMBDA__PARK || effect->purpose == LAMBDA__PARK_AFTER_ALL;
+        if (effect->purpose == LAMBDA__PARK || effect->purpose == LAMBDA__PARK_AFTER_ALL) {
+            sent->statistics.parked++;
+            lambda__parked_stored(event);
+        }
     } else if (status == SLUICE_OK) {
         effect->arrived_ns = clock_realtime_ns();
         sent->statistics.effects++;

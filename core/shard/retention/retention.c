@@ -59,6 +59,7 @@ struct host__retain {
     struct versions_fetch *fetch;         /* of read_time_before */
     struct known_time known[KNOWN_TIMES]; /* the most recently used first */
     uint64_t count, age_ns, bytes;        /* the pool's, as one shard has them; 0: no limit */
+    struct map_backlog backlog;           /* likewise */
     struct expiry expiry;
     struct scoped scoped; /* if the shard has several scopes, this replaces the limits above */
     struct pins pins;
@@ -91,6 +92,7 @@ struct host__retain {
     /* For retain__sample. */
     const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
     uint64_t held_at;    /* at this time */
+    bool held_by_parked; /* parked events hold back more than the lambdas' backlogs do */
     bool proposing;      /* the last look found a cutoff to commit */
     enum sluice_status swept;
     uint64_t sweeps; /* steps that succeeded */
@@ -202,6 +204,11 @@ void host_group_retain(struct host *self, uint32_t group, const struct host_rete
     if (retain == NULL || !set_mirrors(retain, wanted) ||
         (wanted->pool != NULL && !scoped__set(&retain->scoped, wanted->pool)))
         return; /* with the next map */
+    if (wanted->pool != NULL) {
+        retain->backlog = wanted->pool->backlog;
+        if (retain->backlog.bytes != 0)
+            retain->backlog.bytes = (retain->backlog.bytes - 1) / wanted->pool->shard_count + 1;
+    }
     retain->count = wanted->count;
     retain->age_ns = wanted->age_ns != 0 ? wanted->age_ns : wanted->ttl_ns;
     retain->bytes = wanted->bytes;
@@ -506,24 +513,39 @@ static uint64_t time_of_feed(const struct replica *self, struct host__reader *re
     return reads_yield ? events : lower(events, reads);
 }
 
+/* A parked event may wait for ever, so it yields at once when space is short. */
+static uint64_t time_of_parked(const struct replica *self, const struct host__reader *reader,
+                               struct disk__shortage shortage)
+{
+    if (reader->feed.parked == NULL || shortage.disks || shortage.any_quota || shortage.pool_quota)
+        return UINT64_MAX;
+    const uint64_t revision = reader->feed.parked(reader->feed.arg, versions_whole_from(self->versions));
+    return revision == 0 || revision == UINT64_MAX ? revision : retain__time_before(self, revision);
+}
+
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
  * this replica has only begun to lead, may need everything. */
 static uint64_t time_of_feeds(struct replica *self, uint64_t now)
 {
     const struct host_options *options = &self->host->options;
     const struct disk__shortage shortage = disk__shortage(self);
-    uint64_t least = now;
+    const struct map_backlog *limits = &self->retain->backlog;
+    uint64_t least = now, parked = UINT64_MAX;
     uint32_t fed = 0;
     for (struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
         if (reader->feed.unawaited)
             continue;
         least = lower(least, time_of_feed(self, reader, shortage));
+        parked = lower(parked, time_of_parked(self, reader, shortage));
         fed += reader->feed.beside == NULL;
     }
     const bool unfed = fed < self->retain->lambdas && missed__awaits_feed(self);
     if (!disk__overrules(self, &self->retain->unfed, 0, unfed && shortage.disks) && unfed)
         least = 0;
-    least = higher(least, time_of_limits(self, options->retain_lambda_ns, options->retain_lambda_bytes));
+    self->retain->held_by_parked = parked < least;
+    least = higher(lower(least, parked),
+                   time_of_limits(self, limits->age_ns != 0 ? limits->age_ns : options->retain_lambda_ns,
+                                  limits->bytes != 0 ? limits->bytes : options->retain_lambda_bytes));
     const uint64_t pinned = backfills__cutoff(&self->retain->backfills, self);
     return lower(least, self->memory_only ? higher(pinned, time_of_bytes(self, room_bytes(self))) : pinned);
 }
@@ -620,10 +642,11 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
     const uint64_t feeds = lower(lower(lambdas, mirrors), lower(imports, time_of_backups(self)));
     retain->held_at = feeds;
     if (feeds < wanted)
-        retain->held_by = feeds == lambdas   ? "a lambda to handle older events"
-                          : feeds == mirrors ? "a mirror to send older versions"
-                          : feeds == imports ? "an import to restate current values"
-                                             : "a backup to read older versions";
+        retain->held_by = feeds == lambdas && retain->held_by_parked ? "parked events to be replayed or skipped"
+                          : feeds == lambdas                         ? "a lambda to handle older events"
+                          : feeds == mirrors                         ? "a mirror to send older versions"
+                          : feeds == imports                         ? "an import to restate current values"
+                                                                     : "a backup to read older versions";
     all = lower(all, feeds);
     limit = lower(limit, feeds);
     if (passes(state, all, 1))

@@ -53,7 +53,7 @@ def cluster():
 def test_the_order_latest_handles_all_old_and_imported_rows_unless_a_sample_is_wanted(cluster, tmp_path):
     for _ in range(5):
         put(cluster, "rows/a")
-    rows = [{"key": "rows/a", "data": base64.b64encode(b"x").decode(), "object_time_ns": str(time.time_ns() - hours * 3600 * 10**9)} for hours in (4, 3)]
+    rows = [{"key": "rows/a", "data": base64.b64encode(b"x").decode(), "object_time": str(time.time_ns() - hours * 3600 * 10**9)} for hours in (4, 3)]
     response = cluster.http().call("POST", "/v1/bulk", "".join(json.dumps(row) + "\n" for row in rows), Content_Type="application/x-ndjson")
     assert response.status == 200, response.body
     assert put(cluster, "rows/a")["version"] == 9  # 8 restates 5
