@@ -543,6 +543,11 @@ def lambdas(port):
     call(port, "POST", "/v1/lambdas/hello/rollback?x=1", 400)
     call(port, "POST", "/v1/lambdas/none/rollback", 404)
     canary(port)
+    call(port, "POST", "/v1/lambdas/hello/cancel-backfill", 409)
+    call(port, "POST", "/v1/lambdas/hello/cancel-backfill?x=1", 400)
+    call(port, "POST", "/v1/lambdas/none/cancel-backfill", 404)
+    call(port, "PATCH", "/v1/lambdas/hello", 200, b'{"from": "0", "to": "now"}', JSON, seconds=30)
+    call(port, "POST", "/v1/lambdas/hello/cancel-backfill", 200)
     for action in ("replay", "skip"):
         call(port, "POST", f"/v1/lambdas/hello/{action}", 200)
         call(port, "POST", f"/v1/lambdas/hello/{action}?key=a/b&version=3", 404)

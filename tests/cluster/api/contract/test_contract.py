@@ -186,7 +186,9 @@ def test_lambdas_and_graphs(store, client):
     def upload(**manifest):
         return ok(client.call("uploadLambda", name="relay", manifest={"object": "contract/code", "config": config, **manifest}))
 
-    first = upload()["version"]
+    first = upload(**{"from": "0", "to": "now"})["version"]
+    ok(client.call("cancelBackfill", name="relay"))
+    assert ok(client.call("getLambda", name="relay"))["backfill"]["cancelled"]
     assert ok(client.call("configureLambda", name="relay", config=config | {"to": "contract/elsewhere/"}))["version"] == first + 1
     assert ok(client.call("rollbackLambda", name="relay"))["version"] == first + 2
     assert ok(client.call("patchLambda", name="relay", manifest={"max_hops": 9}))["version"] == first + 3
