@@ -4,13 +4,19 @@
 
 #include "core/base/panic.h"
 #include "protocol/lambda/errand.h"
+#include "protocol/lambda/run_load.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct errand errand, again;
-    if (!errand_read(&errand, data, size))
+    struct wire_run_terms terms;
+    struct wire_run_report report;
+    size_t rest = size;
+    const bool reported = run_report_take(data, &rest, &report);
+    ASSERT(rest + (reported ? sizeof(report) : 0) == size);
+    if (!run_terms_take(data, &size, &terms) || !errand_read(&errand, data, size))
         return 0;
     uint8_t *written = malloc(size);
     ASSERT(written != NULL && errand_write(&errand, NULL) == size && errand_write(&errand, written) == size);

@@ -115,7 +115,7 @@ void lambda__away_park_orphan(struct lambda__event *event)
 
 void lambda__away_over(struct lambda__event *event)
 {
-    struct balance_peer *peer = &event->lambda->routes->balance.peers[event->node];
+    struct balance_peer *peer = &lambda__routes_of(event)->balance.peers[event->node];
     ASSERT(event->node != 0 && peer->sent > 0);
     peer->sent--;
     event->node = 0;
@@ -199,8 +199,9 @@ static void declined(struct lambda__event *event, uint16_t node, uint64_t shun_n
 {
     struct lambda_feed *feed = event->item.feed;
     uint64_t now = clock_monotonic_ns();
-    event->lambda->routes->balance.peers[node].shunned_ns = now + (event->lambda->selects ? SHUN_NEEDED_NS : shun_ns);
-    lambda__routes_redo(event->lambda->routes, UINT64_C(1) << node);
+    lambda__routes_of(event)->balance.peers[node].shunned_ns =
+        now + (event->lambda->selects ? SHUN_NEEDED_NS : shun_ns);
+    lambda__routes_redo(lambda__routes_of(event), UINT64_C(1) << node);
     event->stays = !event->lambda->selects;
     if (!event->lambda->selects)
         return;
@@ -242,7 +243,7 @@ static void answered(struct lambda_host *host, struct lambda__event *event, enum
     const uint64_t stalled_ns = event->stalled_ns;
     event->stalled_ns = 0;
     if (report->magic != 0)
-        lambda__route_heard(event->lambda, node, report, refused);
+        lambda__route_heard(event, report, refused);
     if (status == SLUICE_OK || status == SLUICE_UNPROCESSABLE || (status == SLUICE_CONFLICT && any_run))
         lambda__route_ran_there(event, report);
     lambda__away_over(event);
@@ -261,6 +262,7 @@ static void answered(struct lambda_host *host, struct lambda__event *event, enum
     } else if (status == SLUICE_UNPROCESSABLE || (status == SLUICE_GONE && any_run) ||
                (status == SLUICE_TOO_LARGE && selects)) {
         event->attempts++;
+        event->stays = event->attempts > 1; /* the node may be at fault */
         lambda__run_failed(host, event, words);
     } else {
         event->stalled_ns = stalled_ns;

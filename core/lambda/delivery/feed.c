@@ -626,8 +626,8 @@ void lambda__retire(struct lambda *former)
         lambda__event_ready(event);
         lambda__worker_wake(former->host);
     }
-    if (former->routes != NULL)
-        lambda__routes_redo(former->routes, UINT64_MAX);
+    for (size_t i = 0; former->routes != NULL && i < lambda__routes_count(former); i++)
+        lambda__routes_redo(&former->routes[i], UINT64_MAX);
 }
 
 /* --- Feeds ----------------------------------------------------------------------------------------------------------

@@ -93,25 +93,25 @@ static void guest_free(struct lambda__guest *self)
 static bool accept_terms(struct lambda__guest *self, struct lambda__event *event, const struct wire_run_terms *terms)
 {
     const uint64_t now = clock_monotonic_ns(), waited_ns = terms->waited_us * NS_PER_US;
-    struct balance *balance = lambda__balance(event->lambda, now);
+    struct balance *balance = lambda__balance(event, now);
     const struct wire_run_load load = balance_report(balance, terms->caller);
     self->report = (struct wire_run_report){.load = load, .ahead = load.runs, .magic = RUN_REPORT_MAGIC};
     if (!balance_admits(balance, terms))
         return false;
     balance_guest_enter(balance, terms);
     self->caller = terms->caller;
-    self->return_ns = now + balance_patience_ns(balance, event->lambda->latest);
+    self->return_ns = now + balance_patience_ns(balance, event->lambda->latest && !lambda__in_background(event));
     event->routed_ns = now > waited_ns ? now - waited_ns : 1;
     return true;
 }
 
 /* Under the lock, while the lambda's load includes the guest. */
-static void report_leave(struct lambda__guest *self, struct lambda *lambda)
+static void report_leave(struct lambda__guest *self, const struct lambda__event *event)
 {
     if (self->caller == 0)
         return;
-    self->report.load = balance_report(&lambda->routes->balance, self->caller);
-    balance_guest_leave(&lambda->routes->balance, self->caller);
+    self->report.load = balance_report(&lambda__routes_of(event)->balance, self->caller);
+    balance_guest_leave(&lambda__routes_of(event)->balance, self->caller);
     self->caller = 0;
 }
 
@@ -241,7 +241,7 @@ void lambda__guest_ran(struct lambda__event *event, uint32_t took_us)
 {
     struct lambda__guest *self = event->item.feed->guest;
     self->report.took_us = took_us;
-    report_leave(self, event->lambda);
+    report_leave(self, event);
 }
 
 void lambda__guests_return(struct lambda_host *host, uint64_t now, uint64_t *until)
@@ -259,8 +259,8 @@ void lambda__guests_return(struct lambda_host *host, uint64_t now, uint64_t *unt
         }
         *link = self->next;
         self->report.returned = 1;
-        (void)lambda__balance(event->lambda, now);
-        report_leave(self, event->lambda);
+        (void)lambda__balance(event, now);
+        report_leave(self, event);
         lambda__ready_remove(event);
         lambda__event_remove(event);
         turn_away(self, event);
@@ -326,7 +326,7 @@ void lambda__guest_end(struct lambda_host *host, struct lambda__event *event, en
 {
     struct lambda_feed *feed = event->item.feed;
     struct lambda__guest *self = feed->guest, **link = &host->guests;
-    report_leave(self, event->lambda);
+    report_leave(self, event);
     if (!abandoned) {
         feed->held--;
         event->lambda->running--;

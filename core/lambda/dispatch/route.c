@@ -14,16 +14,32 @@ static uint64_t bit(uint16_t node)
     return UINT64_C(1) << node;
 }
 
-struct balance *lambda__balance(struct lambda *lambda, uint64_t now)
+/* Background events are the last in the ready list. */
+static unsigned live_runs(const struct lambda *lambda)
 {
+    unsigned calling = lambda->calling, ready = 0;
+    for (const struct lambda__run *run = lambda->host->runs; run != NULL; run = run->next)
+        calling -= run->has_slot && run->event->lambda == lambda && lambda__in_background(run->event);
+    if (lambda->ready_last == NULL || !lambda__in_background(lambda->ready_last))
+        return calling + lambda->ready;
+    for (const struct lambda__event *each = lambda->ready_first;
+         each != NULL && (each->sending || !lambda__in_background(each)); each = each->list_next)
+        ready += !each->sending;
+    return calling + ready;
+}
+
+struct balance *lambda__balance(const struct lambda__event *event, uint64_t now)
+{
+    const struct lambda *lambda = event->lambda;
     const struct lambda_host *host = lambda->host;
-    struct balance *self = &lambda->routes->balance;
+    struct balance *self = &lambda__routes_of(event)->balance;
+    const bool overtakes = lambda__routes_count(lambda) > 1 && !lambda__in_background(event);
     const uint32_t processes = lambda->isolated ? lambda->options.limits.processes : 0;
     self->node = host->options.node;
     self->prefers_local = lambda->placement == LAMBDA_AUTO;
     self->has_reports = atomic_load(&host->level) >= RUN_LOAD_LEVEL;
     self->default_slots = processes != 0 ? processes : host->options.workers;
-    balance_observe(self, lambda__slots(lambda), lambda->calling + lambda->ready, now);
+    balance_observe(self, lambda__slots(lambda), overtakes ? live_runs(lambda) : lambda->calling + lambda->ready, now);
     return self;
 }
 
@@ -136,16 +152,16 @@ bool lambda__route(struct lambda__event *event)
     struct lambda *lambda = event->lambda;
     struct lambda_host *host = lambda->host;
     event->bound = 0;
-    if (balance_stays_local(&lambda->routes->balance) && !lambda->absent && event->item.feed->guest == NULL)
+    if (balance_stays_local(&lambda__routes_of(event)->balance) && !lambda->absent && event->item.feed->guest == NULL)
         return false;
     const uint64_t now = clock_monotonic_ns();
     const struct balance_event described = describe(event, now);
-    struct balance *balance = lambda__balance(lambda, now);
+    struct balance *balance = lambda__balance(event, now);
     const uint16_t node = destinations(event) == 0 ? BALANCE_NOWHERE : balance_choose(balance, &described, now);
     const bool leaves = node != BALANCE_NOWHERE && node != balance->node;
     event->routed_ns = event->routed_ns != 0 ? event->routed_ns : now;
     if (leaves)
-        enqueue(lambda->routes, event, node);
+        enqueue(lambda__routes_of(event), event, node);
     const bool may_wait = leaves ? balance->peers[node].sent + balance->peers[node].held > 1
                                  : balance->load.runs > 0 || (described.nodes & bit(balance->node)) == 0;
     if (may_wait && host->keeper_until_ns > now + REVIEW_NS)
@@ -176,7 +192,11 @@ struct lambda__event *lambda__routes_take(struct lambda_host *host)
 {
     struct lambda__routes *routes;
     const uint16_t node = find_due(host, &routes);
-    return node == 0 ? NULL : dequeue(routes, node, NULL);
+    if (node == 0)
+        return NULL;
+    struct lambda__event *event = dequeue(routes, node, NULL);
+    event->lambda->choice.lane = LANE_NONE; /* one whose value is lost runs here after all, without a sandbox */
+    return event;
 }
 
 void lambda__routes_redo(struct lambda__routes *self, uint64_t nodes)
@@ -217,7 +237,7 @@ void lambda__routes_forget(const struct lambda_feed *feed)
 
 void lambda__route_picked(struct lambda__event *event, const struct lambda__event *picked)
 {
-    struct balance *balance = &event->lambda->routes->balance;
+    struct balance *balance = &lambda__routes_of(event)->balance;
     if (event->sending || event->lost || event->item.feed->guest != NULL)
         return;
     event->routed_ns = picked->routed_ns;
@@ -231,7 +251,7 @@ struct wire_run_terms lambda__route_terms(const struct lambda__event *event)
 {
     const uint64_t now = clock_monotonic_ns();
     const struct balance_event described = describe(event, now);
-    struct wire_run_terms terms = balance_terms(lambda__balance(event->lambda, now), &described, event->node, now);
+    struct wire_run_terms terms = balance_terms(lambda__balance(event, now), &described, event->node, now);
     terms.flags |= event->moved ? RUN_TERMS_ARRIVES : 0;
     return terms;
 }
@@ -241,9 +261,9 @@ void lambda__route_ran_here(struct lambda__event *event, uint64_t took_ns, uint6
     const uint64_t rounded_us = (took_ns + NS_PER_US - 1) / NS_PER_US;
     const uint32_t took_us = rounded_us < UINT32_MAX ? (uint32_t)rounded_us : UINT32_MAX;
     struct lambda__guest *guest = event->item.feed->guest;
-    struct balance *balance = &event->lambda->routes->balance;
+    struct balance *balance = &lambda__routes_of(event)->balance;
     if (guest != NULL || !balance_stays_local(balance))
-        (void)lambda__balance(event->lambda, now);
+        (void)lambda__balance(event, now);
     if (took_us != 0)
         balance_ran(balance, took_us, now);
     if (guest != NULL)
@@ -255,14 +275,16 @@ void lambda__route_ran_here(struct lambda__event *event, uint64_t took_ns, uint6
 
 void lambda__route_ran_there(struct lambda__event *event, const struct wire_run_report *report)
 {
-    balance_settle(&event->lambda->routes->balance, id_of(event), event->node, report->took_us, report->ahead,
+    balance_settle(&lambda__routes_of(event)->balance, id_of(event), event->node, report->took_us, report->ahead,
                    clock_monotonic_ns());
     event->routed_ns = event->refusals = 0;
 }
 
-void lambda__route_heard(struct lambda *lambda, uint16_t node, const struct wire_run_report *report, bool refused)
+void lambda__route_heard(const struct lambda__event *event, const struct wire_run_report *report, bool refused)
 {
-    struct balance *balance = &lambda->routes->balance;
+    struct lambda *lambda = event->lambda;
+    const uint16_t node = event->node;
+    struct balance *balance = &lambda__routes_of(event)->balance;
     lambda->remote_slots -= balance->peers[node].load.slots;
     balance_heard(balance, node, report, refused, clock_monotonic_ns());
     lambda->remote_slots += balance->peers[node].load.slots;
@@ -276,14 +298,13 @@ static bool should_move(struct lambda__event *event, uint16_t node, uint64_t now
     struct balance_event described = describe(event, now);
     described.queued = node;
     described.insists = false;
-    const uint16_t better = balance_choose(lambda__balance(event->lambda, now), &described, now);
+    const uint16_t better = balance_choose(lambda__balance(event, now), &described, now);
     return better != node && better != BALANCE_NOWHERE;
 }
 
 /* This node's own queue is the lambda's ready list. */
-static void review_queue(struct lambda *lambda, uint16_t node, uint64_t now)
+static void review_queue(struct lambda *lambda, struct lambda__routes *self, uint16_t node, uint64_t now)
 {
-    struct lambda__routes *self = lambda->routes;
     const bool local = node == lambda->host->options.node;
     struct lambda__event *const *first = local ? &lambda->ready_first : &self->queues[node].first;
     struct lambda__event *before = NULL;
@@ -292,8 +313,9 @@ static void review_queue(struct lambda *lambda, uint16_t node, uint64_t now)
         struct lambda__event *event = before != NULL ? before->list_next : *first;
         if (event == NULL)
             return;
-        if (destinations(event) == 0 || !should_move(event, node, now)) {
-            kept += event->item.feed->guest == NULL;
+        const bool ours = lambda__routes_of(event) == self && event->item.feed->guest == NULL;
+        if (!ours || destinations(event) == 0 || !should_move(event, node, now)) {
+            kept += ours;
             before = event;
             continue;
         }
@@ -306,19 +328,24 @@ static void review_queue(struct lambda *lambda, uint16_t node, uint64_t now)
     }
 }
 
-static void review(struct lambda *lambda, uint64_t now, uint64_t *until)
+static void review_routes(struct lambda *lambda, struct lambda__routes *self, uint64_t now, uint64_t *until)
 {
-    if (lambda == NULL || !lambda__routed(lambda) || lambda__away_stranded(lambda) > 0)
-        return;
-    struct lambda__routes *self = lambda->routes;
     if (self->queued == 0 && (lambda->ready == 0 || (balance_stays_local(&self->balance) && !lambda->absent)))
         return;
     if (now >= self->review_ns) {
         self->review_ns = now + REVIEW_NS;
         for (uint64_t rest = self->queued | bit(lambda->host->options.node); rest != 0; rest &= rest - 1)
-            review_queue(lambda, (uint16_t)__builtin_ctzll(rest), now);
+            review_queue(lambda, self, (uint16_t)__builtin_ctzll(rest), now);
     }
     *until = self->review_ns < *until ? self->review_ns : *until;
+}
+
+static void review(struct lambda *lambda, uint64_t now, uint64_t *until)
+{
+    if (lambda == NULL || !lambda__routed(lambda) || lambda__away_stranded(lambda) > 0)
+        return;
+    for (size_t i = 0; i < lambda__routes_count(lambda); i++)
+        review_routes(lambda, &lambda->routes[i], now, until);
 }
 
 void lambda__routes_review(struct lambda_host *host, uint64_t now, uint64_t *until)

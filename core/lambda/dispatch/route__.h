@@ -21,14 +21,25 @@ static inline bool lambda__routed(const struct lambda *lambda)
     return lambda->routes != NULL && lambda->slot->has_peers;
 }
 
+/* A background backfill has the second of its lambda's routes, so that live events neither wait for room behind it nor
+ * move because of its load. */
+static inline size_t lambda__routes_count(const struct lambda *lambda)
+{
+    return lambda->background.started_ns != 0 ? 2 : 1;
+}
+static inline struct lambda__routes *lambda__routes_of(const struct lambda__event *event)
+{
+    return &event->lambda->routes[lambda__routes_count(event->lambda) > 1 && lambda__in_background(event)];
+}
+
 /* The other nodes that can be asked to run events of its lambda and shard. */
 static inline uint64_t lambda__route_peers(const struct lambda__event *event)
 {
     return event->lambda->selects ? event->lambda->selected : event->item.feed->peers;
 }
 
-/* Brings it up to date with this node's load. */
-struct balance *lambda__balance(struct lambda *lambda, uint64_t now);
+/* That of its routes, brought up to date with this node's load. */
+struct balance *lambda__balance(const struct lambda__event *event, uint64_t now);
 
 /* The event has just become READY, and is not `sending`. False: the caller appends it to its lambda's ready list. */
 bool lambda__route(struct lambda__event *event);
@@ -42,7 +53,7 @@ struct wire_run_terms lambda__route_terms(const struct lambda__event *event);
 /* Its handler has returned on this node, or on another one. `took_ns` is 0 if it has failed. */
 void lambda__route_ran_here(struct lambda__event *event, uint64_t took_ns, uint64_t now);
 void lambda__route_ran_there(struct lambda__event *event, const struct wire_run_report *report);
-void lambda__route_heard(struct lambda *lambda, uint16_t node, const struct wire_run_report *report, bool refused);
+void lambda__route_heard(const struct lambda__event *event, const struct wire_run_report *report, bool refused);
 
 /* Routes the lambda's events for these nodes again. */
 void lambda__routes_redo(struct lambda__routes *self, uint64_t nodes);

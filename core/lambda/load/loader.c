@@ -81,7 +81,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     if (self->config == NULL || self->wanted == NULL || lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK)
         goto fail;
     if ((self->selects || self->placement == LAMBDA_SPREAD || self->placement == LAMBDA_AUTO) &&
-        (self->routes = calloc(1, sizeof(*self->routes))) == NULL)
+        (self->routes = calloc(lambda__routes_count(self), sizeof(*self->routes))) == NULL)
         goto fail;
     for (size_t i = 0; i < entry->watch_count; i++) {
         self->wanted[i].kind = entry->watches[i].kind;

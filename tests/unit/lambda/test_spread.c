@@ -34,7 +34,9 @@ static struct {
     struct lambda *lambda;
     struct lambda_feed *feed;
     enum manner manner;
-    bool selects;                       /* the lambda selects the far nodes */
+    bool selects;   /* the lambda selects the far nodes */
+    bool automatic; /* its placement is auto, its runs are long, and nodes report their load */
+    atomic_bool far_fails;
     bool traced;                        /* all events belong to `trace` */
     atomic_bool far_halts;              /* callbacks there do not return */
     char values[EVENTS_MAX][16];        /* of the events, by revision: what all replicas have */
@@ -57,13 +59,13 @@ static int copies(const struct sluice_host *host, struct sluice_context *context
     (void)closure;
     while (context->host == test.far && atomic_load(&test.far_halts))
         usleep(1000);
-    if (strcmp(event->object.value, "fail") == 0) {
+    if (strcmp(event->object.value, "fail") == 0 || (context->host == test.far && atomic_load(&test.far_fails))) {
         host->fail(context, "no such thing, try %u", event->attempt);
         return 1;
     }
     snprintf(value, sizeof(value), "%s-%llu", (const char *)event->object.value,
              (unsigned long long)event->object.revision);
-    usleep(500);
+    usleep(test.automatic ? 20000 : 500);
     if (event->run_traceparent != NULL)
         return host->put(context, event->object.key + 3, event->run_traceparent, strlen(event->run_traceparent), NULL);
     return host->put(context, event->object.key + 3, value, strlen(value), "text/plain");
@@ -77,7 +79,9 @@ static struct map *make_map(void)
     struct map *map = fake_map(test.fake, &one, 1);
     map->nodes = nodes;
     map->node_count = sizeof(nodes) / sizeof(nodes[0]);
-    map->lambdas[0].placement = (char *)(uintptr_t) "spread";
+    map->lambdas[0].placement = (char *)(uintptr_t)(test.automatic ? "auto" : "spread");
+    if (test.automatic)
+        map->level = RUN_LOAD_LEVEL;
     snprintf(map->lambdas[0].options.selector, SELECTOR_BYTES, "%s", test.selects ? "gpu" : "");
     return map;
 }
@@ -98,7 +102,7 @@ static struct lambda *load(struct lambda_host *host)
         reach(FAR_NODES);
     EVENTUALLY(fake_status_says(host, "probe", "\"state\":\"active\""), "%s", lambda_host_status(host, "probe"));
     struct lambda *lambda = fake_lambda(host, "probe");
-    cr_assert(test.selects || lambda_placement(lambda) == LAMBDA_SPREAD);
+    cr_assert(test.selects || lambda_placement(lambda) == (test.automatic ? LAMBDA_AUTO : LAMBDA_SPREAD));
     return lambda;
 }
 
@@ -233,18 +237,19 @@ static bool answered(const struct letter *letter, enum sluice_status *status)
 /* --- From beginning to end ------------------------------------------------------------------------------------------
  */
 
-static void start(enum manner manner, uint64_t away_ns, bool selects)
+static void start(enum manner manner, uint64_t away_ns, bool selects, bool automatic)
 {
     char error[256];
     memset(&test, 0, sizeof(test));
     pthread_mutex_init(&test.lock, NULL);
     test.manner = manner;
     test.selects = selects;
+    test.automatic = automatic;
     test.fake = fake_create();
     struct lambda_host_options options = fake_options(test.fake);
     options.deadline_ns = 30 * NS_PER_S; /* not the matter here, however slow the machine is */
     options.away_ns = away_ns;
-    options.tries = 2;
+    options.tries = automatic ? 3 : 2;
     snprintf(test.far_directory, sizeof(test.far_directory), "%s-far", options.directory);
     struct lambda_host_options far = options;
     far.directory = test.far_directory;
@@ -262,12 +267,12 @@ static void start(enum manner manner, uint64_t away_ns, bool selects)
 
 static void begin(enum manner manner, uint64_t away_ns)
 {
-    start(manner, away_ns, false);
+    start(manner, away_ns, false, false);
 }
 
 static void begin_selected(enum manner manner)
 {
-    start(manner, 0, true);
+    start(manner, 0, true, false);
 }
 
 static void lead_no_more(void)
@@ -528,5 +533,71 @@ Test(selected, events_wait_while_no_node_is_left)
     balance(60);
     cr_assert_eq(fake_status(test.near, "probe", "runs"), 0);
     cr_assert_eq(fake_status(test.near, "probe", "failures"), 0);
+    end();
+}
+
+/* --- With the placement auto --- */
+
+static void begin_automatic(enum manner manner)
+{
+    start(manner, 0, false, true);
+    lambda_feed_peers(test.feed, 1U << 2);
+}
+
+Test(automatic, a_backlog_is_shared_and_no_event_runs_twice)
+{
+    begin_automatic(CARRIED);
+    offer(test.feed, 1, 100, "x");
+    balance(100);
+    cr_assert_gt(fake_status(test.far, "probe", "runs"), 0);
+    cr_assert_eq(fake_status(test.near, "probe", "runs") + fake_status(test.far, "probe", "runs"), 100);
+    end();
+}
+
+Test(automatic, a_response_without_a_report_is_no_result)
+{
+    begin_automatic(ANSWERED_WITH_NONSENSE);
+    offer(test.feed, 1, 60, "x");
+    balance(60);
+    cr_assert(count(&test.asked) > 0 && fake_status(test.near, "probe", "failures") == 0);
+    end();
+}
+
+Test(automatic, a_node_on_which_every_run_fails_parks_nothing)
+{
+    begin_automatic(CARRIED);
+    atomic_store(&test.far_fails, true);
+    offer(test.feed, 1, 60, "x");
+    balance(60);
+    cr_assert(fake_status(test.near, "probe", "failures") > 0 && fake_status(test.near, "probe", "parked") == 0);
+    end();
+}
+
+Test(automatic, events_that_queue_behind_hung_runs_return_to_the_leader)
+{
+    begin_automatic(CARRIED);
+    atomic_store(&test.far_halts, true);
+    offer(test.feed, 1, 100, "x");
+    EVENTUALLY(fake_status(test.near, "probe", "events") == 100 &&
+                   fake_status(test.near, "probe", "queued") <= 4 * 100 / KEYS,
+               "only the keys in its four slots wait");
+    atomic_store(&test.far_halts, false);
+    balance(100);
+    cr_assert_eq(fake_status(test.near, "probe", "failures"), 0);
+    end();
+}
+
+Test(automatic, a_feed_stops_while_events_wait_for_room_on_another_node)
+{
+    start(CARRIED, 0, true, true);
+    reach(1U << 2);
+    delay(true);
+    offer(test.feed, 1, 40, "x");
+    EVENTUALLY(count(&test.asked) >= 14, "the window fills");
+    lead_no_more();
+    cr_assert_eq(lambda_feed_start(test.near, test.lambda, 3, 1, 1, 0, &test.feed), SLUICE_OK);
+    offer(test.feed, 1, 40, "x");
+    delay(false);
+    balance(40);
     end();
 }
