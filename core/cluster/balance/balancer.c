@@ -28,6 +28,7 @@
 #define FULL_RETURN_NS (60 * NS_PER_S)   /* if it is on a nearly full one */
 #define STUCK_NS       (10 * NS_PER_S)   /* a move waits for so long for its target to get space */
 #define ABSENT_NS      (60 * NS_PER_S)   /* and for it to return */
+#define SHARDS_PER_S   256u              /* planning holds up the reactor, so a large map is planned less often */
 
 struct round {
     struct participant *participant;
@@ -172,7 +173,7 @@ static bool plan_leaders(struct round *self)
 
 static bool plan(struct round *self)
 {
-    const struct balance *balance = &self->participant->balance;
+    struct balance *balance = &self->participant->balance;
     if (!self->map->balancing || self->now < balance->plan_due_ns)
         return false;
     if (redirect_stuck_move(self))
@@ -180,6 +181,7 @@ static bool plan(struct round *self)
     /* A move that has just begun, or is about to end, shows in no report as a copy. */
     if (self->usage.copying || (balance->moving_ns != 0 && self->now < balance->copied_ns + STUCK_NS))
         return false;
+    balance->plan_due_ns = self->now + self->map->shard_count / SHARDS_PER_S * NS_PER_S;
     return plan_replicas(self) || (!self->usage.degraded && plan_leaders(self));
 }
 

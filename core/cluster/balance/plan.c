@@ -29,7 +29,7 @@ static double utilization(const struct plan_model *model, uint64_t nodes)
 
 static uint64_t file_system(const struct plan_model *model, uint16_t node)
 {
-    return model->nodes[node].siblings | healing__bit(node);
+    return model->nodes[node].siblings | UINT64_C(1) << node;
 }
 
 static void shift(struct plan_model *model, const struct step *step, bool back)
