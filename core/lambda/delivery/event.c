@@ -10,7 +10,7 @@
 #include "core/lambda/delivery/feed__.h"
 #include "protocol/stored_type.h"
 
-#define SPARE_BYTES 512u  /* of an event with such memory; larger ones are allocated */
+#define SPARE_BYTES 640u  /* of an event with such memory; larger ones are allocated */
 #define SPARE_MAX   1024u /* events */
 
 /* `spares`: the caller is the reactor. */
