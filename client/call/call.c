@@ -93,7 +93,7 @@ static void written(void *arg, const struct sluice_answer *answer)
         self->search_end = client->seen_time;
     timer__set(&client->timers, &self->deadline, self->deadline_ns);
     call_poll__schedule(self);
-    struct call_result *early = call_watch__take_early(self);
+    const struct sluice_object *early = call_watch__early(self);
     if (early != NULL)
         call_search__offer(self, early);
     else

@@ -34,6 +34,7 @@ struct call {
 
     /* search.c. Times are the cluster's. */
     struct call_result *candidate;
+    bool fetching;       /* the candidate is final, and its value is being read */
     uint64_t searched;   /* no result is stored up to this time */
     uint64_t search_end; /* without a candidate, the search goes this far */
     bool gaps;           /* retention may have removed a result */
@@ -84,15 +85,16 @@ void calls__destroy(struct calls *self);
 /* results.c */
 struct call_result *call_result__create(const struct sluice_object *object);
 void call_result__destroy(struct call_result *self);
+bool call_result__precedes(const struct sluice_object *a, const struct sluice_object *b);
 /* Gives the call a watch, and releases its write once that is ready. False: no memory. */
 bool call_watch__attach(struct call *call);
-/* Takes the result that has come before the acknowledgement of the call's write; NULL: none has. */
-struct call_result *call_watch__take_early(struct call *call);
+/* The first result that has come before the acknowledgement of the call's write; NULL: none has. */
+const struct sluice_object *call_watch__early(const struct call *call);
 bool call_watch__has_one_shard(const struct call_watch *self);
 
 /* search.c */
-/* Takes a result that the watch has delivered. */
-void call_search__offer(struct call *self, struct call_result *result);
+/* Considers a result that the watch has delivered. */
+void call_search__offer(struct call *self, const struct sluice_object *object);
 void call_search__advance(struct call *self);
 /* Answers with the candidate, after reading its value if need be. */
 void call_search__deliver(struct call *self);

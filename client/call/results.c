@@ -56,6 +56,11 @@ void call_result__destroy(struct call_result *self)
     free(self);
 }
 
+bool call_result__precedes(const struct sluice_object *a, const struct sluice_object *b)
+{
+    return a->time_ns != b->time_ns ? a->time_ns < b->time_ns : a->shard < b->shard;
+}
+
 static bool is_under(const struct call *call, const struct sluice_object *object)
 {
     return object->key_size >= call->prefix_size && memcmp(object->key, call->prefix, call->prefix_size) == 0;
@@ -80,17 +85,19 @@ static void trim_early(struct call_watch *self, uint64_t since_ns)
     }
 }
 
-struct call_result *call_watch__take_early(struct call *call)
+const struct sluice_object *call_watch__early(const struct call *call)
 {
+    const struct sluice_object *first = NULL;
     const struct call_watch *self = call->watch;
     if (self == NULL)
         return NULL;
     for (struct list *item = self->early.next; item != &self->early; item = item->next) {
         const struct call_result *result = LIST__OF(item, struct call_result, link);
-        if (result->origin == call->origin && is_under(call, &result->object))
-            return call_result__create(&result->object);
+        if (result->origin == call->origin && is_under(call, &result->object) &&
+            (first == NULL || call_result__precedes(&result->object, first)))
+            first = &result->object;
     }
-    return NULL;
+    return first;
 }
 
 /* A call and its retries share an origin, so several may want the result. */
@@ -108,9 +115,7 @@ static void result_came(struct call_watch *self, const struct sluice_object *obj
         if (call->origin != self->origin || !is_under(call, object))
             continue;
         claimed = true;
-        struct call_result *result = call->candidate == NULL ? call_result__create(object) : NULL;
-        if (result != NULL)
-            call_search__offer(call, result);
+        call_search__offer(call, object);
     }
     struct call_result *early = claimed || writing_ns == CLIENT_NEVER ? NULL : call_result__create(object);
     if (early != NULL) {

@@ -40,7 +40,7 @@ void call_search__deliver(struct call *self)
                                        .key = object->key,
                                        .key_size = object->key_size,
                                        .version = object->version};
-        self->busy = true;
+        self->busy = self->fetching = true;
         sluice_get(self->calls->client, &get, value_came, self);
         return;
     }
@@ -79,11 +79,6 @@ static void notes_came(void *arg, const struct sluice_answer *answer)
     json_decref(note);
 }
 
-static bool precedes(const struct sluice_object *a, const struct sluice_object *b)
-{
-    return a->time_ns != b->time_ns ? a->time_ns < b->time_ns : a->shard < b->shard;
-}
-
 static void page_came(void *arg, const struct sluice_answer *answer)
 {
     struct call *self = arg;
@@ -98,7 +93,7 @@ static void page_came(void *arg, const struct sluice_answer *answer)
     while (at < answer->object_count && answer->objects[at].deleted)
         at++;
     if (at < answer->object_count &&
-        (self->candidate == NULL || precedes(&answer->objects[at], &self->candidate->object))) {
+        (self->candidate == NULL || call_result__precedes(&answer->objects[at], &self->candidate->object))) {
         struct call_result *first = call_result__create(&answer->objects[at]);
         if (first == NULL)
             return;
@@ -136,11 +131,17 @@ void call_search__advance(struct call *self)
     }
 }
 
-void call_search__offer(struct call *self, struct call_result *result)
+/* A shard sends its trigger events before its reply to the search, so the search also puts those in order. */
+void call_search__offer(struct call *self, const struct sluice_object *object)
 {
+    if (self->fetching || (self->candidate != NULL && !call_result__precedes(object, &self->candidate->object)))
+        return;
+    struct call_result *result = call_result__create(object);
+    if (result == NULL)
+        return;
+    call_result__destroy(self->candidate);
     self->candidate = result;
-    if (result->object.version == 0 || self->done == NULL ||
-        (!self->replayed && !self->busy && call_watch__has_one_shard(self->watch)))
+    if (self->done == NULL || (!self->replayed && !self->busy && call_watch__has_one_shard(self->watch)))
         call_search__deliver(self);
     else
         call_search__advance(self);

@@ -486,15 +486,10 @@ struct job *write__hold_call(struct sluice_client *client, const struct sluice_w
         return NULL;
     ((struct wire_operation *)(void *)(self->command + 1))->reserved = WIRE_OPERATION_CALL;
     self->keyed = request->idempotency_key != NULL;
-    if (!self->keyed)
-        return &self->job;
-    struct write__key key;
-    if (!write__key_of(request, &key)) {
+    if (self->keyed && !write__digest_call(self, request)) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the write; nothing was applied");
         return NULL;
     }
-    memcpy(self->command->idempotency, key.name, sizeof(key.name));
-    self->command->request_digest = ~key.digest; /* a plain put has another origin, so a call cannot be its retry */
     return &self->job;
 }
 

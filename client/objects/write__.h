@@ -57,5 +57,6 @@ bool write__build(struct write_job *self, const struct sluice_write *request, co
 
 /* write_digest.c: fills in the digests of a request that has an idempotency key. False: no memory. */
 bool write__digest(struct write_job *self, const struct sluice_write *request);
+bool write__digest_call(struct write_job *self, const struct sluice_write *request);
 
 #endif

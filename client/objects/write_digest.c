@@ -1,4 +1,5 @@
 /* The digests by which a shard recognizes the retry of a write with an idempotency key. */
+#include <isa-l/crc64.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <string.h>
@@ -108,6 +109,26 @@ bool write__key_of(const struct sluice_write *request, struct write__key *out)
 {
     return digest(request, digest_name, out->name, sizeof(out->name)) &&
            digest(request, digest_request, &out->digest, sizeof(out->digest));
+}
+
+/* A plain put has another origin, so a call must not pass for its retry. The digest only reveals a caller's own reuse
+ * of a key, for which a checksum of the value is enough, and far cheaper than SHA-256. */
+bool write__digest_call(struct write_job *self, const struct sluice_write *request)
+{
+    struct sluice_operation put = request->operations[0];
+    const uint64_t value[2] = {put.data_size,
+                               put.data_size == 0 ? 0 : crc64_ecma_refl(0, operation_data(&put), put.data_size)};
+    struct sluice_write summary = *request;
+    struct write__key key;
+    put.value = NULL;
+    put.data = value;
+    put.data_size = sizeof(value);
+    summary.operations = &put;
+    if (!write__key_of(&summary, &key))
+        return false;
+    memcpy(self->command->idempotency, key.name, sizeof(key.name));
+    self->command->request_digest = ~key.digest;
+    return true;
 }
 
 bool write__digest(struct write_job *self, const struct sluice_write *request)

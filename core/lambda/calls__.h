@@ -31,6 +31,9 @@ static inline void lambda__call_finished(const struct lambda__event *event)
 {
     if (!run_origin_is_call(&event->origin))
         return;
+    /* A former leader may have committed a run. A note that this one has committed proves that it has not. */
+    if (event->time <= event->item.feed->inherited && !event->parked)
+        lambda__call_report(event, CALL_PRECEDED, NULL, "");
     const enum call_report_kind handled = lambda__event_internal(event) ? CALL_TIMER_HANDLED : CALL_HANDLED;
     lambda__call_report(event, event->superseded ? CALL_SUPERSEDED : handled, NULL, "");
 }

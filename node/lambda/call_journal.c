@@ -56,7 +56,7 @@ static void evict_down_to(struct call_journal *self, size_t bytes)
 {
     for (struct call_entry *entry = self->entries, *next; entry != NULL && self->bytes > bytes; entry = next) {
         next = entry->hh.next;
-        HASH_DEL(self->entries, entry);
+        HASH_DEL(self->entries, entry); // NOLINT(clang-analyzer-unix.Malloc): it moves the head on
         self->bytes -= sizeof(*entry) + entry->bytes;
         self->evicted = entry->time > self->evicted ? entry->time : self->evicted;
         records_free(entry->records);
@@ -131,7 +131,7 @@ static json_t *entry_json(const struct call_entry *entry)
         const struct call_report *report = &record->report;
         char name[128];
         (void)snprintf(name, sizeof(name), "%" PRIu64 " %u %s %d %u", report->time, report->shard, report->lambda,
-                       (int)report->kind, report->index);
+                       report->kind <= CALL_DROPPED ? 0 : (int)report->kind, report->index); /* an event ends once */
         json_t *json =
             json_pack("{s:i, s:I, s:s, s:s%, s:s}", "kind", (int)report->kind, "hops", (json_int_t)report->origin.hops,
                       "lambda", report->lambda, "key", report->key, report->key_size, "text", report->text);

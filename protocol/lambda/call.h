@@ -41,7 +41,7 @@ enum call_report_kind {
     CALL_REMOVED = 7,
     CALL_REFUSED = 8,
     CALL_PARKED = 9,
-    CALL_PRECEDED = 10, /* a former leader had committed a run, so not all of its writes are known */
+    CALL_PRECEDED = 10, /* a former leader may have committed a run, whose writes are not known */
 };
 
 /* One thing that a lambda did with an event of a call. */

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import signal
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -142,10 +143,10 @@ def test_a_retry_returns_the_same_result_and_writes_nothing(client, kind):
     assert (first.key, first.version) == (f"{result}again/0", 1)
     assert client.call(key, b"many", result=result).version == 2
     assert client.call(key, b"many", result=result, idempotency_key="one") == first
-    assert client.put(key, b"x", idempotency_key="put").version == 3
+    assert client.put(key, b"mayn", idempotency_key="put").version == 3
     for used in "one", "put":
         with pytest.raises(sluice.Unprocessable):
-            client.call(key, b"x", result=result, idempotency_key=used)
+            client.call(key, b"mayn", result=result, idempotency_key=used)
 
 
 def test_a_retry_says_when_its_result_is_gone(client):
@@ -253,6 +254,15 @@ def join(inputs, context):
     client.delete_lambda("join")
 
 
+def test_a_full_queue_of_trigger_events_gets_429(client):
+    with relay(client, "trigger/full/", "never/", retry_ms=600_000):
+        client.trigger("trigger/full/k", b"fail")
+        for _ in range(16):
+            client.trigger("trigger/full/k", bytes(1 << 20))
+        dropped = failure(client, "trigger/full/k", bytes(1 << 20), result="never/")
+        assert (dropped.status, dropped.reason) == (429, "overloaded")
+
+
 def test_a_pipeline_that_is_behind_gets_429_until_it_has_caught_up(cluster, client):
     http = cluster.http()  # one connection, and so one thread of the gateway
 
@@ -321,6 +331,22 @@ def test_calls_of_a_graph_on_other_nodes_survive_a_node_and_the_gateway():
             assert (failing.result().reason, failing.result().lambda_name) == ("failed", "g.b")
         assert set(seen) == {True}
         assert sum(client.head(f"g/a/{number}").version for number in range(3)) == len(seen)
+
+
+@pytest.mark.deep
+def test_the_first_result_wins_although_the_gateway_reads_its_links_in_another_order():
+    with Cluster(nodes=3, fabric="tcp") as cluster, sluice.Client(cluster.url, timeout=60) as client, ThreadPoolExecutor() as threads:
+        install_stages(client)
+        cluster.wait_for_preferred_leaders()
+        install(client, "stages", STAGES.replace("        for number in range(12):", "        import time; time.sleep(0.5)\n        for number in range(12):"), processes=4)
+        for kind in "volatile", "trigger":
+            client.call(f"{kind}/c/warm", b"", result=f"{kind}/out/")
+            calls = {f"{kind}/out/{number}/0": threads.submit(client.call, f"{kind}/c/{number}", b"manyab", result=f"{kind}/out/") for number in range(6)}
+            time.sleep(0.3)
+            cluster.gateway.child.send_signal(signal.SIGSTOP)
+            time.sleep(2)  # the results pile up on the links
+            cluster.gateway.child.send_signal(signal.SIGCONT)
+            assert [each.result().key for each in calls.values()] == [*calls]
 
 
 def test_a_cluster_of_the_last_release_refuses_calls(released_5):
