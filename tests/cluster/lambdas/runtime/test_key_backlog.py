@@ -114,3 +114,18 @@ def test_failovers_keep_each_event_once_and_in_order_and_do_not_run_the_other_ke
             kill_leader(cluster, "cams/quiet")
         for key, last in ("busy1", 900), ("busy2", 900), ("quiet", 421):
             assert handled(cluster, f"cams/{key}", last) == upto(last)
+
+
+@pytest.mark.long
+def test_deferred_events_that_retention_removes_are_counted_exactly(cluster, tmp_path):
+    pool(cluster, "short", retention={"count": 1})
+    install(cluster, tmp_path, "short", is_open=False)
+    for _ in range(8):
+        put_all(cluster, ["short/busy"] * 100 + ["short/quiet"])
+    assert handled(cluster, "short/quiet", 8) == upto(8)
+    cluster.cli("pool", "set", "short", "--backlog-age", "1s")
+    wait_status(cluster, "short", lambda now: now["state"] == "behind" and cluster.http().get("short/busy", "?version=799").status == 410)
+    install(cluster, tmp_path, "short", is_open=True)
+    runs = handled(cluster, "short/busy", 800)
+    assert runs == sorted(set(runs)) and len(runs) < 800
+    wait_status(cluster, "short", lambda now: (now["state"], now["queued"], now["skipped"]) == ("active", 0, 800 - len(runs)))
