@@ -93,7 +93,7 @@ void lambda__arrived(struct lambda__slot *slot, const struct lambda__event *even
     struct lambda__recent *recent = &slot->recent;
     const uint64_t now = clock_realtime_ns(), age_ns = now > event->time ? now - event->time : 0;
     recent->finished++;
-    if (event->time > slot->registered_ns) {
+    if (event->time > slot->registered_ns && event->item.feed->background == 0) {
         recent->results++;
         recent->age_ns += age_ns;
         if (age_ns > recent->periods[0].age_ns_max)

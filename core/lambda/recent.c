@@ -74,13 +74,13 @@ static void add_window(const struct lambda__slot *slot, uint64_t now, json_t *ou
     set(out, "age_ns_max", age_ns_max);
 }
 
-/* The waits that the lambda has asked for are no backlog. */
+/* The waits that the lambda has asked for are no backlog, and neither is a backfill beside the live events. */
 static void add_queues(const struct lambda__slot *slot, json_t *out)
 {
     const uint64_t now = clock_realtime_ns();
     uint64_t runnable = 0, ordered = 0, writing = 0, backlog_ns = 0;
     for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next) {
-        if (feed->slot != slot || feed->stop_seen)
+        if (feed->slot != slot || feed->stop_seen || feed->background != 0)
             continue;
         for (const struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
             const uint64_t due = event->time + lambda__join_delay(event) + event->lambda->options.batch_ms * NS_PER_MS;

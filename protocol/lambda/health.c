@@ -58,7 +58,7 @@ static double ratio(double part, double whole)
 
 static double skipped_share(const struct load *load)
 {
-    return ratio(load->skipped, load->skipped + load->finished + load->parked);
+    return ratio(load->skipped, load->skipped + load->results + load->parked);
 }
 
 /* A node of an earlier release has only totals since its start. */
@@ -170,7 +170,9 @@ static void blame(const json_t *lambda, const struct load *load, struct verdict 
 
 static void judge_pace(const json_t *lambda, const struct load *load, struct verdict *out)
 {
-    const bool backfills = json_is_false(json_object_get(json_object_get(lambda, "backfill"), "finished"));
+    /* A backfill with an end runs beside the live events, so it is no reason for them to lag. */
+    const json_t *backfill = json_object_get(lambda, "backfill");
+    const bool backfills = json_is_false(json_object_get(backfill, "finished")) && is(backfill, "to", "");
     const bool waits = load->ordered + load->runnable + load->writing > load->running;
     const bool lags = is(lambda, "state", "behind") || (load->backlog_s > LAGGING_S && !backfills);
     const bool skips = skipped_share(load) > SKIPPING_SHARE && number(lambda, "queued") > 0;

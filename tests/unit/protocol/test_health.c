@@ -31,6 +31,7 @@ static const struct {
     {"'queued': 9", NODE("'writing': 2, 'ordered': 7, 'backlog_ns': 2e9"), "limited writes"},
     {"'queued': 1", NODE("'running': 1, 'runnable': 1, 'backlog_ns': 4e9"), "ok"},
     {"'backfill': {'finished': false}", NODE(FULL ", 'backlog_ns': 9e13"), "limited workers"},
+    {"'backfill': {'finished': false, 'to': 'noon'}", NODE(FULL ", 'backlog_ns': 9e13"), "lagging workers"},
     /* Nodes of earlier releases. */
     {"'queued': 1", "{'queued': 1, 'runs': 9, 'failures': 8}", "failing"},
     {"'queued': 1", "{'queued': 1, 'lag_ns': 61e9}", "lagging"},

@@ -95,6 +95,9 @@ def test_retries_replays_and_backfills_see_the_slower_sensor(store):
     site.set_lateness("1ns")  # the readings took longer than this
     site.install("backfill", **{"from": "0"})
     assert [site.result(1, "backfill"), site.result(2, "backfill")] == expected
+    beside = site.install("beside", order="latest", **{"from": "0", "to": str(time.time_ns())})
+    assert [site.result(1, "beside"), site.result(2, "beside")] == expected
+    assert lambda_status(store, beside)["health"]["result_age_ns"] is None
 
 
 @pytest.mark.deep
