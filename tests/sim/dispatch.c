@@ -56,7 +56,7 @@ static bool lives(uint16_t node, uint64_t starts)
 
 static void later(uint64_t delay_ns, void (*step)(struct sim_event *event), const struct request *request)
 {
-    uint8_t *copy = malloc(sizeof(*request));
+    void *copy = malloc(sizeof(*request));
     ASSERT(copy != NULL);
     sim_after(delay_ns, step, NULL)->data = memcpy(copy, request, sizeof(*request));
 }

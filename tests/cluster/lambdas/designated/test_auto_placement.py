@@ -8,6 +8,7 @@ import pytest
 from designated_kit import Designated
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda, lambda_status
+from sluice_cli import start_cli
 
 import sluice
 
@@ -100,3 +101,38 @@ def test_a_key_arrives_exactly_when_it_changes_nodes_although_versions_are_skipp
     cluster.wait_for(lambda: any(runs[-1]["node"] == 4 for runs in film(cluster, "roams")), PATIENCE_S, "no key returns")
     for runs in film(cluster, "roams"):
         assert [run["arrived"] for run in runs] == [True] + [one["node"] != other["node"] for one, other in itertools.pairwise(runs)], runs
+
+
+COPY = """
+import os, time
+from sluice_lambda import on_prefix
+
+@on_prefix("past/")
+def copy(event, context):
+    time.sleep(0.04)
+    context.put(f"copies/{bytes(event.value).decode()}/{event.key}", f"{event.version} {os.environ['NODE']}")
+"""
+
+
+@pytest.mark.deep
+def test_a_backfill_beside_live_events_uses_other_nodes_and_keeps_both_orders(cluster):
+    assert cluster.put_pool("past", shards=1, replicas=1).status == 200
+    client = sluice.Client(cluster.url)
+
+    def write(kind):
+        for _ in range(6):
+            client.batch([sluice.Put(f"past/cam{number}", kind) for number in range(CAMERAS)])
+
+    def copies(prefix):
+        return [each.value.split() for each in sorted(client.history(prefix="copies/" + prefix, values=True), key=lambda each: each.version)]
+
+    write("old")
+    install_lambda(cluster, "past", COPY)
+    backfill = start_cli("lambda", "set", "past", "--from", "0", "--to", "now", url=cluster.url)
+    cluster.wait_for(lambda: copies("old/"), PATIENCE_S, "the backfill does not start")
+    write("new")
+    cluster.wait_for(lambda: len(copies("")) >= 12 * CAMERAS, PATIENCE_S, "events are missing")
+    backfill.communicate(timeout=PATIENCE_S)
+    assert backfill.returncode == 0 and len({node for _, node in copies("old/")}) > 1
+    for number in range(CAMERAS):
+        assert [int(version) for kind in ("old", "new") for version, _ in copies(f"{kind}/past/cam{number}")] == list(range(1, 13))
