@@ -136,7 +136,7 @@ def test_a_batch_names_the_last_event_that_it_handled(cluster):
         put(client, f"{name}/in/{key}", b"x")
     for group in [*range(5), *range(5)]:
         call(cluster, "POST", "/v1/batch", {"operations": [{"op": "put", "key": f"{name}/in/{group}-{number}", "data": ""} for number in range(1000)]})
-    witness(cluster, name, f"{name}/in/", [f"{name}/out/", f"{name}/also/"], f"{name}/in/f", order="latest", batch=256, **{"from": str(T0)})
+    witness(cluster, name, f"{name}/in/", [f"{name}/out/", f"{name}/also/"], f"{name}/in/f", order="latest", sample=True, batch=256, **{"from": str(T0)})
     wait_version(cluster, f"{name}/also/4-999")
     checked = [check(client, key, version, name, f"{name}/in/f") for key, version in versions(client, f"{name}/also/")]
     assert any(told["events"] > 1 for _, told in checked)

@@ -224,7 +224,7 @@ def gauge(event, context):
     make_pool(cluster, "gauged", shards=1)
     first = put_live(client, "gauged/a", [900, 901])[0]
     client.put_many(past("gauged/a", range(300)))
-    cluster.cli("lambda", "put", tmp_path / "gauge.py", "--order", "latest", "--from", first.time_ns - 1)
+    cluster.cli("lambda", "put", tmp_path / "gauge.py", "--order", "latest", "--sample", "--from", first.time_ns - 1)
     cluster.wait_for(lambda: cluster.http().get("gauge").status == 200, 90, "the lambda lags")
     put_live(client, "gauged/a", [902])
     cluster.wait_for(lambda: cluster.http().get("gauge").body == b"902", 90, "the lambda lags")
