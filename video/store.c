@@ -131,6 +131,24 @@ struct recording_end store_recording_end(struct camera *camera)
     return end;
 }
 
+int64_t store_find_frame(struct camera *camera, int64_t time_ns, int64_t size)
+{
+    struct call call = {.camera = camera, .interrupt = &camera->stopping, .request.method = "GET"};
+    char time[CLOCK_TEXT_BYTES];
+    clock_format_rfc3339((uint64_t)time_ns, time);
+    cli_key_path(&call.path, "/v1/history/", camera->options->key);
+    cli_query(&call.path, "clock", "object");
+    cli_query(&call.path, "from", time);
+    cli_query(&call.path, "to", time);
+    json_auto_t *page = send_call(&call) ? json_loads(cli_text(&call.answer.body), 0, NULL) : NULL;
+    call_deinit(&call);
+    const json_t *versions = json_object_get(page, "versions");
+    for (size_t i = 0; i < json_array_size(versions); i++)
+        if (number_of(json_array_get(versions, i), "size") == size)
+            return number_of(json_array_get(versions, i), "version");
+    return 0;
+}
+
 static void add_labels(struct call *self, json_t *labels)
 {
     struct bytes text = {0};

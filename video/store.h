@@ -20,6 +20,8 @@ struct recording_end {
 };
 
 struct recording_end store_recording_end(struct camera *camera);
+/* The version of the key's frame with this time and size; 0: there is none, or it cannot be read. */
+int64_t store_find_frame(struct camera *camera, int64_t time_ns, int64_t size);
 void store_expect_latest(struct camera *camera, const atomic_bool *interrupt, struct expectation *out);
 /* These write one version exactly once, and count it. False: it was refused, or the camera has given up. */
 bool store_put_picture(struct camera *camera, const struct frame *picture);

@@ -7,16 +7,25 @@
 
 #define SECOND ((int64_t)NS_PER_S)
 
+/* The frames of one file that are not after the stored ones, and that an import would have stored. */
+struct overlap {
+    int64_t count;
+    struct {
+        int64_t time_ns, size;
+    } first, last;
+};
+
 struct import {
     struct camera *camera;
     bool paced, is_folder;
     struct recording_end stored; /* before the import */
     bool queued;
-    bool continued;            /* the folder has the last stored frame, and the rest follow it without a gap */
-    int64_t latest_ns, end_ns; /* the last frame that was read, and when the next one is due; 0: none yet */
-    struct file files[2];      /* in turns */
-    struct file *previous;     /* NULL unless it was read to its end */
-    uint64_t overlapping;      /* frames that are not after the stored ones */
+    bool continued;             /* the folder has the last stored frame, and the rest follow it without a gap */
+    int64_t latest_ns, end_ns;  /* the last frame that was read, and when the next one is due; 0: none yet */
+    struct file files[2];       /* in turns */
+    struct file *previous;      /* NULL unless it was read to its end */
+    int64_t resumed_ns;         /* of the first key frame since the last gap; 0: none yet */
+    int64_t repeated, left_out; /* frames of overlaps that the key has, and of other overlaps */
     size_t failures;
 };
 
@@ -33,14 +42,30 @@ static void queue(struct import *self, const struct frame *frame)
         (void)backlog_push(&camera->pictures, frame, true);
 }
 
-static void leave_out(struct import *self, const struct frame *frame)
+static void skip(struct import *self, struct overlap *overlap, const struct frame *frame)
 {
-    self->overlapping++;
+    if (self->resumed_ns != 0 && frame->time_ns >= self->resumed_ns) {
+        overlap->last.time_ns = frame->time_ns;
+        overlap->last.size = frame->data->size;
+        if (overlap->count++ == 0)
+            overlap->first = overlap->last;
+    }
     if (self->queued || frame->time_ns != self->stored.time_ns || frame->data->size != self->stored.size)
         return;
     self->continued = true;
     self->camera->group = self->stored.group;
     backlog_continue(&self->camera->frames, self->stored.resumed_ns);
+}
+
+/* An earlier import has stored the frames if the key has the first and the last, and as many between them. */
+static void count_overlap(struct import *self, const struct overlap *overlap)
+{
+    if (overlap->count == 0)
+        return;
+    const int64_t first = store_find_frame(self->camera, overlap->first.time_ns, overlap->first.size);
+    const bool stored = first != 0 && store_find_frame(self->camera, overlap->last.time_ns, overlap->last.size) ==
+                                          first + overlap->count - 1;
+    *(stored ? &self->repeated : &self->left_out) += overlap->count;
 }
 
 /* A start is usually rounded down, so it can seem to be before the previous file's end. */
@@ -106,18 +131,22 @@ static enum input_result place(const struct import *self, struct file *file, con
 static enum input_result read_frames(struct import *self, struct file *file)
 {
     enum input_result result;
+    struct overlap overlap = {0};
     bool decodable = file->continues, begins = !file->continues;
     for (struct frame frame; (result = file_next(file, &frame)) == INPUT_OK; buf_unref(frame.data)) {
         decodable |= frame.key;
         frame.gap = begins ? "start" : frame.gap;
         begins = false;
+        if (frame.gap != NULL || self->resumed_ns == 0)
+            self->resumed_ns = frame.key ? frame.time_ns : 0;
         if (self->continued || frame.time_ns > self->stored.latest_ns)
             queue(self, &frame);
         else
-            leave_out(self, &frame);
+            skip(self, &overlap, &frame);
         self->latest_ns = file->latest_ns;
         self->end_ns = file->latest_ns + file->interval_ns;
     }
+    count_overlap(self, &overlap);
     if (result == INPUT_END && !decodable)
         return input_refuse(&file->input, "the file has no valid key frame");
     if (result == INPUT_END && file->framer.lost)
@@ -166,13 +195,15 @@ static bool read_folder(struct import *self)
                   folder.count);
     char end[CLOCK_TEXT_BYTES];
     clock_format_rfc3339((uint64_t)self->stored.latest_ns, end);
-    if (self->overlapping > 0)
+    if (self->repeated > 0)
+        LOG_INFO(CAMERA_LOG, "%s: %" PRId64 " frames were stored already", camera->options->key, self->repeated);
+    if (self->left_out > 0)
         LOG_ERROR(CAMERA_LOG,
-                  "%s: the key already had frames until %s, so the folder's %" PRIu64
+                  "%s: the key already had frames until %s, so the folder's %" PRId64
                   " frames until then are left out; "
                   "unless an earlier import stored them, choose another key",
-                  camera->options->key, end, self->overlapping);
-    if (!listed || self->failures > 0 || self->overlapping > 0)
+                  camera->options->key, end, self->left_out);
+    if (!listed || self->failures > 0 || self->left_out > 0)
         camera->failed = true;
     folder_deinit(&folder);
     return goes_on && !camera->failed;

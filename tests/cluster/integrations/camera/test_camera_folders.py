@@ -93,9 +93,12 @@ def test_a_bad_file_keeps_no_other_out_and_a_second_import_repeats_nothing(store
     log = record(store, tmp_path, key, env=UTC, status=1).stderr
     assert "20260501120002.mp4: cannot read" in log and "1 of 3 files" in log
     fill(tmp_path, footage("h264"), "20260501120002.mp4")
-    assert "60 frames until then are left out" in record(store, tmp_path, key, env=UTC, status=1).stderr
+    assert "60 frames were stored already" in record(store, tmp_path, key, env=UTC).stderr
     record(store, footage("h264").path, key, "--start", "2026-05-01T12:00:03Z")
     assert seconds(store, key) == pytest.approx([number / 25 for number in range(120)])
+    fill(tmp_path, footage("h264"), "20260501110000.mp4")
+    log = record(store, tmp_path, key, env=UTC, status=1).stderr
+    assert "90 frames were stored already" in log and "30 frames until then are left out" in log
 
 
 @pytest.mark.long
