@@ -3088,6 +3088,13 @@ components:
               last: {type: string}
               applied: {type: string}
               purged_keys: {description: "The keys that count toward the shard's limit of 32,768 purged keys, if any.", type: string}
+              restored_ns: {description: "The commit timestamp that a restore has reached in this shard, if any.", type: string}
+              cutoffs:
+                description: Retention's committed cutoffs, by the folder of each shared pool, and by the empty string for other keys. Of its versions up to `time_ns`, a key keeps the last `count`.
+                type: object
+                additionalProperties:
+                  type: array
+                  items: {type: object, required: [time_ns, count], properties: {time_ns: {type: string}, count: {type: string}}}
               lag: {description: The number of committed entries that this replica lacks., type: integer}
     Membership:
       type: object

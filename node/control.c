@@ -7,7 +7,9 @@
 #include "api/sluice_version.h"
 #include "core/cluster/healing/monitor.h"
 #include "core/shard/refill/refill.h"
+#include "core/shard/retention/restored.h"
 #include "core/versions/footprint.h"
+#include "core/versions/scopes.h"
 #include "core/versions/space.h"
 #include "node/activities.h"
 #include "node/node__.h"
@@ -93,6 +95,35 @@ static void add_group(void *arg, const struct host_group_status *status)
                   "applied", number_text(status->applied), "watches", (json_int_t)status->watches, "members",
                   mask_json(status->members), "learners", mask_json(status->learners), "votes", status->votes, "led",
                   status->led, "purged_keys", status->purged_keys > 0 ? number_text(status->purged_keys) : NULL));
+}
+
+static json_t *cutoffs_json(const struct versions *versions)
+{
+    json_t *scopes = json_object();
+    for (uint32_t scope = 0; scope < versions_scope_count(versions); scope++) {
+        const struct versions_retention *retention = versions_scope_rules(versions, scope);
+        const struct slice folder = versions_scope_folder(versions, scope);
+        json_t *rules = json_array();
+        for (uint32_t i = 0; i < retention->rule_count; i++)
+            json_array_append_new(rules, json_pack("{s:o, s:o}", "time_ns", number_text(retention->rules[i].time),
+                                                   "count", number_text(retention->rules[i].keep)));
+        json_object_setn_new(scopes, folder.data, folder.size, rules);
+    }
+    return scopes;
+}
+
+static void add_cutoffs(const struct node *self, json_t *groups)
+{
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        json_t *group = json_array_get(groups, i);
+        const uint32_t id = (uint32_t)json_integer_value(json_object_get(group, "id"));
+        const struct versions *versions = host_group_versions(self->host, id);
+        const uint64_t restored = host_group_restored_time(self->host, id);
+        if (versions != NULL && versions_cutoffs(versions, UINT64_MAX).time != 0)
+            json_object_set_new(group, "cutoffs", cutoffs_json(versions));
+        if (restored != 0)
+            json_object_set_new(group, "restored_ns", number_text(restored));
+    }
 }
 
 static json_t *peers_json(struct node *self)
@@ -204,6 +235,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     atomic_store(&self->metrics.probe.asked, true);
     wal_figures(self->wal, &log);
     host_each_group(self->host, add_group, groups);
+    add_cutoffs(self, groups);
     if (header->body_size == strlen(STATUS_WITH_SIZES) && memcmp(body, STATUS_WITH_SIZES, header->body_size) == 0)
         add_sizes(self, groups);
     json_t *document = json_pack(

@@ -31,8 +31,9 @@ int restore_shared_clear(const struct cli_common *common, const json_t *here, co
 int restore_shared_finish(const struct backup_chain *chain, const json_t *here, const json_t *begins, bool *deferred);
 void restore_shared_compare(const struct backup_chain *chain, const json_t *here, const json_t *begins,
                             struct restore_site *site);
-/* Fails if this store's retention could trim a shared pool that the restore would create. It changes nothing. `early`,
- * if not NULL, gets the prefixes that are safe if restore_shared_put creates them before their host is cleared. */
+/* Fails if this store's retention could trim a shared pool of the backup, now or by a past cutoff. It changes nothing.
+ * `early`, if not NULL, gets the prefixes that are safe if restore_shared_put creates them before their host is
+ * cleared. */
 int restore_shared_check(const struct backup_chain *chain, const json_t *begins, json_t *early);
 int restore_shared_put(const struct cli_common *common, const char *prefix);
 /* Iterates over the backup's shared pools in `host`, from *index = 0 until it returns NULL. */

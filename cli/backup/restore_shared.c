@@ -3,7 +3,11 @@
 #include <string.h>
 
 #include "cli/backup/restore.h"
+#include "cli/common/http.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
+
+#define CLOCK_ERROR_NS (60 * NS_PER_S) /* between this machine and the store */
 
 static const json_t *shared_pools(const json_t *begin)
 {
@@ -138,12 +142,14 @@ static uint64_t history_age(const json_t *retention)
     return backup_time(retention, backup_time(retention, "age") != 0 ? "age" : "ttl");
 }
 
-/* The cutoff of a limit in bytes depends on the pool's other keys, so it can be any time. */
-static bool may_remove_more(const json_t *outer, const json_t *own)
+/* The cutoff of an enclosing pool's limit in bytes depends on its other keys, so it can be any time. */
+static bool may_remove_more(const json_t *present, bool encloses, const json_t *own)
 {
-    return backup_time(own, "count") != 1 && (is_stricter(backup_time(outer, "count"), backup_time(own, "count")) ||
-                                              is_stricter(history_age(outer), history_age(own)) ||
-                                              backup_time(outer, "bytes") != 0 || backup_time(outer, "max_bytes") != 0);
+    return backup_time(own, "count") != 1 &&
+           (is_stricter(backup_time(present, "count"), backup_time(own, "count")) ||
+            is_stricter(history_age(present), history_age(own)) ||
+            is_stricter(backup_time(present, "bytes"), encloses ? 0 : backup_time(own, "bytes")) ||
+            is_stricter(backup_time(present, "max_bytes"), encloses ? 0 : backup_time(own, "max_bytes")));
 }
 
 /* Will the restore remove the prefix's host and create it again, without its cutoffs? */
@@ -154,33 +160,110 @@ static bool renews_host(const struct backup_chain *chain, const json_t *here, co
            strcmp(host, host_of(restore_last(begins), prefix)) == 0;
 }
 
-/* A new shared pool inherits the enclosing pool's cutoffs, which advance even while that pool is empty. */
+/* The replicas of the pool's shards, or of all shards for NULL. */
+static json_t *replicas_of(const json_t *cluster, const char *pool)
+{
+    const json_t *shards = json_object_get(cluster, "shards");
+    json_t *replicas = cli_must(json_array());
+    for (size_t i = 0; i < json_array_size(shards); i++)
+        if ((pool == NULL || strcmp(backup_text(json_array_get(shards, i), "pool"), pool) == 0) &&
+            json_array_extend(replicas, json_object_get(json_array_get(shards, i), "replicas")) != 0)
+            cli_must_status(SLUICE_MEMORY);
+    return replicas;
+}
+
+/* The cutoffs of the innermost folder that has the prefix's keys. */
+static const json_t *cutoffs_of(const json_t *replica, const char *prefix)
+{
+    const json_t *found = NULL;
+    struct bytes folder = {0};
+    cli_must_status(bytes_printf(&folder, "%s/", prefix));
+    for (size_t size = folder.size + 1; found == NULL && size-- > 0;)
+        found = json_object_getn(json_object_get(replica, "cutoffs"), (const char *)folder.data, size);
+    bytes_free(&folder);
+    return found;
+}
+
+/* Would this retention arrive at the cutoff too? A limit in bytes can only have done so if the pool is `filled`. */
+static bool allows_cutoff(const json_t *retention, bool filled, const json_t *cutoff)
+{
+    const uint64_t count = backup_time(retention, "count"), age = history_age(retention);
+    const uint64_t now = clock_realtime_ns() + CLOCK_ERROR_NS;
+    const bool has_bytes = backup_time(retention, "bytes") != 0 || backup_time(retention, "max_bytes") != 0;
+    return (count != 0 && count <= backup_time(cutoff, "count")) ||
+           (age != 0 && age < now && backup_time(cutoff, "time_ns") <= now - age) ||
+           (filled && has_bytes && backup_time(cutoff, "count") == 1);
+}
+
+/* Cutoffs advance even while a pool is empty, outlast its retention, and pass to the shared pools within it. */
+static bool has_stricter_cutoff(const json_t *cluster, const json_t *here, const char *prefix, const json_t *wanted)
+{
+    const json_t *existing = backup_pool(here, prefix);
+    json_auto_t *replicas =
+        replicas_of(cluster, existing != NULL && !is_shared(existing) ? prefix : host_of(here, prefix));
+    for (size_t i = 0; i < json_array_size(replicas); i++) {
+        const json_t *replica = json_array_get(replicas, i), *cutoffs = cutoffs_of(replica, prefix);
+        const uint64_t restored = backup_time(replica, "restored_ns");
+        for (size_t at = 0; at < json_array_size(cutoffs); at++)
+            if (backup_time(json_array_get(cutoffs, at), "time_ns") > restored &&
+                !allows_cutoff(wanted, existing != NULL && restored != 0, json_array_get(cutoffs, at)))
+                return true;
+    }
+    return false;
+}
+
+/* A stream that is repeated begins with backups which the store has already. */
+static bool has_later_backup(const json_t *cluster, const json_t *begin)
+{
+    json_auto_t *replicas = replicas_of(cluster, NULL);
+    for (size_t i = 0; i < json_array_size(replicas); i++)
+        if (backup_time(json_array_get(replicas, i), "restored_ns") > backup_time(begin, "at_ns"))
+            return true;
+    return false;
+}
+
+static int refuse(const struct backup_chain *chain, const char *pool, const char *prefix)
+{
+    cli_complain(chain->common,
+                 "the retention that the pool %s has, had or inherited in this store could remove history of the "
+                 "shared pool %s, "
+                 "even if you lift it now; restore into an empty store, and set any retention afterwards",
+                 pool[0] != '\0' ? pool : "/", prefix);
+    return CLI_ERROR;
+}
+
 int restore_shared_check(const struct backup_chain *chain, const json_t *begins, json_t *early)
 {
     const json_t *last = restore_last(begins);
-    json_auto_t *here = NULL;
-    int code = json_array_size(shared_pools(last)) > 0 ? restore_pools_get(chain->common, &here) : CLI_OK;
-    for (size_t i = 0; code == CLI_OK && i < json_array_size(shared_pools(last)); i++) {
+    json_auto_t *here = NULL, *cluster = NULL;
+    if (json_array_size(shared_pools(last)) == 0)
+        return CLI_OK;
+    int code = restore_pools_get(chain->common, &here);
+    if (code == CLI_OK)
+        code = http_get_json(chain->common, "/v1/cluster", NULL, &cluster);
+    if (code != CLI_OK || has_later_backup(cluster, last))
+        return code;
+    for (size_t i = 0; i < json_array_size(shared_pools(last)); i++) {
         const json_t *entry = json_array_get(shared_pools(last), i);
         const char *prefix = backup_text(entry, "prefix");
-        const json_t *outer = enclosing_pool(here, prefix);
-        const char *name = backup_text(outer, "prefix");
+        const json_t *existing = backup_pool(here, prefix);
+        const json_t *owner = existing != NULL ? existing : enclosing_pool(here, prefix);
+        const json_t *retention = json_object_get(owner, "retention");
+        const char *name = backup_text(owner, "prefix");
         json_auto_t *wanted = wanted_retention(chain, begins, entry);
         const bool gets_new_host = strlen(host_of(last, prefix)) > strlen(name);
-        if (wanted == NULL || backup_pool(here, prefix) != NULL || backup_pool(last, prefix) != NULL || gets_new_host)
+        if (wanted == NULL || backup_pool(last, prefix) != NULL || gets_new_host)
             continue;
-        if (early != NULL && renews_host(chain, here, begins, prefix)) {
+        const bool renewed = early != NULL && renews_host(chain, here, begins, prefix);
+        if (renewed && existing == NULL) {
             if (json_array_append(early, json_object_get(entry, "prefix")) != 0)
                 cli_must_status(SLUICE_MEMORY);
-        } else if (may_remove_more(json_object_get(outer, "retention"), wanted)) {
-            cli_complain(chain->common,
-                         "this store's retention of the pool %s could remove history of the shared pool %s, even if "
-                         "you lift it now; restore into an empty store in which that pool has never had retention",
-                         name[0] != '\0' ? name : "/", prefix);
-            code = CLI_ERROR;
+        } else if (may_remove_more(retention, existing == NULL, wanted) ||
+                   (!renewed && has_stricter_cutoff(cluster, here, prefix, wanted))) {
+            return refuse(chain, name, prefix);
         }
     }
-    return code;
+    return CLI_OK;
 }
 
 const json_t *restore_shared_next(const json_t *begin, const char *host, size_t *index)

@@ -272,10 +272,13 @@ static json_t *replica_json(uint16_t node, bool wanted, const json_t *entry, con
     if (entry == NULL)
         return document;
     uint64_t stable = number_of(entry, "stable"), ahead = number_of(leader, "stable");
-    static const char *const numbers[] = {"stable", "last", "applied", "persisted", "snapshot_bytes", "purged_keys"};
+    static const char *const numbers[] = {"stable",         "last",        "applied",    "persisted",
+                                          "snapshot_bytes", "purged_keys", "restored_ns"};
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
         if (i < 3 || json_object_get(entry, numbers[i]) != NULL)
             json_object_set_new(document, numbers[i], number_text(number_of(entry, numbers[i])));
+    if (json_object_get(entry, "cutoffs") != NULL)
+        json_object_set(document, "cutoffs", json_object_get(entry, "cutoffs"));
     if (leader != NULL)
         json_object_set_new(document, "lag", json_integer((json_int_t)(ahead > stable ? ahead - stable : 0)));
     return document;

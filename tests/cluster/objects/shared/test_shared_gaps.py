@@ -53,6 +53,38 @@ def test_a_restore_refuses_a_store_whose_retention_would_trim_a_shared_pool(stor
     assert numbers(target, "farm/kept/k") == [1, 2, 3, 4]
 
 
+@pytest.mark.parametrize("strict", [{"count": 2}, pytest.param({"age": "1ms"}, marks=pytest.mark.long)])
+def test_a_restore_refuses_past_cutoffs_and_an_existing_stricter_pool(stores, tmp_path, strict):
+    source, target = stores
+
+    def assert_refused():
+        assert "history of the shared pool farm/kept" in target.cli("restore", tmp_path, status=1).stderr
+        assert target.values("farm/") == {}
+
+    pool(source, "farm")
+    at = write(source, "farm/kept/k")[-1]
+    limit(source, "farm/kept", count=10)
+    source.cli("backup", "--history", tmp_path)
+    wait_for(lambda: int(target.now()) > int(at) + 10**9)  # so that the first cutoff is after the versions
+    pool(target, "farm", retention=strict)
+    wait_for(lambda: any("cutoffs" in shard["replicas"][0] for shard in target.ok("GET", "cluster")["shards"] if shard["pool"] == "farm"))
+    pool(target, "farm")
+    assert_refused()
+    target.ok("PUT", "pools/farm/kept", {"shared": True, "retention": {"count": 10}})
+    assert_refused()
+    for retention in strict, {"count": 10}:
+        target.ok("DELETE", "pools/farm/kept")
+        target.ok("DELETE", "pools/farm")
+        pool(target, "farm")
+        target.ok("PUT", "pools/farm/kept", {"shared": True, "retention": retention})
+        if retention == strict:
+            assert_refused()
+    target.ok("PATCH", "pools/farm", {"retention": strict})
+    for _ in range(2):
+        target.cli("restore", tmp_path)
+    assert numbers(target, "farm/kept/k") == [1, 2, 3, 4]
+
+
 def test_a_continued_restore_that_replaces_the_host_keeps_a_new_shared_pool_whole(stores, tmp_path):
     source, target = stores
     keys = ("farm/kept/k", "farm/k")

@@ -1,0 +1,10 @@
+/* How far a restore has come in a shard. Retention's earlier cutoffs cannot affect the rest of that restore. */
+#ifndef SHARD_RESTORED_H
+#define SHARD_RESTORED_H
+
+#include "core/shard/host.h"
+
+/* A commit timestamp of the original store; 0: nothing was restored. */
+uint64_t host_group_restored_time(const struct host *self, uint32_t group);
+
+#endif
