@@ -13,12 +13,12 @@
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/restate.h"
 #include "core/shard/retention/retention__.h"
+#include "core/shard/retention/samples.h"
 #include "core/shard/retention/scoped.h"
 #include "core/versions/floors.h"
 #include "core/versions/step.h"
 #include "protocol/map/mirror.h"
 
-#define SAMPLES_MAX      (2 * MACHINE_SAMPLES_MAX)
 #define SWEEP_MEMORY_NS  (500 * NS_PER_US)
 #define SWEEP_STORE_NS   (5 * NS_PER_MS)
 #define TAIL_ENTRIES_MIN 8u
@@ -36,11 +36,6 @@ struct tail_bytes {
     uint64_t end, next_end;
     uint64_t unmeasured; /* the entries up to here came before this process, or before the pool had limits */
     uint64_t since_next; /* bytes of what came beyond next_end */
-};
-
-/* So many bytes had been superseded by then. */
-struct sample {
-    uint64_t time, bytes;
 };
 
 struct mirror_hold {
@@ -85,9 +80,7 @@ struct host__retain {
     bool tight;
     uint64_t unseen_bytes; /* of the entries that were applied since the last look */
     struct tail_bytes tail_bytes;
-    struct sample samples[SAMPLES_MAX];
-    uint32_t sample_count;
-    uint64_t step;      /* between two samples */
+    struct samples samples;
     uint64_t inherited; /* history of unknown event times was committed up to this time; 0: none */
     /* For retain__sample. */
     const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
@@ -103,42 +96,16 @@ static uint64_t every_ns(const struct replica *self)
     return self->host->options.retain_kept_ns / 16;
 }
 
-/* History is gone before that, as far as the leader has said. In a persistent shard with several scopes, the samples
- * only bound the wait for readers, which concerns the strictest scope first. */
-static uint64_t dropped_before(const struct replica *self)
-{
-    return self->memory_only ? scoped__dropped_before(self) : versions_cutoffs(self->versions, UINT64_MAX).history_time;
-}
-
-/* Has no cutoff reached a superseded version yet? The first stored sample is that of the first such version until the
- * samples are thinned out, which leaves more than half of their maximum, or a first one that the cutoff has passed. */
-static bool keeps_all_superseded(const struct replica *self, const struct machine_sample *kept, uint32_t count)
-{
-    uint64_t cutoff = dropped_before(self);
-    return count > 0 && (cutoff == 0 || (count <= MACHINE_SAMPLES_MAX / 2 && cutoff < kept[0].time));
-}
-
 void retain__count_anew(struct replica *self)
 {
     struct host__retain *retain = self->retain;
-    const struct machine_sample *kept;
     if (retain == NULL && floors_newest(self->versions) != NULL)
         retain = self->retain = calloc(1, sizeof(*retain));
     if (retain == NULL)
         return;
-    retain->step = every_ns(self) / 4 + 1;
+    samples__init(&retain->samples, self, every_ns(self));
     retain->share = budget__share(self);
-    uint32_t kept_count = machine_samples(self->machine, &kept);
-    retain->sample_count = 0;
     retain->inherited = machine_superseded(self->machine) > 0 ? host_time(self->host) : 0;
-    /* Bytes count from the first sample on, unless those before it are still there too. */
-    if (!self->memory_only && keeps_all_superseded(self, kept, kept_count))
-        retain->samples[retain->sample_count++] = (struct sample){0};
-    for (uint32_t i = 0; i < kept_count; i++)
-        retain->samples[retain->sample_count++] = (struct sample){.time = kept[i].time, .bytes = kept[i].bytes};
-    /* What was superseded since the last one: as if it had been now. */
-    retain->samples[retain->sample_count++] =
-        (struct sample){.time = host_time(self->host), .bytes = machine_superseded(self->machine)};
     uint64_t applied = versions_applied(self->versions, NULL);
     retain->tail_bytes = (struct tail_bytes){.unmeasured = applied, .next_end = applied};
 }
@@ -254,42 +221,6 @@ static bool has_limit(const struct host__retain *retain)
            retain->scoped.count != 0;
 }
 
-/* Of what has gone one sample is enough. Where that makes no room, half of them go, and the next ones are twice as far
- * apart: a short history is known finely, a long one roughly. */
-static void thin_out(const struct replica *self)
-{
-    struct host__retain *retain = self->retain;
-    uint64_t from = dropped_before(self);
-    uint32_t gone = 0;
-    while (gone + 1 < retain->sample_count && retain->samples[gone + 1].time <= from)
-        gone++;
-    if (gone > 0) {
-        retain->sample_count -= gone;
-        memmove(retain->samples, retain->samples + gone, retain->sample_count * sizeof(retain->samples[0]));
-        return;
-    }
-    for (uint32_t i = 0; i < SAMPLES_MAX / 2; i++)
-        retain->samples[i] = retain->samples[2 * i + 1];
-    retain->sample_count = SAMPLES_MAX / 2;
-    /* Samples that were taken for their bytes are closer than a step, which must not grow without bound for them. */
-    uint64_t span = retain->samples[SAMPLES_MAX / 2 - 1].time - retain->samples[0].time;
-    if (!self->memory_only || retain->step < lower(span / (SAMPLES_MAX / 2), every_ns(self)))
-        retain->step *= 2;
-}
-
-static void take_sample(struct replica *self, uint64_t time)
-{
-    struct host__retain *retain = self->retain;
-    uint64_t bytes = machine_superseded(self->machine);
-    const struct sample *last = retain->sample_count == 0 ? NULL : &retain->samples[retain->sample_count - 1];
-    uint64_t many = self->memory_only ? step_bytes(retain) : UINT64_MAX;
-    if (last != NULL && (bytes == last->bytes || (time < last->time + retain->step && bytes - last->bytes < many)))
-        return;
-    if (retain->sample_count == SAMPLES_MAX)
-        thin_out(self);
-    retain->samples[retain->sample_count++] = (struct sample){.time = time, .bytes = bytes};
-}
-
 static void measure_tail(struct tail_bytes *self, const struct entry *entry, uint64_t most)
 {
     uint64_t size = entry->body == NULL ? 0 : entry->body->size;
@@ -313,7 +244,7 @@ void retain__applied(struct replica *self, const struct entry *entry)
         scoped__applied(&self->retain->scoped, self, entry);
     restate__applied(&self->retain->restate, self, entry);
     pins__applied(&self->retain->pins, entry, self);
-    take_sample(self, entry->time);
+    samples__take(&self->retain->samples, self, entry->time, self->memory_only ? step_bytes(self->retain) : UINT64_MAX);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
     self->retain->unseen_bytes += entry->body == NULL ? 0 : entry->body->size;
     /* Retention's own entries must not trigger it, however small the budget is. */
@@ -328,15 +259,9 @@ void retain__applied(struct replica *self, const struct entry *entry)
     self->retain->sweep_ns = 0;
 }
 
-/* From which time on no more than `most` bytes were superseded, as far as that is known. */
 static uint64_t time_of_bytes(const struct replica *self, uint64_t most)
 {
-    const struct host__retain *retain = self->retain;
-    uint64_t now = machine_superseded(self->machine);
-    for (uint32_t i = 0; i < retain->sample_count; i++)
-        if (now - retain->samples[i].bytes <= most)
-            return i == 0 ? 0 : retain->samples[i].time;
-    return retain->sample_count == 0 ? 0 : retain->samples[retain->sample_count - 1].time;
+    return samples__time_of(&self->retain->samples, self, most);
 }
 
 /* History before this time exceeds the pool's limits in bytes. It gets what the objects leave of the size limit. */
@@ -348,23 +273,15 @@ static uint64_t time_of_size(const struct replica *self, uint64_t now)
         return time_of_bytes(self, most);
     (void)machine_live_bytes(self->machine, &live);
     uint64_t time = time_of_bytes(self, lower(most, size - lower(size, live)));
-    const struct sample *last = &retain->samples[retain->sample_count - 1];
+    const struct machine_sample *last = samples__last(&retain->samples);
     /* If no history is left, a later cutoff costs none, and lets the last tombstones go. */
     return time == last->time && last->bytes == machine_superseded(self->machine) ? now : time;
-}
-
-static uint64_t superseded_since(const struct replica *self, uint64_t from)
-{
-    uint64_t before = self->retain->samples[0].bytes;
-    for (uint32_t i = 0; i < self->retain->sample_count && self->retain->samples[i].time <= from; i++)
-        before = self->retain->samples[i].bytes;
-    return machine_superseded(self->machine) - before;
 }
 
 /* Superseded, and not said to go yet, as far as that is known. */
 static uint64_t history_bytes(const struct replica *self)
 {
-    uint64_t bytes = superseded_since(self, dropped_before(self));
+    uint64_t bytes = samples__bytes_since(&self->retain->samples, self, samples__cutoff(self));
     /* Under a count limit, most of that may have gone already. */
     return self->memory_only ? lower(bytes, versions_hot_bytes(self->versions)) : bytes;
 }
@@ -374,44 +291,24 @@ uint32_t retain__owner(const struct replica *self, struct slice key)
     return self->retain == NULL ? 0 : scoped__owner(&self->retain->scoped, self, key);
 }
 
-static struct scope_size size_of(const struct replica *self, uint32_t owner)
+struct scope_size retain__size(const struct replica *self, uint32_t owner)
 {
     const struct host__retain *retain = self->retain;
     if (retain->scoped.count != 0)
         return scoped__size(&retain->scoped, self, owner);
-    const uint64_t cutoff = dropped_before(self);
-    const uint64_t first = retain->samples[retain->samples[0].time == 0 && retain->sample_count > 1].time;
+    const uint64_t cutoff = samples__cutoff(self);
+    const uint64_t first = retain->samples.items[retain->samples.items[0].time == 0 && retain->samples.count > 1].time;
     struct scope_size size = {.bytes = retain->bytes,
                               .max_bytes = retain->expiry.max_bytes,
-                              .history = superseded_since(self, cutoff),
+                              .history = samples__bytes_since(&self->retain->samples, self, cutoff),
                               .since = cutoff != 0 ? cutoff : first};
     (void)machine_live_bytes(self->machine, &size.live);
     return size;
 }
 
-struct retain__room retain__room(const struct replica *self, uint32_t owner, uint64_t bytes)
+uint64_t retain__newest_superseded(const struct replica *self)
 {
-    const struct host__retain *retain = self->retain;
-    const struct scope_size used = retain == NULL ? (struct scope_size){0} : size_of(self, owner);
-    if (retain == NULL || (!self->memory_only && used.bytes == 0 && used.max_bytes == 0))
-        return (struct retain__room){.status = SLUICE_OK};
-    const uint64_t size = used.max_bytes, live = used.live;
-    struct retain__room room = {.status = used.counting ? SLUICE_BUSY : SLUICE_OK,
-                                .since = used.since,
-                                .newest = higher(retain->inherited, machine_newest_superseded(self->machine))};
-    uint64_t most = used.bytes == 0 ? UINT64_MAX : used.bytes;
-    if (size != 0) {
-        most = lower(most, size - lower(size, live));
-        room.newest = live + bytes > size ? UINT64_MAX : room.newest; /* expiry would delete current values */
-    }
-    most -= most / 32; /* for the restatements that follow */
-    const uint64_t needed = used.history + bytes;
-    if (needed + 3 * (self->load_bytes - self->read_bytes) > most)
-        room.status = needed > most ? SLUICE_STORAGE_FULL : SLUICE_BUSY;
-    room.shared = room.status == SLUICE_OK && self->memory_only;
-    if (room.shared)
-        room.status = budget__keeps_history(self, bytes);
-    return room;
+    return higher(self->retain->inherited, machine_newest_superseded(self->machine));
 }
 
 /* A volatile pool has a bounded memory, whatever its policy says: of history as much stays as leaves it half free, so
@@ -556,7 +453,7 @@ static uint64_t time_of_backlog(const struct replica *self, struct disk__backlog
 {
     if (disk__shortens(self, backlog, position)) {
         const uint64_t passed = versions_cutoffs(self->versions, UINT64_MAX).time;
-        const uint64_t bytes = superseded_since(self, higher(held, passed));
+        const uint64_t bytes = samples__bytes_since(&self->retain->samples, self, higher(held, passed));
         if (bytes > BACKLOG_BYTES_MIN)
             backlog->cutoff = higher(backlog->cutoff, time_of_bytes(self, bytes / 2));
     }
@@ -608,8 +505,8 @@ static struct scope_limits limits_of(const struct replica *self, uint32_t scope)
     struct scope_limits limits = {retain->count, retain->age_ns, time_of_size(self, host_time(self->host)),
                                   machine_scope_pending(self->machine, 0)};
     /* A sample stands for all that was superseded until the next one is due. */
-    if (retain->sample_count > 0 && retain->samples[retain->sample_count - 1].time != 0)
-        limits.pending.superseded_time = retain->samples[retain->sample_count - 1].time + retain->step;
+    if (samples__last(&retain->samples)->time != 0)
+        limits.pending.superseded_time = samples__last(&retain->samples)->time + retain->samples.step_ns;
     limits.pending.new_tombstones = reports_tombstones(self);
     return limits;
 }
@@ -701,7 +598,6 @@ static void decide(struct replica *self)
     struct wire_retain_rule rules[SCOPES_MAX][2];
     uint32_t counts[SCOPES_MAX] = {0};
     uint64_t cutoff = 0;
-    follow_scopes(self);
     retain->held_by = NULL;
     if (retain->scoped.incomplete)
         scoped__propose_missing(&retain->scoped, self);
@@ -728,6 +624,7 @@ bool retain__holds_follow(struct replica *self, uint64_t map_epoch)
         return true;
     if (self->retain->map_epoch < map_epoch || !self->leading)
         return false;
+    follow_scopes(self);
     if (self->retain->due_ns == 0)
         decide(self);
     return true;

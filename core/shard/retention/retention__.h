@@ -32,14 +32,9 @@ uint64_t retain__compact_upto(const struct replica *self);
 bool retain__holds_follow(struct replica *self, uint64_t map_epoch);
 /* Memory is short: retention looks at once. Returns the bytes of history that it could still drop. */
 uint64_t retain__pressed(struct replica *self);
-/* Do versions of so many bytes fit without displacing any? */
-struct retain__room {
-    enum sluice_status status; /* OK, STORAGE_FULL, or BUSY if that depends on the writes in flight */
-    bool shared;               /* the limit is the memory budget */
-    uint64_t since;            /* the commit timestamp of the oldest history */
-    uint64_t newest;           /* the highest event time that could be displaced */
-};
-struct retain__room retain__room(const struct replica *self, uint32_t owner, uint64_t bytes);
+/* Only if the replica has `retain`: a scope's size and limits, and a bound of the event times in the history. */
+struct scope_size retain__size(const struct replica *self, uint32_t owner);
+uint64_t retain__newest_superseded(const struct replica *self);
 /* The scope whose limits apply to the key. */
 uint32_t retain__owner(const struct replica *self, struct slice key);
 /* The state machine is another one, which has counted nothing yet. */

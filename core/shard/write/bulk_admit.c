@@ -2,14 +2,49 @@
  * records would push newer readings out that way. The client checks the limit on each key's count. */
 #include "core/shard/write/bulk_admit.h"
 
+#include <sys/param.h>
+
 #include "core/shard/retention/retention__.h"
+#include "core/shard/retention/scoped.h"
 #include "core/versions/scopes.h"
 #include "protocol/backdated.h"
 #include "protocol/bulk.h"
 #include "protocol/stored_type.h"
 
+/* Do versions of so many bytes fit without displacing any? */
+struct room {
+    enum sluice_status status; /* OK, STORAGE_FULL, or BUSY if that depends on the writes in flight */
+    bool shared;               /* the limit is the memory budget */
+    uint64_t since;            /* the commit timestamp of the oldest history */
+    uint64_t newest;           /* the highest event time that could be displaced */
+};
+
+static struct room room_for(const struct replica *self, uint32_t owner, uint64_t bytes)
+{
+    const struct scope_size used = self->retain == NULL ? (struct scope_size){0} : retain__size(self, owner);
+    if (self->retain == NULL || (!self->memory_only && used.bytes == 0 && used.max_bytes == 0))
+        return (struct room){.status = SLUICE_OK};
+    const uint64_t size = used.max_bytes, live = used.live;
+    struct room room = {.status = used.counting ? SLUICE_BUSY : SLUICE_OK,
+                        .since = used.since,
+                        .newest = retain__newest_superseded(self)};
+    uint64_t most = used.bytes == 0 ? UINT64_MAX : used.bytes;
+    if (size != 0) {
+        most = MIN(most, size - MIN(size, live));
+        room.newest = live + bytes > size ? UINT64_MAX : room.newest; /* expiry would delete current values */
+    }
+    most -= most / 32; /* for the restatements that follow */
+    const uint64_t needed = used.history + bytes;
+    if (needed + 3 * (self->load_bytes - self->read_bytes) > most)
+        room.status = needed > most ? SLUICE_STORAGE_FULL : SLUICE_BUSY;
+    room.shared = room.status == SLUICE_OK && self->memory_only;
+    if (room.shared)
+        room.status = budget__keeps_history(self, bytes);
+    return room;
+}
+
 /* The history of any volatile replica may have to make room for another's. */
-static uint64_t newest_at_risk(const struct replica *self, const struct retain__room *room)
+static uint64_t newest_at_risk(const struct replica *self, const struct room *room)
 {
     uint64_t newest = room->newest;
     for (const struct replica *other = self->host->replicas; room->shared && other != NULL; other = other->next)
@@ -25,7 +60,7 @@ static uint32_t owner_of(const struct replica *self, const struct wire_operation
 
 /* May the command go into a full shard? */
 static bool may_displace(struct replica *self, const struct wire_command *command, uint32_t owner,
-                         const struct retain__room *room)
+                         const struct room *room)
 {
     const uint64_t newest = newest_at_risk(self, room), now = host_time(self->host);
     struct wire_operation_view view;
@@ -66,7 +101,7 @@ const char *bulk_admit__refusal(struct replica *self, const struct wire_command 
     for (uint32_t owner = 0; owner < SCOPES_MAX; owner++) {
         if (bytes[owner] == 0)
             continue;
-        const struct retain__room room = retain__room(self, owner, bytes[owner]);
+        const struct room room = room_for(self, owner, bytes[owner]);
         if (room.status == SLUICE_OK || may_displace(self, command, owner, &room) ||
             machine_answered(self->machine, command))
             continue;
