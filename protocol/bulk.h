@@ -15,7 +15,7 @@
 #define BULK_OUT_OF_TURN SLUICE_CONFLICT
 #define BULK_TIME_TAKEN  SLUICE_CONDITION_FAILED
 #define BULK_LATE        SLUICE_RANGE
-#define BULK_NOT_CURRENT SLUICE_UNSUPPORTED_MEDIA  /* the key's current value is not as the put assumes */
+#define BULK_NOT_CURRENT SLUICE_UNSUPPORTED_MEDIA  /* the key's state is not as the put assumes */
 #define BULK_NO_ROOM     SLUICE_METHOD_NOT_ALLOWED /* the leader's own: see bulk_room */
 
 /* What an old record may take in a shard that has a limit in bytes. */
@@ -29,24 +29,45 @@ struct bulk_condition {
      * that. The remaining fields need this one. */
     bool guarded;
     bool restates; /* instead of all that: version `follows` is the current value, and backdated versions follow it */
+    bool mirrored; /* with `restates`: the put has the source time of the key's latest version */
+    uint32_t ceiling; /* without `restates`, and not 0: see bulk_ceiling */
     enum bulk_room room;
 };
 
-/* Frozen: bits 0 to 9, 10, 11 to 58, 59 and 60, 61, and 62. */
+#define BULK_FOLLOWS_MAX  0xffffffU /* of a guarded put that does not restate */
+#define BULK_CEILING_SPAN (1U << 22)
+
+/* The condition that a put gets at most this version number, which must be within BULK_CEILING_SPAN of the latest. */
+static inline uint32_t bulk_ceiling(uint64_t number)
+{
+    return 2 * BULK_CEILING_SPAN | (uint32_t)number % (2 * BULK_CEILING_SPAN);
+}
+
+static inline bool bulk_ceiling_admits(uint32_t ceiling, uint64_t number)
+{
+    return ceiling == 0 || ((ceiling - number) & BULK_CEILING_SPAN) == 0;
+}
+
+/* Frozen: bits 0 to 9, 10, 11 to 58, 59 and 60, 61, and 62. A restatement has `mirrored` in bit 0, and another guarded
+ * put has `ceiling` in bits 35 to 58. */
 static inline uint64_t bulk_condition_pack(struct bulk_condition condition)
 {
-    return condition.ties | (uint64_t)condition.backfill << 10 | condition.follows << 11 |
-           (uint64_t)condition.room << 59 | (uint64_t)condition.restates << 61 | (uint64_t)condition.guarded << 62;
+    return condition.ties | condition.mirrored | (uint64_t)condition.backfill << 10 | condition.follows << 11 |
+           (uint64_t)condition.ceiling << 35 | (uint64_t)condition.room << 59 | (uint64_t)condition.restates << 61 |
+           (uint64_t)condition.guarded << 62;
 }
 
 static inline struct bulk_condition bulk_condition_of(const struct wire_operation *operation)
 {
-    const uint64_t bits = operation->if_version;
+    const uint64_t bits = operation->if_version, middle = bits << 5 >> 16;
+    const bool has_ceiling = bits >> 61 == 2;
     return (struct bulk_condition){.ties = bits % BULK_TIES_MAX,
                                    .backfill = (bits >> 10 & 1) != 0,
-                                   .follows = bits << 5 >> 16,
+                                   .follows = has_ceiling ? middle & BULK_FOLLOWS_MAX : middle,
+                                   .ceiling = has_ceiling ? (uint32_t)(middle >> 24) : 0,
                                    .room = (enum bulk_room)(bits >> 59 & 3),
                                    .restates = bits >> 61 == 3,
+                                   .mirrored = bits >> 61 == 3 && (bits & 1) != 0,
                                    .guarded = bits >> 62 == 1};
 }
 _Static_assert(BULK_TIES_MAX == 1U << 10, "frozen layout");

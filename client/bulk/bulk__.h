@@ -39,6 +39,7 @@ struct bulk_plan {
     size_t at;             /* the next sorted record to admit */
     uint64_t added;        /* versions, for the records before that one */
     uint64_t evicted_time; /* the highest event time that those push out */
+    uint64_t ceiling;      /* the highest version number for a backdated record; 0: any */
 };
 
 struct bulk_key {
@@ -52,6 +53,7 @@ struct bulk_key {
     uint64_t stored, stored_past; /* records; those that are not live and not yet counted as displacing */
     uint64_t written;             /* the number of the last one */
     uint64_t backdated;           /* the number of the last backdated one; 0: no restatement is due */
+    uint32_t plans;               /* so far */
     struct bulk_plan plan;
 };
 

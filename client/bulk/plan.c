@@ -4,14 +4,16 @@
  * 2. the oldest version, below whose event time retention may have removed readings;
  * 3. under a count limit, the latest version and those that the records would push out.
  *
- * A backdated record fits only if no version that it pushes out has a later event time. */
+ * A backdated record fits only if no version that it pushes out has a later event time. Other writers can
+ * take that room, so the shard refuses a record above a ceiling of version numbers, and the key is planned again. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "client/bulk/bulk__.h"
 
-#define OVERHANG_NS_MAX (24 * BACKDATED_LIVE_NS)
+#define OVERHANG_NS_MAX     (24 * BACKDATED_LIVE_NS)
+#define LOOKAHEAD_SHIFT_MAX 12U
 
 static bool is_pending_past(const struct bulk_record *record)
 {
@@ -23,6 +25,7 @@ static const struct bulk_record *mark_backdated(struct bulk_key *key, uint64_t b
 {
     const struct bulk_record *first = NULL;
     key->plan = (struct bulk_plan){.at = key->first};
+    key->plans++;
     for (struct bulk_record *record = key->records; record != NULL; record = record->later) {
         if (record->state != BULK_PENDING)
             continue;
@@ -112,18 +115,42 @@ static bool has_versions(struct bulk_key *key, const struct sluice_answer *answe
     return false;
 }
 
+/* Ends the plan. The ceiling leaves room for the restatement. It includes the room of any further versions that the
+ * records may push out, so that a live writer does not invalidate every plan. */
+static void set_ceiling(struct bulk_key *key, const struct sluice_object *further, size_t count)
+{
+    struct bulk_plan *plan = &key->plan;
+    uint64_t number = plan->latest, earliest = UINT64_MAX, needed = plan->oldest;
+    for (const struct bulk_record *record = key->records; record != NULL; record = record->later) {
+        number += record->state == BULK_PENDING;
+        if (is_pending_past(record)) {
+            plan->ceiling = number;
+            earliest = MIN(earliest, record->time);
+        }
+    }
+    for (size_t i = 0;
+         i < count && plan->evicted_time <= earliest && (further[i].deleted || further[i].object_time_ns <= earliest);
+         i++)
+        needed = further[i].version + 1;
+    const uint64_t highest = needed + MIN(key->count_limit, INT64_MAX) - 2;
+    plan->ceiling = MIN(MAX(plan->ceiling, highest), plan->latest + BULK_CEILING_SPAN);
+    bulk__key_done(key);
+}
+
 static void on_evicted(void *arg, const struct sluice_answer *answer);
 
 static void read_evicted(struct bulk_key *key, uint64_t from)
 {
     const struct bulk_plan *plan = &key->plan;
+    const uint32_t lookahead = 1U << MIN(2 * key->plans, LOOKAHEAD_SHIFT_MAX);
     if (admit_before(key, from > plan->latest ? UINT64_MAX : from))
         bulk__read_history(key,
-                           (struct sluice_history){
-                               .version_from = from, .version_to = plan->latest, .limit = (uint32_t)plan->pending + 1},
+                           (struct sluice_history){.version_from = from,
+                                                   .version_to = plan->latest,
+                                                   .limit = (uint32_t)plan->pending + lookahead},
                            on_evicted);
     else
-        bulk__key_done(key);
+        set_ceiling(key, NULL, 0);
 }
 
 static void on_evicted(void *arg, const struct sluice_answer *answer)
@@ -133,7 +160,7 @@ static void on_evicted(void *arg, const struct sluice_answer *answer)
         return;
     for (size_t i = 0; i < answer->object_count; i++) {
         if (!admit_before(key, answer->objects[i].version)) {
-            bulk__key_done(key);
+            set_ceiling(key, answer->objects + i, answer->object_count - i);
             return;
         }
         if (!answer->objects[i].deleted)

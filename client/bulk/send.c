@@ -95,12 +95,15 @@ static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
     do {
         const struct bulk_record *record = lane->unsent;
         struct sluice_operation *put = &self->batch[first->sent_count++];
+        const uint64_t ceiling = record->backdated ? record->key->plan.ceiling : 0;
         *put = *record->put;
-        put->if_version = bulk_condition_pack((struct bulk_condition){.follows = follows,
-                                                                      .ties = record->ties,
-                                                                      .backfill = self->request.backfill,
-                                                                      .guarded = record->guarded,
-                                                                      .room = record->guarded ? room : BULK_ROOM_FREE});
+        put->if_version =
+            bulk_condition_pack((struct bulk_condition){.follows = MIN(follows, BULK_FOLLOWS_MAX),
+                                                        .ceiling = ceiling != 0 ? bulk_ceiling(ceiling) : 0,
+                                                        .ties = record->ties,
+                                                        .backfill = self->request.backfill,
+                                                        .guarded = record->guarded,
+                                                        .room = record->guarded ? room : BULK_ROOM_FREE});
         if (!(record->backdated ? mark_backdated(self, record, put) : drop_marks(self, record, put)))
             return false;
         first->sent_bytes += (uint32_t)record_bytes(record);

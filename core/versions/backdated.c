@@ -12,14 +12,33 @@
 struct finding {
     uint64_t number; /* 0: none */
     bool deleted;
+    bool in_history; /* the walk has met a version */
 };
 
 static bool find_ordinary(void *arg, const struct version *version)
 {
+    struct finding *self = arg;
+    self->in_history = true;
     if (version_is_backdated(version))
         return true;
-    *(struct finding *)arg = (struct finding){version->version, (version->flags & VERSION_TOMBSTONE) != 0};
+    self->number = version->version;
+    self->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
     return false;
+}
+
+/* For a version that only a hold keeps. */
+static enum sluice_status find_held(struct versions *self, struct slice key, uint64_t number, uint64_t *out)
+{
+    struct version held;
+    struct current_place place = {0};
+    enum sluice_status status = versions_by_version(self, key, number, false, &held);
+    if (status != SLUICE_OK)
+        return status;
+    if (version_is_backdated(&held))
+        status = current__find(self, key, number, held.time, &place);
+    version_release(&held);
+    *out = place.number;
+    return status;
 }
 
 enum sluice_status versions_current(struct versions *self, struct slice key, uint64_t number, bool with_value,
@@ -27,7 +46,9 @@ enum sluice_status versions_current(struct versions *self, struct slice key, uin
 {
     const struct versions_span span = {.version_to = number, .time_to = UINT64_MAX, .descending = true};
     struct finding found = {0};
-    const enum sluice_status status = versions_history(self, key, &span, find_ordinary, &found);
+    enum sluice_status status = versions_history(self, key, &span, find_ordinary, &found);
+    if (status == SLUICE_OK && !found.in_history)
+        status = find_held(self, key, number, &found.number);
     if (status != SLUICE_OK)
         return status;
     ASSERT(found.number <= number);
@@ -42,6 +63,20 @@ enum sluice_status versions_to_current(struct versions *self, struct slice key, 
     const uint64_t number = version->version;
     version_release(version);
     return versions_current(self, key, number, with_value, version);
+}
+
+enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
+                                       struct version *out)
+{
+    const enum sluice_status status = versions_current(self, (struct slice){backdated->key, backdated->key_size},
+                                                       backdated->version, with_value, out);
+    if (status != SLUICE_OK || large_find(out->content_type, out->content_type_size) != NULL)
+        return status;
+    out->version = backdated->version;
+    out->time = backdated->time;
+    out->revision = backdated->revision;
+    out->operation = backdated->operation;
+    return SLUICE_OK;
 }
 
 enum sluice_status versions_check_current(struct versions *self, struct version *current)

@@ -38,7 +38,11 @@ enum sluice_status versions_current(struct versions *self, struct slice key, uin
 /* Replaces a version that has been read by that current value. On failure, `version` is released. */
 enum sluice_status versions_to_current(struct versions *self, struct slice key, bool with_value,
                                        struct version *version) SLUICE_MUST_CHECK;
-/* Takes the result of either, for a read of the past. GONE: it only stands in for a value that retention has removed.
+/* What a backup stores for a backdated version that stands for its key's state: the current value, under that version's
+ * number, from which the next incremental backup continues. A large value keeps its own number. */
+enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
+                                       struct version *out) SLUICE_MUST_CHECK;
+/* Takes a current value, for a read of the past. GONE: it only stands in for a value that retention has removed.
  * On failure, `current` is released. */
 enum sluice_status versions_check_current(struct versions *self, struct version *current) SLUICE_MUST_CHECK;
 /* Of a restated version: does the key's history have the reading before it too? */

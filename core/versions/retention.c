@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "core/versions/backdated.h"
 #include "core/versions/versions__.h"
 
 void versions_retain(struct versions *self, const struct versions_retention *retention)
@@ -72,8 +73,8 @@ enum sluice_status versions_latest(struct versions *self, struct slice key, bool
     return SLUICE_NOT_FOUND;
 }
 
-enum sluice_status retention__first_kept(const struct versions_retention *self, retention__newest_at newest_at,
-                                         void *arg, uint64_t *first)
+static enum sluice_status apply_rules(const struct versions_retention *self, retention__newest_at newest_at, void *arg,
+                                      uint64_t *first, struct retention__newest *at_cutoff)
 {
     *first = 1;
     for (uint32_t i = 0; i <= self->rule_count; i++) {
@@ -86,12 +87,41 @@ enum sluice_status retention__first_kept(const struct versions_retention *self, 
             continue;
         if (status != SLUICE_OK)
             return status;
+        if (i + 1 == self->rule_count)
+            *at_cutoff = newest;
         bool counts = purge ? (newest.flags & VERSION_TOMBSTONE) && retention__purges(self, newest.time, newest.flags)
                             : newest.number >= keep;
         if (counts && newest.number - keep + 1 > *first)
             *first = newest.number - keep + 1;
     }
     return SLUICE_OK;
+}
+
+/* Of the states at the cutoff and at holds that lie within the history, the earliest reaches back furthest. All
+ * replicas store the versions that decide this. */
+enum sluice_status retention__first_kept(const struct versions_retention *self, retention__newest_at newest_at,
+                                         retention__current_of current_of, void *arg, struct retention__first *out)
+{
+    struct retention__newest earliest = {0}, held;
+    enum sluice_status status = apply_rules(self, newest_at, arg, &out->by_rules, &earliest);
+    out->kept = out->by_rules;
+    if (status != SLUICE_OK || out->by_rules == 1)
+        return status;
+    for (uint32_t i = self->hold_count; i-- > 0 && earliest.number > out->by_rules;) {
+        if (self->holds[i] >= earliest.time)
+            continue;
+        status = newest_at(arg, self->holds[i], &held);
+        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
+            return status;
+        if (status == SLUICE_NOT_FOUND || held.number < out->by_rules)
+            break;
+        earliest = held;
+    }
+    uint64_t current = 0;
+    status = earliest.backdated ? current_of(arg, &earliest, &current) : SLUICE_OK;
+    if (current != 0 && current < out->kept)
+        out->kept = current;
+    return status;
 }
 
 static bool drops_nothing(const struct versions *self)
@@ -111,9 +141,19 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     enum sluice_status status = versions__by_time(object->versions, object->key, time, false, &version);
     if (status != SLUICE_OK)
         return status;
-    *out = (struct retention__newest){version.version, version.time, version.flags};
+    *out = (struct retention__newest){version.version, version.time, version.flags, version_is_backdated(&version)};
     version_release(&version);
     return SLUICE_OK;
+}
+
+static enum sluice_status current_of(void *arg, const struct retention__newest *backdated, uint64_t *out)
+{
+    const struct object *object = arg;
+    struct current_place place;
+    enum sluice_status status =
+        current__find(object->versions, object->key, backdated->number, backdated->time, &place);
+    *out = status != SLUICE_OK || place.after_gap ? 0 : place.number;
+    return status;
 }
 
 /* What is missing here of the older versions lowers no rule's answer that counts: the version from which the strictest
@@ -122,7 +162,10 @@ static enum sluice_status first_kept(struct versions *self, struct slice key, ui
 {
     struct object object = {self, key};
     const struct floor *floor = floors_find(self, key);
-    enum sluice_status status = retention__first_kept(versions__rules(self, key), newest_at, &object, first);
+    struct retention__first found;
+    enum sluice_status status =
+        retention__first_kept(versions__rules(self, key), newest_at, current_of, &object, &found);
+    *first = found.kept;
     if (floor != NULL && floor->mark.number > *first)
         *first = floor->mark.number;
     return status;
@@ -213,6 +256,23 @@ static enum sluice_status check_held(struct versions *self, struct slice key, co
     return SLUICE_OK;
 }
 
+/* Is it the current value behind a backdated version that a hold keeps? Its successor may have gone, so a read by time
+ * must not ask this. */
+static enum sluice_status check_held_current(struct versions *self, struct slice key, const struct version *version,
+                                             bool *held)
+{
+    const uint64_t hold = retention__next_hold(&self->retention, version->time);
+    struct retention__newest newest = {0};
+    struct current_place place = {0};
+    enum sluice_status status = SLUICE_OK;
+    if (hold != UINT64_MAX && !version_is_backdated(version))
+        status = newest_at(&(struct object){self, key}, hold, &newest);
+    if (status == SLUICE_OK && newest.backdated)
+        status = current__find(self, key, newest.number, newest.time, &place);
+    *held = status == SLUICE_OK && place.number == version->version;
+    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
 static enum sluice_status check_kept(struct versions *self, struct slice key, const struct version *version, bool *kept)
 {
     uint64_t first;
@@ -259,6 +319,8 @@ static enum sluice_status give_held(struct versions *self, struct slice key, enu
     if (status != SLUICE_OK)
         return status;
     status = check_held(self, key, version, &held);
+    if (status == SLUICE_OK && !held)
+        status = check_held_current(self, key, version, &held);
     if (status == SLUICE_OK && held)
         return give_kept(self, key, with_value, version);
     version_release(version);
@@ -285,6 +347,8 @@ enum sluice_status versions_by_version(struct versions *self, struct slice key, 
     if (status != SLUICE_OK)
         return status;
     status = check_kept(self, key, out, &kept);
+    if (status == SLUICE_OK && !kept)
+        status = check_held_current(self, key, out, &kept);
     if (status == SLUICE_OK && kept) {
         status = give_kept(self, key, with_value, out);
         return status == SLUICE_NOT_FOUND ? missing_number(self, key, version) : status;

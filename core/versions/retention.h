@@ -1,7 +1,8 @@
 /* What retention leaves, decided the same way in memory and over the store. Private to core/versions.
  *
  * Kept are an object's newest versions, without gaps, from a first one on that follows from the rules; and for each
- * hold the version that was the newest then, with the one that came after it, which says until when it was. */
+ * hold the version that was the newest then, with the one that came after it, which says until when it was. Where
+ * that version, or the newest at the cutoff, is backdated, the current value behind it stays too. */
 #ifndef VERSIONS_RETENTION_H
 #define VERSIONS_RETENTION_H
 
@@ -20,6 +21,15 @@ static inline bool retention__holds_between(const struct versions_retention *sel
         if (self->holds[i] >= from && self->holds[i] < until)
             return true;
     return false;
+}
+
+/* The first hold from that time on; UINT64_MAX: there is none. */
+static inline uint64_t retention__next_hold(const struct versions_retention *self, uint64_t from)
+{
+    for (uint32_t i = 0; i < self->hold_count; i++)
+        if (self->holds[i] >= from)
+            return self->holds[i];
+    return UINT64_MAX;
 }
 
 /* The most by which an object time of that class leads its platform time. */
@@ -48,10 +58,19 @@ static inline bool retention__purges(const struct versions_retention *self, uint
 struct retention__newest {
     uint64_t number, time;
     uint32_t flags;
+    bool backdated;
 };
 typedef enum sluice_status (*retention__newest_at)(void *arg, uint64_t time, struct retention__newest *out);
-/* The lowest number that the rules keep of an object, holds and what deltas build on aside. */
+/* The number of the current value behind a backdated version; 0 unless that and all versions between are stored. */
+typedef enum sluice_status (*retention__current_of)(void *arg, const struct retention__newest *backdated,
+                                                    uint64_t *out);
+/* The lowest number of an object's history, holds and what deltas build on aside. */
+struct retention__first {
+    uint64_t by_rules;
+    uint64_t kept; /* lower if the history reaches back to a current value */
+};
 enum sluice_status retention__first_kept(const struct versions_retention *self, retention__newest_at newest_at,
-                                         void *arg, uint64_t *first) SLUICE_MUST_CHECK;
+                                         retention__current_of current_of, void *arg,
+                                         struct retention__first *out) SLUICE_MUST_CHECK;
 
 #endif

@@ -365,6 +365,8 @@ struct schedule_due schedule_due(const struct schedule *self, const struct sched
     if (!lookup(arg, visit->first, &first))
         return schedule_due_at(SCHEDULE_RELEASE, visit->held ? 1 : NEVER);
     struct schedule_due due = schedule_due_at(SCHEDULE_RELEASE, visit->held ? ~first.time : NEVER);
+    if (visit->extended)
+        due.at[SCHEDULE_RELEASE] = 1;
     if (self->age.keep != 0 && lookup(arg, first.number + 1, &later))
         due.at[SCHEDULE_AGE] = later.time;
     if (self->count.keep != 0 && self->count.keep < NEVER - first.number &&

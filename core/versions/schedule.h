@@ -85,6 +85,7 @@ struct schedule_visit {
     uint64_t first;   /* the lowest number that the rules keep */
     uint64_t blocked; /* the revision of an older version that the log still needs; 0: none */
     bool held;        /* a hold keeps an older version */
+    bool extended;    /* the history reaches back to a current value, possibly for a later hold */
 };
 struct schedule_version {
     uint64_t number, time;

@@ -81,6 +81,7 @@ void versions_destroy(struct versions *self)
     hot_discard(&self->hot, self->trash);
     versions_scopes_clear(self);
     free(self->ties);
+    free(self->currents);
     free(self);
 }
 

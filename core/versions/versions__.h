@@ -75,6 +75,7 @@ struct versions {
     struct trash *trash;
     struct meter *meters;           /* see meter.h */
     struct ties_range *ties;        /* see ties.c; NULL: no bulk write has needed it */
+    struct current_slot *currents;  /* see current.c; NULL: no long import has needed it */
     struct versions_search *search; /* see versions_search_with; NULL: none */
     uint64_t cached;                /* what of it this shard is known to have */
     uint64_t epoch;
@@ -101,6 +102,14 @@ struct versions {
 enum sluice_status versions__rebuild(struct versions *self, const struct version *raw,
                                      struct version *out) SLUICE_MUST_CHECK;
 void versions__forget_built(struct versions *self);
+
+/* current.c. The last ordinary version that is stored before the backdated one with this number and time. */
+struct current_place {
+    uint64_t number; /* 0: there is none, or it is a tombstone */
+    bool after_gap;  /* versions between the two are missing */
+};
+enum sluice_status current__find(struct versions *self, struct slice key, uint64_t number, uint64_t time,
+                                 struct current_place *out) SLUICE_MUST_CHECK;
 
 /* dedup.c. Drops from memory the records that the store has, or that have expired. */
 void dedup__trim(struct versions *self);

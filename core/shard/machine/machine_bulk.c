@@ -43,6 +43,15 @@ bool machine_is_backdated(const struct wire_operation_view *view)
     return labels_backdated(type.labels, type.labels_size);
 }
 
+/* A mirror continues after the source time of the latest version, so a restatement must not change that. */
+static bool keeps_source_time(const struct wire_operation_view *view, const struct version *latest)
+{
+    const struct stored_type ours = stored_type_read(view->content_type, view->operation->content_type_size);
+    const struct stored_type theirs = stored_type_read(latest->content_type, latest->content_type_size);
+    return sluice_labels_source_time(ours.labels, ours.labels_size) ==
+           sluice_labels_source_time(theirs.labels, theirs.labels_size);
+}
+
 /* Is the key's current value as a guarded put assumes? */
 static enum sluice_status check_current(const struct machine *self, const struct wire_operation_view *view, bool *holds)
 {
@@ -56,6 +65,12 @@ static enum sluice_status check_current(const struct machine *self, const struct
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     const uint64_t latest = current.version;
+    if (!bulk_ceiling_admits(condition.ceiling, latest + 1) ||
+        (condition.mirrored && !keeps_source_time(view, &current))) {
+        *holds = false;
+        version_release(&current);
+        return SLUICE_OK;
+    }
     status = backdated ? SLUICE_OK : versions_to_current(self->versions, key, false, &current);
     if (status != SLUICE_OK)
         return status;

@@ -143,8 +143,11 @@ static bool sparse_visit(void *arg, const struct version *version)
     }
     if (!page->with_values)
         return page_visit(page, version);
-    page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
-                                       version->version, true, &whole);
+    const bool backs_up = (page->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && page->query->filter_size == 0;
+    page->status = backs_up && version_is_backdated(version)
+                       ? versions_current_as(replica->versions, version, true, &whole)
+                       : versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
+                                             version->version, true, &whole);
     if (page->status != SLUICE_OK)
         return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
     bool more = page_visit(page, &whole);
@@ -162,17 +165,13 @@ static bool current_visit(void *arg, const struct version *latest)
     if ((page->query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 || (backs_up && !with_value) ||
         !version_is_backdated(latest))
         return page->visit(page, latest);
-    page->status = versions_current(page->replica->versions, (struct slice){latest->key, latest->key_size},
-                                    latest->version, with_value, &current);
+    page->status = backs_up ? versions_current_as(page->replica->versions, latest, with_value, &current)
+                            : versions_current(page->replica->versions, (struct slice){latest->key, latest->key_size},
+                                               latest->version, with_value, &current);
     if (page->status == SLUICE_OK && !backs_up)
         page->status = versions_check_current(page->replica->versions, &current);
     if (page->status != SLUICE_OK)
         return false;
-    /* The next incremental backup continues from the latest version's number. */
-    if (backs_up && large_find(current.content_type, current.content_type_size) == NULL) {
-        current.version = latest->version;
-        current.time = latest->time;
-    }
     const bool more = page->visit(page, &current);
     version_release(&current);
     return more;

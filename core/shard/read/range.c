@@ -130,6 +130,23 @@ static enum sluice_status take_version(struct range *self, const struct version 
     return SLUICE_OK;
 }
 
+/* A backdated version that only a hold keeps stands for its key's state in a backup. */
+static enum sluice_status take_state(struct range *self, const struct version *version, uint32_t number, bool ordered)
+{
+    struct versions *versions = self->replica->versions;
+    struct version current;
+    if (self->query->object_version == 0 || !version_is_backdated(version) ||
+        version->time > versions_cutoffs(versions, UINT64_MAX).time || !gaps__only_held(versions, version))
+        return take_version(self, version, number, ordered);
+    enum sluice_status status = versions_current_as(versions, version, self->values, &current);
+    self->corrupt = status == SLUICE_CORRUPT ? versions_damaged(versions) : 0;
+    if (status != SLUICE_OK)
+        return status;
+    status = take_version(self, current.version == version->version ? &current : version, number, ordered);
+    version_release(&current);
+    return status;
+}
+
 static enum sluice_status take_entry(struct range *self, const struct entry *entry)
 {
     const struct wire_command *command = command_of(self, entry);
@@ -162,7 +179,7 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
             /* The value is at hand: it need not be read a second time. */
             if (self->values && !patched && !entry->lost)
                 version.value = self->restored ? (const void *)(wire_restored(&view) + 1) : view.value;
-            status = take_version(self, &version, number, ordered);
+            status = take_state(self, &version, number, ordered);
             version_release(&version);
         } else if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE) {
             status = SLUICE_OK;

@@ -1,4 +1,4 @@
-/* Retention keeps a key's latest version, which in the middle of an import is not its current value. So the leader:
+/* In the middle of an import, retention keeps all versions back to a key's current value. To end that, the leader:
  *
  * 1. notes the keys of backdated puts, and scans for those of its predecessors;
  * 2. holds the cutoff before the oldest of those puts;
@@ -6,6 +6,8 @@
  * 4. forgets a key once it has applied an ordinary version of it. */
 #include "core/shard/retention/restate.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -96,15 +98,27 @@ static bool follow_ballot(struct restate *self, const struct replica *replica)
     return active;
 }
 
-/* The number of the key's latest version. NOT_FOUND: that is not backdated. */
-static enum sluice_status find_backdated(struct replica *replica, struct slice name, uint64_t *out)
+struct backdated {
+    uint64_t number;
+    uint64_t source_time; /* 0: it is not mirrored */
+};
+
+/* A restatement would keep a restore from continuing with a later backup. */
+static bool needs_restatement(const struct version *latest)
+{
+    return version_is_backdated(latest) && (latest->flags & VERSION_RESTORED) == 0;
+}
+
+/* The key's latest version. NOT_FOUND: that needs no restatement. */
+static enum sluice_status find_backdated(struct replica *replica, struct slice name, struct backdated *out)
 {
     struct version latest;
     enum sluice_status status = versions_latest(replica->versions, name, false, &latest);
     if (status != SLUICE_OK)
         return status;
-    *out = latest.version;
-    status = version_is_backdated(&latest) ? SLUICE_OK : SLUICE_NOT_FOUND;
+    const struct stored_type type = stored_type_read(latest.content_type, latest.content_type_size);
+    *out = (struct backdated){latest.version, sluice_labels_source_time(type.labels, type.labels_size)};
+    status = needs_restatement(&latest) ? SLUICE_OK : SLUICE_NOT_FOUND;
     version_release(&latest);
     return status;
 }
@@ -115,13 +129,15 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
     struct wire_operation_view view;
     for (size_t offset = 0; command != NULL && wire_operation_next(command, &offset, &view);) {
         const struct slice name = {view.key, view.operation->key_size};
-        if (wire_is_bulk(view.operation) && machine_is_backdated(&view)) {
+        const bool imports = wire_is_bulk(view.operation) ? !bulk_condition_of(view.operation).restates
+                                                          : (view.operation->flags & WIRE_MIRRORED) != 0;
+        if (imports && machine_is_backdated(&view)) {
             note(self, name, entry->time, host__turn(replica->host));
             continue;
         }
         struct restate_key *key = find(self, name);
-        uint64_t number = 0;
-        if (key != NULL && find_backdated(replica, name, &number) == SLUICE_NOT_FOUND)
+        struct backdated latest;
+        if (key != NULL && find_backdated(replica, name, &latest) == SLUICE_NOT_FOUND)
             forget(self, key);
     }
 }
@@ -157,15 +173,11 @@ static bool pass_key(void *arg, struct slice name)
     return --self->left > 0;
 }
 
-/* A mirrored key gets the restatement of its source. */
 static bool visit_key(void *arg, const struct version *latest)
 {
     struct scan *self = arg;
-    struct sluice_label label;
     const struct slice name = {latest->key, latest->key_size};
-    const struct stored_type type = stored_type_read(latest->content_type, latest->content_type_size);
-    if (version_is_backdated(latest) &&
-        !sluice_labels_find(type.labels, type.labels_size, SLUICE_SOURCE_TIME_LABEL, &label))
+    if (needs_restatement(latest))
         note(self->restate, name, 0, self->now);
     return pass_key(self, name);
 }
@@ -184,21 +196,10 @@ static enum sluice_status scan_keys(struct restate *self, struct replica *replic
 
 /* --- Restating --- */
 
-/* UNPROCESSABLE: a live writer has stored a value that cannot be restated. */
-static enum sluice_status propose(struct replica *replica, const struct version *current)
+static enum sluice_status propose_put(struct replica *replica, const struct version *current, struct stored_type type,
+                                      struct bulk_condition condition)
 {
-    struct sluice_labels labels;
-    struct stored_type type = stored_type_read(current->content_type, current->content_type_size);
-    if (type.large != NULL ||
-        !labels_mark(type.labels, type.labels_size, RESTATED_LABEL, current->object_time, &labels))
-        return SLUICE_UNPROCESSABLE;
-    type.labels = labels.text;
-    type.labels_size = labels.size;
     const size_t type_size = stored_type_size(&type);
-    const struct bulk_condition condition = {.guarded = true,
-                                             .restates = true,
-                                             .follows = current->version,
-                                             .backfill = (current->flags & VERSION_LATE) == 0};
     const struct wire_operation put = {
         .kind = WIRE_PUT,
         .flags = WIRE_BULK | WIRE_OBJECT_TIME,
@@ -226,23 +227,76 @@ static enum sluice_status propose(struct replica *replica, const struct version 
     return queued ? SLUICE_OK : SLUICE_MEMORY;
 }
 
+static bool set_source_time(struct sluice_labels *labels, uint64_t time)
+{
+    const struct sluice_labels old = *labels;
+    struct sluice_label label;
+    char pair[sizeof(SLUICE_SOURCE_TIME_LABEL "=18446744073709551615")];
+    const int size = snprintf(pair, sizeof(pair), SLUICE_SOURCE_TIME_LABEL "=%" PRIu64, time);
+    if (sluice_labels_read(pair, (size_t)size, labels) != NULL)
+        return false;
+    for (size_t offset = 0; sluice_labels_next(old.text, old.size, &offset, &label);)
+        (void)sluice_labels_add(labels, &label); /* refuses only the old source time */
+    return true;
+}
+
+/* UNPROCESSABLE: a live writer has stored a value that cannot be restated. */
+static enum sluice_status propose(struct replica *replica, const struct version *current, uint64_t source_time)
+{
+    struct sluice_labels labels;
+    struct stored_type type = stored_type_read(current->content_type, current->content_type_size);
+    if (type.large != NULL ||
+        !labels_mark(type.labels, type.labels_size, RESTATED_LABEL, current->object_time, &labels) ||
+        (source_time != 0 && !set_source_time(&labels, source_time)))
+        return SLUICE_UNPROCESSABLE;
+    type.labels = labels.text;
+    type.labels_size = labels.size;
+    return propose_put(replica, current, type,
+                       (struct bulk_condition){.guarded = true,
+                                               .restates = true,
+                                               .mirrored = source_time != 0,
+                                               .follows = current->version,
+                                               .backfill = (current->flags & VERSION_LATE) == 0});
+}
+
+/* The announcement is a backdated put that restates version 0, and so stores nothing. */
+void restate__announce(struct replica *replica, const struct wire_command *command)
+{
+    static const char labels[] = BACKDATED_LABEL "=\n";
+    struct wire_operation_view view;
+    if (replica->host->level < BACKDATED_LEVEL || machine_imports(replica->machine) == IMPORTS_BACKDATED ||
+        !replica__takes_writes(replica))
+        return;
+    for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
+        if (wire_is_bulk(view.operation) || !machine_is_backdated(&view))
+            continue;
+        const struct version empty = {.key = view.key, .key_size = view.operation->key_size, .object_time = 1};
+        struct stored_type type = stored_type_read("", 0);
+        type.labels = labels;
+        type.labels_size = sizeof(labels) - 1;
+        (void)propose_put(replica, &empty, type, (struct bulk_condition){.guarded = true, .restates = true});
+        return;
+    }
+}
+
 /* NOT_FOUND: the key needs no restatement, or can never get one. */
 static enum sluice_status restate_key(struct replica *replica, struct restate_key *key)
 {
     const struct slice name = {key->name, key->hh.keylen};
     struct version current;
-    uint64_t latest = 0;
+    struct backdated latest = {0};
     enum sluice_status status = find_backdated(replica, name, &latest);
     if (status == SLUICE_OK)
-        status = versions_current(replica->versions, name, latest, false, &current);
+        status = versions_current(replica->versions, name, latest.number, false, &current);
     if (status != SLUICE_OK)
         return status;
     const uint64_t number = current.version, revision = current.revision;
     key->proposed_bytes = current.value_size;
     version_release(&current);
-    status = number == latest ? SLUICE_NOT_FOUND : versions_by_version(replica->versions, name, number, true, &current);
+    status = number == latest.number ? SLUICE_NOT_FOUND
+                                     : versions_by_version(replica->versions, name, number, true, &current);
     if (status == SLUICE_OK) {
-        status = propose(replica, &current);
+        status = propose(replica, &current, latest.source_time);
         version_release(&current);
     }
     const uint64_t corrupt = status == SLUICE_CORRUPT ? versions_damaged(replica->versions) : 0;

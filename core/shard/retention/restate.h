@@ -1,6 +1,6 @@
-/* Keeps the current values of keys whose importer has died before restating them. See docs/design/imports.md.
+/* Restates the current values of keys whose importer or mirror has stopped. See docs/design/imports.md.
  *
- * Invariant: the leader proposes no cutoff at or after a backdated put that no ordinary version of its key follows. */
+ * Invariant: the leader proposes no cutoff at or after a backdated put that awaits its restatement. */
 #ifndef SHARD_RESTATE_H
 #define SHARD_RESTATE_H
 
@@ -26,6 +26,9 @@ static inline bool restate__has_work(const struct restate *self)
 }
 
 void restate__deinit(struct restate *self);
+/* Call it before a mirror's or a restore's command is queued. Earlier releases apply such commands too, so the state
+ * machine must learn from another one that the shard has backdated versions. */
+void restate__announce(struct replica *replica, const struct wire_command *command);
 void restate__applied(struct restate *self, struct replica *replica, const struct entry *entry);
 /* The latest safe cutoff, or UINT64_MAX. If that is before `wanted`, the next turns work to advance it. */
 uint64_t restate__cutoff(struct restate *self, struct replica *replica, uint64_t wanted, bool urgent);

@@ -12,6 +12,7 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/pins.h"
+#include "core/shard/retention/restate.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/write/bulk_admit.h"
 #include "core/shard/write/delivered.h"
@@ -422,6 +423,12 @@ static bool has_put(const struct wire_command *command, bool (*is_wanted)(const 
     return false;
 }
 
+static bool may_import(const struct wire_operation *operation)
+{
+    return (operation->flags & (WIRE_BULK | WIRE_MIRRORED)) != 0 && operation->kind == WIRE_PUT &&
+           !wire_is_pipelined(operation);
+}
+
 /* Why the leader does not take this write now; NULL: it does. */
 static const char *refusal(struct replica *self, const struct wire_header *header, const struct wire_command *command,
                            bool staged, enum sluice_status *status)
@@ -436,9 +443,12 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                "purged";
     if (host->level < PIPELINE_LEVEL && has_put(command, wire_is_pipelined))
         return "pipelined puts need cluster level 6, which the leader has not reached";
-    why = has_put(command, wire_is_bulk) ? bulk_admit__refusal(self, command, status) : NULL;
-    if (why != NULL)
-        return why;
+    if (has_put(command, may_import)) {
+        restate__announce(self, command);
+        why = bulk_admit__refusal(self, command, status);
+        if (why != NULL)
+            return why;
+    }
     *status = SLUICE_STORAGE_FULL;
     why = disk__refusal(self, command);
     if (why != NULL)
@@ -507,11 +517,13 @@ static inline bool admit(struct replica *self, void *link, const struct wire_hea
         trigger__serve(self, link, header, command);
         return false;
     }
-    bool there = false;
-    if (command->kind == WIRE_COMMAND_RESTORE && machine_restored_all(self->machine, command, &there) == SLUICE_OK &&
-        there) {
-        host_reply(host, link, header, SLUICE_OK, WIRE_FLAG_REPLAYED, NULL, 0);
-        return false;
+    if (command->kind == WIRE_COMMAND_RESTORE) {
+        bool there = false;
+        if (machine_restored_all(self->machine, command, &there) == SLUICE_OK && there) {
+            host_reply(host, link, header, SLUICE_OK, WIRE_FLAG_REPLAYED, NULL, 0);
+            return false;
+        }
+        restate__announce(self, command);
     }
     if (refuse_crowded_prefix(self, link, header, command))
         return false;

@@ -312,7 +312,7 @@ struct store_version {
     uint64_t number, revision, time, object_time;
     uint32_t value_size;
     uint16_t flags;
-    bool packed;
+    bool packed, backdated;
     uint8_t row, rows; /* of its page */
 };
 struct store_drop {

@@ -8,6 +8,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/versions/backdated.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/hash.h"
 #include "core/versions/memory.h"
@@ -131,6 +132,13 @@ static void check_iterator(struct sweep *self)
     self->unsure = self->unsure || cursor_status(&self->cursor) != SLUICE_OK;
 }
 
+static bool is_backdated(const struct page_row *row)
+{
+    return (row->record.flags & VERSION_OBJECT_TIME) != 0 &&
+           version_is_backdated(&(struct version){
+               .flags = row->record.flags, .content_type = row->type, .content_type_size = row->record.type_size});
+}
+
 static void meet(struct sweep *self, struct slice key, struct store_version *out)
 {
     const struct page_row *row = cursor_in(&self->cursor, key) ? cursor_row(&self->cursor) : NULL;
@@ -146,6 +154,7 @@ static void meet(struct sweep *self, struct slice key, struct store_version *out
                                   .value_size = row->record.value_size,
                                   .flags = row->record.flags,
                                   .packed = self->cursor.page.packed,
+                                  .backdated = is_backdated(row),
                                   .row = (uint8_t)(self->cursor.number - self->cursor.page.first),
                                   .rows = (uint8_t)self->cursor.page.count};
 }
@@ -176,6 +185,23 @@ static bool is_held(const struct sweep *self, const struct store_version *versio
     return next->number == version->number + 1 && retention__holds_between(self->retention, version->time, next->time);
 }
 
+/* Do only backdated versions follow this ordinary one up to the next hold? The cursor stands at `next`, and returns
+ * there. After a failed read, the version stays. */
+static bool is_held_current(struct sweep *self, struct slice key, const struct store_version *version,
+                            const struct store_version *next)
+{
+    const uint64_t hold = retention__next_hold(self->retention, version->time);
+    if (hold == UINT64_MAX || version->backdated || !next->backdated || next->time > hold)
+        return false;
+    struct store_version later = *next;
+    while (later.backdated && later.time <= hold) {
+        cursor_prev(&self->cursor);
+        meet(self, key, &later);
+    }
+    cursor_seek(&self->cursor, key, next->number);
+    return later.number == 0 || later.time > hold;
+}
+
 /* Looks ahead, from the version where the iterator stands, and comes back there. */
 static struct chain chain_from(struct sweep *self, struct slice key, const struct store_version *from)
 {
@@ -185,9 +211,9 @@ static struct chain chain_from(struct sweep *self, struct slice key, const struc
         cursor_prev(&self->cursor);
         meet(self, key, &next);
         chain.last = version.number;
-        if (is_held(self, &version, &next))
+        if (is_held(self, &version, &next) || is_held_current(self, key, &version, &next))
             chain.held = version.number;
-        if (next.number != version.number + 1 || !(next.flags & VERSION_DELTA))
+        if (next.number != version.number + 1 || !(next.flags & VERSION_DELTA) || !self->cursor.valid)
             break;
     }
     cursor_seek(&self->cursor, key, from->number);
@@ -237,13 +263,13 @@ static void meet_oldest(struct sweep *self, struct slice key, struct sweep_mark 
 }
 
 /* From the oldest version on, which is last in the index. What comes after one says until when that was there. */
-static void sweep_object(struct sweep *self, struct slice key, uint64_t oldest, struct sweep_mark *mark,
+static void sweep_object(struct sweep *self, struct slice key, uint64_t oldest, uint64_t kept, struct sweep_mark *mark,
                          struct schedule_visit *visit)
 {
     struct store_version version, next;
     struct chain chain = {0};
     bool held_before = false;
-    const uint64_t first = back_to_whole(self, key, visit->first);
+    const uint64_t first = back_to_whole(self, key, kept);
     cursor_seek(&self->cursor, key, oldest);
     for (meet(self, key, &version); version.number != 0; version = next) {
         if (mark != NULL && !visit->held) {
@@ -320,7 +346,7 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     for (const struct store_version *version = history->versions; version < history->versions + history->count;
          version++)
         if (version->time <= time) {
-            *out = (struct retention__newest){version->number, version->time, version->flags};
+            *out = (struct retention__newest){version->number, version->time, version->flags, version->backdated};
             return SLUICE_OK;
         }
     return SLUICE_NOT_FOUND;
@@ -341,7 +367,7 @@ static enum sluice_status search_newest_at(void *arg, uint64_t time, struct rete
          pages += met.number == self->cursor.page.first) {
         if (met.time > time)
             return SLUICE_OK;
-        *out = (struct retention__newest){met.number, met.time, met.flags};
+        *out = (struct retention__newest){met.number, met.time, met.flags, met.backdated};
         cursor_prev(&self->cursor);
         meet(self, history->key, &met);
     }
@@ -349,16 +375,34 @@ static enum sluice_status search_newest_at(void *arg, uint64_t time, struct rete
         cold_before(&self->cold, self->group, history->key, time, newest->number, newest->time, false, &found);
     if (status != SLUICE_OK)
         return status;
-    *out = (struct retention__newest){found.version, found.time, found.flags};
+    *out = (struct retention__newest){found.version, found.time, found.flags, version_is_backdated(&found)};
     version_release(&found);
     return SLUICE_OK;
+}
+
+static enum sluice_status search_current(void *arg, const struct retention__newest *backdated, uint64_t *out)
+{
+    const struct history *history = arg;
+    struct sweep *self = history->sweep;
+    struct store_version met;
+    uint64_t number = backdated->number;
+    if (history->whole)
+        return SLUICE_AGAIN; /* a scan must not move the cursor, and leaves the key to a visit */
+    cursor_seek(&self->cursor, history->key, number);
+    for (meet(self, history->key, &met); met.number == number && met.backdated && number > history->oldest.number;
+         number--) {
+        cursor_next(&self->cursor);
+        meet(self, history->key, &met);
+    }
+    *out = met.number != number || met.backdated || (met.flags & VERSION_TOMBSTONE) != 0 ? 0 : number;
+    return met.number == 0 ? SLUICE_IO : SLUICE_OK;
 }
 
 /* False: the piece is full, and the next one visits this key again. */
 static bool visit_key(struct sweep *self, struct schedule *schedule, struct slice key)
 {
     struct history history = {.sweep = self, .key = key, .count = 1};
-    struct schedule_visit visit = {.first = 1};
+    struct retention__first first = {1, 1};
     const struct store_version *newest = &history.versions[0];
     self->unsure = false;
     cursor_seek(&self->cursor, key, UINT64_MAX);
@@ -368,10 +412,11 @@ static bool visit_key(struct sweep *self, struct schedule *schedule, struct slic
         meet_oldest(self, key, mark, &history.oldest);
     if (history.oldest.number == 0)
         self->unsure = cursor_status(&self->cursor) != SLUICE_OK || cursor_in(&self->cursor, key);
-    else if (retention__first_kept(self->retention, search_newest_at, &history, &visit.first) != SLUICE_OK)
+    else if (retention__first_kept(self->retention, search_newest_at, search_current, &history, &first) != SLUICE_OK)
         self->unsure = true;
-    if (!self->unsure && visit.first > 1)
-        sweep_object(self, key, history.oldest.number, mark, &visit);
+    struct schedule_visit visit = {.first = first.by_rules, .extended = first.kept < first.by_rules};
+    if (!self->unsure && first.kept > 1)
+        sweep_object(self, key, history.oldest.number, first.kept, mark, &visit);
     if (self->drop.count >= SWEEP_VERSIONS)
         return false;
     struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
@@ -386,16 +431,18 @@ static bool visit_key(struct sweep *self, struct schedule *schedule, struct slic
 static bool pass_by(struct sweep *self, struct schedule *schedule, struct slice key)
 {
     struct history history = {.sweep = self, .key = key, .whole = true};
-    struct schedule_visit visit = {0};
+    struct retention__first first;
     while (cursor_in(&self->cursor, key)) {
         meet(self, key, &history.versions[history.count]);
         if (history.versions[history.count].number == 0 || ++history.count > SHORT_VERSIONS)
             return false;
         cursor_next(&self->cursor);
     }
-    if (history.count == 0 || retention__first_kept(self->retention, newest_at, &history, &visit.first) != SLUICE_OK ||
-        visit.first > history.versions[history.count - 1].number)
+    if (history.count == 0 ||
+        retention__first_kept(self->retention, newest_at, search_current, &history, &first) != SLUICE_OK ||
+        first.kept > history.versions[history.count - 1].number)
         return false;
+    const struct schedule_visit visit = {.first = first.kept};
     const struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
     schedule_set(schedule, key, &due);
     return true;

@@ -2,8 +2,10 @@
  * stands aside, since the object's own versions have no gaps. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/panic.h"
+#include "core/versions/backdated.h"
 #include "core/versions/hot/hot.h"
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
@@ -73,6 +75,25 @@ void hot__aside_deinit(struct hot *self, struct hot_object *object)
     object->aside_count = object->aside_capacity = 0;
 }
 
+static bool is_backdated(const struct hot_object *object, const struct hot_version *version)
+{
+    struct version view;
+    if ((version->flags & VERSION_OBJECT_TIME) == 0)
+        return false;
+    hot_view_of(object, version, 0, false, &view);
+    return version_is_backdated(&view);
+}
+
+static enum sluice_status current_of(void *arg, const struct retention__newest *backdated, uint64_t *out)
+{
+    const struct hot_object *object = arg;
+    uint64_t number = backdated->number;
+    while (number >= object->first && is_backdated(object, hot_at(object, number)))
+        number--;
+    *out = number < object->first || (hot_at(object, number)->flags & VERSION_TOMBSTONE) != 0 ? 0 : number;
+    return SLUICE_OK;
+}
+
 static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__newest *out)
 {
     const struct hot_object *object = arg;
@@ -80,16 +101,17 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     if (count == 0)
         return SLUICE_NOT_FOUND;
     const struct hot_version *version = &object->versions[object->start + count - 1];
-    *out = (struct retention__newest){object->first + count - 1, version->time, hot_flags(version)};
+    *out = (struct retention__newest){object->first + count - 1, version->time, hot_flags(version),
+                                      is_backdated(object, version)};
     return SLUICE_OK;
 }
 
-static uint64_t first_by_rules(struct hot_object *object, const struct versions_retention *retention)
+static struct retention__first first_by_rules(struct hot_object *object, const struct versions_retention *retention)
 {
-    uint64_t first;
-    enum sluice_status status = retention__first_kept(retention, newest_at, object, &first);
+    struct retention__first first;
+    enum sluice_status status = retention__first_kept(retention, newest_at, current_of, object, &first);
     ASSERT(status == SLUICE_OK);
-    return first < object->first ? object->first : first;
+    return (struct retention__first){MAX(first.by_rules, object->first), MAX(first.kept, object->first)};
 }
 
 static uint64_t first_kept(const struct hot_object *object, uint64_t first)
@@ -116,6 +138,32 @@ static bool is_held(const struct hot_object *object, const struct versions_reten
     return next != NULL && retention__holds_between(retention, time, next->time);
 }
 
+/* The next number that may be here. */
+static uint64_t number_after(const struct hot_object *object, uint64_t number)
+{
+    uint64_t next = MAX(number + 1, object->first);
+    for (uint32_t i = object->aside_count; i-- > 0 && object->aside[i].number > number;)
+        next = object->aside[i].number;
+    return next;
+}
+
+/* Do only backdated versions follow this ordinary one up to the next hold? */
+static bool is_held_current(const struct hot_object *object, const struct versions_retention *retention,
+                            uint64_t number, const struct hot_version *version)
+{
+    const uint64_t hold = retention__next_hold(retention, version->time);
+    if (hold == UINT64_MAX || is_backdated(object, version))
+        return false;
+    for (bool followed = false;; followed = true) {
+        number = number_after(object, number);
+        version = version_at(object, number);
+        if (version == NULL || version->time > hold)
+            return followed;
+        if (!is_backdated(object, version))
+            return false;
+    }
+}
+
 /* Versions that build on each other, as a sweep meets them. */
 struct chain {
     uint64_t last; /* the newest one */
@@ -133,7 +181,7 @@ static bool is_needed(const struct hot_object *object, const struct versions_ret
             if (at > number && !(version->flags & VERSION_DELTA))
                 break;
             chain->last = at;
-            if (is_held(object, retention, at, version->time))
+            if (is_held(object, retention, at, version->time) || is_held_current(object, retention, at, version))
                 chain->held = at;
         }
     }
@@ -231,12 +279,12 @@ static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out
     return true;
 }
 
-static struct schedule_due next_due(const struct schedule *schedule, struct hot_object *object, uint64_t first,
-                                    uint64_t upto)
+static struct schedule_due next_due(const struct schedule *schedule, struct hot_object *object,
+                                    struct retention__first first, uint64_t upto)
 {
-    struct schedule_visit visit = {.first = first};
+    struct schedule_visit visit = {.first = first.by_rules, .extended = first.kept < first.by_rules};
     const uint64_t oldest = hot_at(object, object->first)->revision;
-    if (oldest > upto && object->first < first_kept(object, first))
+    if (oldest > upto && object->first < first_kept(object, first.kept))
         visit.blocked = oldest;
     for (uint32_t i = object->aside_count; i-- > 0 && !visit.held;) {
         visit.held = object->aside[i].version.revision <= upto;
@@ -253,9 +301,11 @@ static enum sluice_status visit_key(struct hot *self, struct slice key, struct h
     const struct versions_retention *retention = &schedule->retention;
     struct schedule_due due = schedule_due_at(SCHEDULE_REVISION, UINT64_MAX);
     if (object != NULL) {
-        const uint64_t objects = self->objects, first = first_by_rules(object, retention);
+        const uint64_t objects = self->objects;
+        const struct retention__first first = first_by_rules(object, retention);
         object->scheduled = false;
-        enum sluice_status status = sweep_object(self, object, retention, upto, first_kept(object, first), dropped);
+        enum sluice_status status =
+            sweep_object(self, object, retention, upto, first_kept(object, first.kept), dropped);
         if (status != SLUICE_OK || *dropped >= HOT_SWEEP_VERSIONS)
             return status != SLUICE_OK ? status : SLUICE_AGAIN;
         if (self->objects == objects)

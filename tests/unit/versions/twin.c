@@ -156,13 +156,18 @@ struct slice slice_of(const char *text)
     return (struct slice){text, strlen(text)};
 }
 
+static uint32_t type_size_of(const struct twin_put *put)
+{
+    return put->type == NULL || put->type_size != 0 ? put->type_size : (uint32_t)strlen(put->type);
+}
+
 enum sluice_status twin_apply(struct twin *self, uint64_t time, const struct twin_put *puts, uint32_t count,
                               const struct versions_fact *facts, uint32_t fact_count)
 {
     uint64_t revision = versions_applied(self->versions, NULL) + 1;
     size_t size = 0;
     for (uint32_t i = 0; i < count; i++)
-        size += strlen(puts[i].key) + (puts[i].type == NULL ? 0 : strlen(puts[i].type)) + puts[i].value_size + 3 +
+        size += strlen(puts[i].key) + type_size_of(&puts[i]) + puts[i].value_size + 3 +
                 (puts[i].delta == NULL ? 0 : sizeof(*puts[i].delta));
     struct buf *body = size == 0 ? NULL : buf_create((uint32_t)size);
     struct version made[64];
@@ -170,7 +175,7 @@ enum sluice_status twin_apply(struct twin *self, uint64_t time, const struct twi
     size_t at = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct twin_put *put = &puts[i];
-        uint32_t key_size = (uint32_t)strlen(put->key), type_size = put->type == NULL ? 0 : (uint32_t)strlen(put->type);
+        uint32_t key_size = (uint32_t)strlen(put->key), type_size = type_size_of(put);
         memset(body->data + at, 0xee, 3);
         at += 3;
         made[i] = (struct version){

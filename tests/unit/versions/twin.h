@@ -50,6 +50,7 @@ struct twin_put {
     uint64_t object_time;           /* 0: the entry's */
     const struct wire_delta *delta; /* not NULL: the value is a patch, and this settled it */
     uint32_t flags;                 /* VERSION_…, further ones */
+    uint32_t type_size;             /* 0: up to its first NUL */
 };
 /* Applies one entry with these operations, and facts. */
 enum sluice_status twin_apply(struct twin *self, uint64_t time, const struct twin_put *puts, uint32_t count,

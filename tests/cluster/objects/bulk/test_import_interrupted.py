@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import sluice
 from harness import Cluster
+from harness import Cluster, Empty
 from ledger import make_pool
 from mixed import Mixed
 
@@ -57,19 +58,86 @@ def test_retention_keeps_the_current_value_of_an_abandoned_import(node_dies):
             assert exported(store, key).count(-1) == 1
 
 
-def test_a_hold_within_an_import_never_reads_an_old_row_as_current(tmp_path):
+def import_below(client, key, rows):
+    """Version 1 is an earlier reading, 2 is the current value, and the rows follow."""
+    client.put_many((key, n, NOW + n) for n in (899, 900))
+    client.put_many(past(key, range(rows)))
+
+
+def keep(store, count):
+    store.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": count}}))
+
+
+def restart(store):
+    store.nodes[1].kill()
+    store.nodes[1].start()
+    store.wait_ready()
+
+
+@pytest.mark.parametrize(("kind", "count"), [("persistent", 1), *(pytest.param(*each, marks=pytest.mark.long) for each in
+                                                                  [("persistent", 150), ("volatile", 1), ("volatile", 150)])])
+def test_a_hold_within_an_import_keeps_the_current_value(tmp_path, kind, count):
     with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client:
-        make_pool(store, "farm", shards=1)
-        client.put("farm/a", 900, event_time=NOW)
-        client.put_many(past("farm/a", range(9)))
-        middle = client.get("farm/a", version=5).time_ns
+        make_pool(store, "farm", shards=1, kind=kind)
+        import_below(client, "farm/a", 200)
+        middle = client.get("farm/a", version=100).time_ns
+        client.put("farm/a", 901)
         store.cli("hold", "put", "middle", "--at", middle)
-        store.cli("pool", "set", "farm", "--history-age", "1s")
-        wait_for_version(store, "farm/a", 9, 410)
-        assert store.http().get("farm/a", f"?at={middle}").status == 410
-        with pytest.raises(sluice.Gone):
-            list(client.list("farm/", at=middle))
-        store.cli("backup", tmp_path / "backup")
+        keep(store, count)
+        wait_for_version(store, "farm/a", 1, 410)
+        assert client.get("farm/a", at=middle).value == b"900"
+        assert [each.version for each in client.list("farm/", at=middle)] == [2]
+        for name, options in {"cut": (), "history": ("--history",)}.items() if kind == "persistent" else ():
+            store.cli("backup", *options, tmp_path / name)
+            with Empty(nodes=1) as restored:
+                restored.cli("restore", tmp_path / name)
+                assert [restored.http().get("farm/a", query).body for query in (f"?at={middle}", "")] == [b"900", b"901"]
+        store.cli("hold", "rm", "middle")
+        wait_for_version(store, "farm/a", 2, 410)
+
+
+def test_a_restore_that_ends_within_an_import_keeps_the_current_value_and_can_continue(tmp_path):
+    with Cluster(nodes=1) as source, sluice.Client(source.url, timeout=60) as client, Empty(nodes=1, sluiced_options=OPTIONS) as target:
+        make_pool(source, "farm", shards=1, retention={"count": 1000})
+        import_below(client, "farm/a", 200)
+        times = [client.get("farm/a", version=number).time_ns for number in (100, 150)]
+        source.cli("backup", "--history", tmp_path)
+        target.cli("restore", "--at", times[0], tmp_path)
+        keep(target, 1)
+        wait_for_version(target, "farm/a", 1, 410)
+        assert target.http().get("farm/a").body == b"900"
+        restart(target)
+        target.cli("restore", "--at", times[1], tmp_path)
+        assert exported(target, "farm/a") == [900, *range(148)]
+        with sluice.Client(target.url, timeout=60) as reader:
+            assert target.http().put("farm/a", b"901", If_Match=reader.get("farm/a").etag).status == 200
+        wait_for_version(target, "farm/a", 150, 410)
+
+
+def test_a_mirror_target_restates_a_value_whose_restatement_does_not_arrive():
+    with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client:
+        make_pool(store, "copy", shards=1, retention={"age": "1s"})
+        import_below(client, "farm/a", 9)
+        store.cli("mirror", "add", "new", "--prefix", "farm/", "--from", store.url, "--into", "copy/", "--label", "!sluice/restated")
+        wait_for_version(store, "copy/a", 10, 410)
+        current = client.get("copy/a")
+        assert current.value == b"900"
+        assert current.labels["sluice/source-time"] == str(client.get("farm/a", version=11).time_ns)
+        client.put("farm/a", 901)
+        store.wait_for(lambda: client.get("copy/a").value == b"901", 90, "the mirror does not continue")
+
+
+def test_simultaneous_imports_share_the_room_under_a_count_limit():
+    def load(first):
+        body = "\n".join(json.dumps({"key": "farm/a", "value": n, "object_time": PAST + n}) for n in range(first, first + 500))
+        return store.http().call("POST", "/v1/bulk", body.encode(), Content_Type="application/x-ndjson")
+
+    with Cluster(nodes=1) as store, sluice.Client(store.url, timeout=60) as client, ThreadPoolExecutor(8) as threads:
+        make_pool(store, "farm", shards=1, retention={"count": 2000})
+        client.put_many(("farm/a", n, NOW + n) for n in range(10))
+        responses = list(threads.map(load, range(0, 4000, 500)))
+        assert 1000 < client.get("farm/a").version <= 2000
+        assert all(each.status == 422 or each.json["stored"] + each.json.get("left_out", 0) == 500 for each in responses)
 
 
 def test_a_copy_of_an_import_does_not_inherit_its_marks():
