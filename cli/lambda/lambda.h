@@ -25,7 +25,6 @@ enum {
     OPTION_FORCE,
     OPTION_FROM,
     OPTION_TO,
-    OPTION_IN_ORDER,
     OPTION_NO_WAIT,
     OPTION_ENVIRONMENT,
     OPTION_READ,
@@ -57,7 +56,7 @@ struct lambda {
     json_t *permissions; /* --read, --write and --owner, or NULL */
     json_t *pins;        /* --pin, or NULL */
     double canary;       /* --canary, or 0 */
-    bool for_graphs, force, no_wait, in_order, from_now;
+    bool for_graphs, force, no_wait, from_now;
 };
 
 /* An argp parser for the one argument that `expected` names. */

@@ -48,11 +48,7 @@ static const struct argp_option put_options[] = {
     {"from", OPTION_FROM, "TIME", 0,
      "Backfill: handle the changes since TIME, such as -2h or 2026-11-23T02:40:00Z, as well as new ones", 0},
     {"to", OPTION_TO, "TIME", 0,
-     "With --from: end the backfill at TIME or now, and run it on spare workers while new events continue (default for "
-     "a running lambda: now)",
-     0},
-    {"in-order", OPTION_IN_ORDER, NULL, 0,
-     "With --from: handle a key's new events only after its old ones (default for a new lambda)", 0},
+     "With --from: end the backfill at TIME or now, and run it on spare workers while new events continue", 0},
     {"pin", OPTION_PIN, "KEY[@VERSION]", 0,
      "With --from: give the old events this version of a model or other resource (default: the latest); repeatable", 0},
     {"no-wait", OPTION_NO_WAIT, NULL, 0,
@@ -197,15 +193,10 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         self->environment = arg;
         return 0;
     case OPTION_TO:
-    case OPTION_IN_ORDER:
-        if (key == OPTION_IN_ORDER)
-            self->in_order = true;
-        else if (strcmp(arg, "now") == 0)
+        if (strcmp(arg, "now") == 0)
             (void)snprintf(self->to, sizeof(self->to), "now");
         else
             cli_store_time(state, arg, self->to);
-        if (self->in_order && self->to[0] != '\0')
-            argp_error(state, "--to runs a backfill beside new events, so it excludes --in-order");
         return 0;
     case OPTION_FROM:
         cli_store_time(state, arg, self->from);
@@ -332,38 +323,13 @@ static void add_settings(const struct lambda *self, json_t *manifest)
         json_object_set(manifest, "pins", self->pins);
 }
 
-/* By default, the backfill of a live lambda runs beside its new events. --from now restarts it instead. */
-static bool add_default_end(const struct lambda *self, const char *name, json_t *manifest)
+/* A backfill without an end keeps each key's order, on which released scripts rely. */
+static void suggest_end(const struct lambda *self, const char *name)
 {
-    return self->from[0] != '\0' && self->to[0] == '\0' && !self->in_order && !self->from_now &&
-           cli_lambda_is_live(&self->common, name) && json_object_set_new(manifest, "to", json_string("now")) == 0;
-}
-
-static void explain_default_end(const struct lambda *self, const char *name)
-{
-    if (!self->common.json)
-        cli_complain(&self->common,
-                     "%s: the backfill runs beside new events, so an old result can replace a newer one; "
-                     "--in-order prevents that",
+    if (self->from[0] != '\0' && self->to[0] == '\0' && !self->from_now && !self->common.json &&
+        cli_lambda_is_live(&self->common, name))
+        cli_complain(&self->common, "%s: new events wait for this backfill; with --to now, they continue beside it",
                      name);
-}
-
-/* A backfill runs in order after all if the cluster or the new code allows no other. */
-static int post(const struct lambda *self, struct http_request request, json_t *manifest, struct bytes *file,
-                json_t **out)
-{
-    if (add_default_end(self, request.what, manifest)) {
-        struct http_request attempt = request;
-        attempt.quiet[0] = 400;
-        attempt.quiet[1] = 422;
-        const int code = cli_lambda_upload(&self->common, &attempt, manifest, file, out);
-        if (code == CLI_OK)
-            explain_default_end(self, request.what);
-        if (code >= 0)
-            return code;
-        json_object_del(manifest, "to");
-    }
-    return cli_lambda_upload(&self->common, &request, manifest, file, out);
 }
 
 static int follow_backfill(const struct lambda *self, const char *name)
@@ -407,7 +373,8 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
             (self->common.timeout_ms + (long)(lambda_options_upload_ns(&self->options) / 1000000) + TRIAL_TIMEOUT_MS) /
             1000;
     json_auto_t *json = NULL;
-    int code = post(self, request, manifest, self->object == NULL ? file : NULL, &json);
+    suggest_end(self, name);
+    int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK)
         code = show_upload(self, name, json);
     json_decref(manifest);
@@ -578,8 +545,7 @@ int cli_lambda_set(int argc, char **argv)
     int code = CLI_USAGE;
     cli_parse(&argp, argc, argv, &self);
     add_settings(&self, self.given);
-    if (add_default_end(&self, self.argument, self.given))
-        explain_default_end(&self, self.argument);
+    suggest_end(&self, self.argument);
     if (json_object_size(self.given) > 0)
         code = send_update(&self, "PATCH", NULL, self.given);
     else

@@ -77,12 +77,12 @@ def test_live_events_pass_a_range_which_continues_after_an_upgrade(cluster, tmp_
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("mode", ["--to=now", pytest.param("--in-order", marks=pytest.mark.long)])
+@pytest.mark.parametrize("mode", [["--to=now"], pytest.param([], marks=pytest.mark.long)])
 def test_a_cancelled_backfill_leaves_the_live_events(cluster, tmp_path, mode):
-    name = "cancel-" + mode[2:4]
+    name = f"cancel-{len(mode)}"
     for value in b"fine", b"old", b"fine":
         put(cluster, f"{name}/a", value)
-    install(cluster, tmp_path, name, 1, "--from", "0", mode, "--no-wait", stuck="old")
+    install(cluster, tmp_path, name, 1, "--from", "0", *mode, "--no-wait", stuck="old")
     assert runs(cluster, 1, name, 1) == [1]
     put(cluster, f"{name}/a", b"new")
     cluster.cli("lambda", "cancel-backfill", name)
@@ -98,7 +98,7 @@ def test_a_live_event_goes_before_the_waiting_events_of_a_backfill(cluster, tmp_
     for number in range(300):
         put(cluster, f"spare/{number}")
     install(cluster, tmp_path, "spare", 1, "--processes", "1", pause=0.1)
-    assert "beside new events" in cluster.cli("lambda", "set", "spare", "--from", "0", "--no-wait").stderr
+    cluster.cli("lambda", "set", "spare", "--from", "0", "--to", "now", "--no-wait")
     runs(cluster, 1, "spare/", 3)
     put(cluster, "spare/299")
     begun = len(runs(cluster, 1, "spare/"))
@@ -152,7 +152,7 @@ def test_below_level_6_a_backfill_runs_in_order_and_a_range_is_refused(released_
     with Mixed(nodes_from=released_5, nodes=1) as cluster:
         put(cluster, "former/a")
         install(cluster, tmp_path, "former", 1)
-        assert "beside" not in install(cluster, tmp_path, "former", 2, "--from", "0").stderr
+        assert "new events wait" in install(cluster, tmp_path, "former", 2, "--from", "0").stderr
         assert runs(cluster, 2, "former/") == [1]
         with pytest.raises(AssertionError, match='"to"'):
             install(cluster, tmp_path, "former", 3, "--from", "0", "--to", "now")
