@@ -58,14 +58,14 @@ def _stop(process: subprocess.Popen[bytes], directory: pathlib.Path, owner: int)
 
 
 class Store(Client):
-    """Starts an empty store of one node on loopback, and is a client of it. `close` stops it and removes its data."""
+    """Starts an empty store on loopback, and is a client of it. `close` stops it and removes its data."""
 
     run_lambda = run_lambda
 
-    def __init__(self, program: str | os.PathLike[str] | None = None) -> None:
+    def __init__(self, program: str | os.PathLike[str] | None = None, *, nodes: int = 1) -> None:
         program = self._program = _find_program(program)
         for attempts_left in 2, 1, 0:  # another process can take a port before the store does
-            if self._start(program):
+            if self._start(program, nodes):
                 break
             log = self.log()
             self._stop()
@@ -77,13 +77,13 @@ class Store(Client):
         """A copy is a plain client, which cannot stop the store."""
         return Client, (self.url,), {"_transport": self._transport, "_source": self._source}
 
-    def _start(self, program: str) -> bool:
+    def _start(self, program: str, nodes: int) -> bool:
         http, grpc = _free_addresses()
         self.url = f"http://{http}"
         directory = pathlib.Path(tempfile.mkdtemp(prefix="sluice-test-"))
         self._log = directory / "log"
         with self._log.open("wb") as log:
-            process = subprocess.Popen([program, "up", "--data", directory / "data", "--http", http, "--grpc", grpc],
+            process = subprocess.Popen([program, "up", "--data", directory / "data", "--http", http, "--grpc", grpc, "--nodes", str(nodes)],
                                        stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment())
         self._stop = weakref.finalize(self, _stop, process, directory, os.getpid())
         deadline = time.monotonic() + START_SECONDS

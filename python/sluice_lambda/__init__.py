@@ -52,8 +52,9 @@ class Object(Protocol):
     id: str
     """Of an event: the same in every retry and replay, for a receiver's deduplication. None for an object that was read."""
     attempt: int
-    arrived: bool
     """Of an event: 1, and more after a failure."""
+    arrived: bool
+    """Of an event: this process may have missed the key's previous run, so its variables for that key may be stale."""
     origin_time_ns: int
     """Of an event: the timestamp of the write that started its pipeline."""
     origin_object_time_ns: int

@@ -6,6 +6,8 @@ import re
 import struct
 
 import pytest
+import sluice
+import yard_example
 from harness import BUILD
 from testbed import cache, docker
 from testbed.chart import IMAGE
@@ -113,6 +115,14 @@ def test_the_nodes_compile_a_lambda_in_c(store):
     assert status == 201, body
     store.must_put("hello/you", b"world")
     wait_for(lambda: b"world" in store.get("greetings/you")[1], 60, "the lambda's result")
+
+
+def test_the_example_site_applies_unchanged(store, compose):
+    def in_the_gateway(*command):
+        return compose("exec", "-T", "--workdir", "/usr/local/share/doc/sluice/examples/yard", "gateway", *command).stdout
+
+    with sluice.Client("http://127.0.0.1:8080", token="", timeout=60) as client:
+        yard_example.check(client, in_the_gateway)
 
 
 def test_a_replaced_volume_is_refilled(store, compose, follow):
