@@ -3,7 +3,6 @@
 import argparse
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import sluice
 from detect.detector import CLASSES, Detector
@@ -66,8 +65,9 @@ def report(store: Store, frame: sluice.Object, patient: str, embedders: list[str
     return caption, picture.annotate(store.get(CAMERA, version=frame.version).decode(), seen["animals"])
 
 
-def check(store: Store, frames: list[sluice.Object], config: dict[str, Any], detector: Detector, files: list[Path]) -> None:
+def check(store: Store, frames: list[sluice.Object], detector: Detector, files: list[Path]) -> None:
     """Runs the networks in this process, each frame with the embedder that the store had at its time."""
+    config = {stage: store.get_lambda("dairy." + stage)["config"] for stage in ("detect", "identify")}
     embedders = {version: Embedder(file.read_bytes()) for version, file in enumerate(files, 1)}
     portraits = {row.key.removeprefix("dairy/portraits/"): row.data for row in store.query("dairy/portraits/")}
     herds = {version: {name: embedder.embed(each) for name, each in portraits.items()} for version, embedder in embedders.items()}
@@ -94,18 +94,17 @@ def run(store: Store, options: argparse.Namespace) -> None:
     else:
         portraits = first_animals(frames, detector) if options.footage else pasture.portraits()
 
-    store.put("models/detector.onnx", detector_file)
-    store.put("models/embedder.onnx", embedder_files[0])
+    print(f"Applying {HERE / 'site.yaml'}")
+    store.cli("apply", HERE / "site.yaml", f"--var=detector={detector_file.resolve()}", f"--var=embedder={embedder_files[0].resolve()}")
     for name, portrait in portraits.items():
         store.put("dairy/portraits/" + name, portrait, "image/jpeg")
         store.put("dairy/health/" + name, HEALTH.get(name, Health(38.6)))
-    config = running.deploy(store, HERE / "dairy.json", HERE.parent / "detect", HERE / "identify", HERE / "decide")
 
     patient = next(iter(portraits))
     written = play(store, frames, patient, embedder_files[1])
     panels = [report(store, frame, patient, options.embedders) for frame in written]
     print("\n" + store.cli("graph", "show", "dairy"))
-    check(store, running.spread(written, FRAMES_CHECKED), config, detector, embedder_files)
+    check(store, running.spread(written, FRAMES_CHECKED), detector, embedder_files)
 
     note = "Re-identification is only illustrative, and the health records are made up."
     picture.sheet(running.spread(panels, FRAMES_DRAWN), note if options.footage else f"{note} {pasture.CREDITS}").save(options.output)

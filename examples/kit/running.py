@@ -1,7 +1,6 @@
 """What both demos do with their store."""
 
 import argparse
-import json
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -12,7 +11,6 @@ from detect.detector import Detection, Detector
 from sluice.testing import Store
 
 T = TypeVar("T")
-EXAMPLES = Path(__file__).resolve().parents[1]
 PATIENCE_SECONDS = 300
 
 
@@ -20,23 +18,15 @@ class Mismatch(Exception):
     """A lambda's result is not the one computed outside the store."""
 
 
-def parser(name: str, description: str | None, *, every: float, frames: int) -> argparse.ArgumentParser:
+def parser(name: str, description: str | None, *, every: float, frames: int, nodes: int = 1) -> argparse.ArgumentParser:
     result = argparse.ArgumentParser(f'make demo-{name} ARGS="…"', description=description,
                                      formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     result.add_argument("--every", type=float, default=every, metavar="SECONDS", help="the time between the footage's frames")
     result.add_argument("--frames", type=int, default=frames, metavar="N", help="the most frames to take from it")
     result.add_argument("--output", type=Path, default=Path(f"{name}.png"), metavar="FILE", help="the picture to draw")
     result.add_argument("--detector", default="facebook/detr-resnet-50", metavar="MODEL", help="a hub name or a folder")
+    result.add_argument("--nodes", type=int, default=nodes, metavar="N", help="the nodes of the store that the demo starts")
     return result
-
-
-def deploy(store: Store, graph: Path, *bundles: Path) -> dict[str, Any]:
-    """Uploads the bundles, applies the graph, and returns the configuration of each stage."""
-    for bundle in bundles:
-        print(f"Uploading {bundle.relative_to(EXAMPLES.parent)}")
-        store.cli("lambda", "put", bundle, "--for-graphs")
-    store.cli("graph", "apply", graph)
-    return {vertex["name"]: vertex.get("config") for vertex in json.loads(graph.read_text())["vertices"]}
 
 
 def result(store: Store, key: str, version: int) -> sluice.Object:
@@ -65,13 +55,13 @@ def detect_directly(store: Store, detector: Detector, config: dict[str, Any], fr
 
 def main(run: Callable[[Store, argparse.Namespace], None], options: argparse.Namespace) -> None:
     try:
-        if options.every <= 0 or options.frames < 1:
-            raise ValueError("--every and --frames must be positive")
+        if options.every <= 0 or options.frames < 1 or options.nodes < 1:
+            raise ValueError("--every, --frames and --nodes must be positive")
         if options.output.suffix.lower() not in (".png", ".jpg", ".jpeg") or not options.output.parent.is_dir():
             raise ValueError(f"--output must be a .png or .jpg file in a folder that exists, not {options.output}")
-        with Store() as store:
+        with Store(nodes=options.nodes) as store:
             run(store, options)
-    except (AssertionError, Mismatch, OSError, ValueError, sluice.Error) as error:
+    except (AssertionError, Mismatch, OSError, RuntimeError, ValueError, sluice.Error) as error:
         sys.exit(f"demo: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -20,7 +20,7 @@ FRAMES_CHECKED, POSITIONS_MIN = 3, 4
 
 
 def arguments(words: list[str] | None = None) -> argparse.Namespace:
-    parser = running.parser("people", __doc__, every=0.4, frames=20)
+    parser = running.parser("people", __doc__, every=0.4, frames=20, nodes=3)
     parser.add_argument("--footage", default=str(VIDEO), metavar="SOURCE", help="a camera's address, a video, or a folder of pictures")
     return parser.parse_args(words)
 
@@ -58,8 +58,8 @@ def run(store: Store, options: argparse.Namespace) -> None:
     if not recording.is_camera(options.footage) and not os.path.exists(options.footage):
         raise ValueError(f"{options.footage} is neither a file, a folder nor a camera's address")
     model = models.onnx(options.detector)
-    store.put("models/detector.onnx", model)
-    config = running.deploy(store, HERE / "people.json", HERE.parent / "detect", HERE / "track", HERE / "fit")
+    print(f"Applying {HERE / 'site.yaml'}")
+    store.cli("apply", HERE / "site.yaml", f"--var=detector={model.resolve()}")
 
     written = record(store, options)
     numbers = set()
@@ -79,7 +79,7 @@ def run(store: Store, options: argparse.Namespace) -> None:
 
     detector, checked = Detector(model.read_bytes()), running.spread(written, FRAMES_CHECKED)
     for frame in checked:
-        running.detect_directly(store, detector, config["detect"], frame)
+        running.detect_directly(store, detector, store.get_lambda("people.detect")["config"], frame)
     print(f"Direct runs give exactly the same boxes and scores ({len(checked)} frames) and trajectories ({len(people)} people).")
 
     drawn = {number: person for number, person in people.items() if person[1].positions >= POSITIONS_MIN}

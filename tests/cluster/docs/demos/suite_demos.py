@@ -48,8 +48,9 @@ def files(detr):
 
 def demo(module, folder, *words):
     """Yields the store after the demo has run on it, which includes the demo's comparison with direct runs."""
-    with sluice.testing.Store() as store:
-        module.run(store, module.arguments(["--output", str(folder / "picture.png"), *map(str, words)]))
+    options = module.arguments(["--output", str(folder / "picture.png"), *map(str, words)])
+    with sluice.testing.Store(nodes=options.nodes) as store:
+        module.run(store, options)
         assert Image.open(folder / "picture.png").width > 640
         yield store
 
@@ -105,10 +106,9 @@ def test_a_similarity_equals_that_of_onnxruntime_without_the_demos_code(farm, fi
 
 
 def test_the_demos_check_notices_a_result_of_another_model(farm, files):
-    config = {"detect": farm.get_lambda("dairy.detect")["config"], "identify": farm.get_lambda("dairy.identify")["config"]}
     detector = dairy.demo.Detector(files[0].read_bytes())
     with pytest.raises(running.Mismatch, match="the animals of frame 2"):
-        dairy.demo.check(farm, [farm.head("dairy/frames/gate", version=2)], config, detector, [files[2]])
+        dairy.demo.check(farm, [farm.head("dairy/frames/gate", version=2)], detector, [files[2]])
 
 
 def test_a_users_video_without_portraits(files, tmp_path):

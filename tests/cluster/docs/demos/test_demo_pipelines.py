@@ -56,17 +56,16 @@ def plain(colour):
     return Image.new("RGB", (64, 64), colour)
 
 
-@pytest.fixture(scope="module")
-def store():
-    with sluice.testing.Store() as started:
-        started.cli("lambda", "put", EXAMPLES / "detect", "--for-graphs")
+@pytest.fixture(scope="module", params=[1, pytest.param(3, marks=pytest.mark.long)])
+def store(request):
+    with sluice.testing.Store(nodes=request.param) as started:
         yield started
 
 
-def deploy(store, graph, *bundles):
-    for bundle in bundles:
-        store.cli("lambda", "put", EXAMPLES / graph / bundle, "--for-graphs")
-    store.cli("graph", "apply", EXAMPLES / graph / f"{graph}.json")
+def deploy(store, graph, folder, **models):
+    for name, content in models.items():
+        (folder / name).write_bytes(content)
+    store.cli("apply", EXAMPLES / graph / "site.yaml", *(f"--var={name}={folder / name}" for name in models))
     store.control_lambda(f"{graph}.detect", "disable")
 
 
@@ -78,12 +77,10 @@ def versions(store, key, count):
     return found()
 
 
-def test_each_frame_is_decided_with_the_model_portraits_and_records_of_its_time(store):
-    store.put("models/detector.onnx", detector(COW, 0.5))
-    store.put("models/embedder.onnx", embedder(numpy.eye(3)))
+def test_each_frame_is_decided_with_the_model_portraits_and_records_of_its_time(store, tmp_path):
     store.put("dairy/portraits/Rosa", plain("red"))
     store.put("dairy/health/Rosa", {"celsius": 38.6})
-    deploy(store, "dairy", "identify", "decide")
+    deploy(store, "dairy", tmp_path, detector=detector(COW, 0.5), embedder=embedder(numpy.eye(3)))
 
     frames = [store.put("dairy/frames/gate", plain(colour)) for colour in ("red", "blue")]
     store.put("dairy/frames/gate", b"not a picture", "image/jpeg")
@@ -105,8 +102,8 @@ def test_each_frame_is_decided_with_the_model_portraits_and_records_of_its_time(
     Cluster.wait_for(lambda: store.get_lambda("dairy.detect")["parked"] == 1, PATIENCE_S, "the bad frame is not parked")
 
 
-def test_a_trajectory_has_the_positions_of_frames_that_were_in_the_pipeline_together(store):
-    deploy(store, "people", "track", "fit")
+def test_a_trajectory_has_the_positions_of_frames_that_were_in_the_pipeline_together(store, tmp_path):
+    deploy(store, "people", tmp_path, detector=detector(PERSON, 0.5))
     for step in range(6):
         store.put("models/detector.onnx", detector(PERSON, 0.25 + step / 16))
         last = store.put("people/frames/square", plain("grey"), event_time=f"2026-05-01T12:00:0{step}Z")
