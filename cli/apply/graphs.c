@@ -40,7 +40,7 @@ static json_t *settings_of(const json_t *lambda)
 
 struct stage {
     json_t *manifest; /* of an upload that runs like it */
-    bool batches;
+    bool batches, keeps_backfill;
 };
 
 /* Adds a change for each setting in which the running stage differs. */
@@ -65,6 +65,7 @@ static int plan_stage(struct site *site, struct site_entry *entry, const struct 
     json_t *wanted = out->manifest = settings_of(lambda);
     (void)lambda_options_read(&options, lambda, NULL, 0);
     graph_stage_options(graph, vertex, &options);
+    out->keeps_backfill = running != NULL && graph_check_same_backfill(entry->current, vertex);
     out->batches = options.batch > 1;
     if (!lambda_options_write(&options, true, wanted))
         cli_must(NULL);
@@ -100,10 +101,12 @@ static int check_stages(struct site *site, struct site_entry *entry, const struc
         if (stages[i].manifest == NULL)
             continue;
         focus_on_vertex(site, entry, i);
-        const int code = site_check_lambda(site, graph->vertices[i].lambda, stages[i].manifest, &response);
+        int code = site_check_lambda(site, graph->vertices[i].lambda, stages[i].manifest, &response);
+        json_t *settings = json_object_get(response, "settings");
+        if (code == CLI_OK && !stages[i].keeps_backfill)
+            code = site_check_pins(site, stages[i].manifest, json_object_get(settings, "permissions"));
         if (code != CLI_OK)
             return code;
-        json_t *settings = json_object_get(response, "settings");
         json_object_del(settings, "config");
         json_object_set_new(settings, "image", json_string(graph->vertices[i].lambda));
         json_object_set(entry->preview, graph->vertices[i].name, settings);

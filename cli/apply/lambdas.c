@@ -23,7 +23,7 @@ static bool runs_in_graph(const struct site *site, const char *name)
 static int read_lambda(struct site *site, struct site_entry *entry)
 {
     char error[LAMBDA_OPTION_ERROR_BYTES];
-    if (site_forbid(entry->fields, "name, object, canary, identity, dry_run") != CLI_OK ||
+    if (site_forbid(entry->fields, "name, object, canary, identity, backfilled, dry_run, validate") != CLI_OK ||
         site_expect_texts(entry->fields, "file, environment, sign") != CLI_OK ||
         site_convert_units(entry->fields) != CLI_OK)
         return CLI_ERROR;
@@ -56,7 +56,8 @@ static int load(struct site *site, struct site_entry *entry)
     const struct cli_bundle bundle = {.path = path,
                                       .environment = site_text(entry->fields, "environment"),
                                       .secret = key,
-                                      .private_files = site->private_files};
+                                      .private_files = site->private_files,
+                                      .lacks_wheels = site->diff ? &entry->lacks_wheels : NULL};
     struct bytes signature = {0};
     int code = CLI_OK;
     if (cli_folder_holds(path, ".") || bundle.environment != NULL)
@@ -77,6 +78,8 @@ static int upload(struct site *site, struct site_entry *entry, json_t *fields, b
 {
     json_auto_t *manifest = cli_must(json_pack("{s:s, s:b}", "name", entry->name, "dry_run", dry_run));
     json_object_update(manifest, fields);
+    if (entry->lacks_wheels)
+        json_object_set(manifest, "validate", json_false());
     json_object_del(manifest, "file");
     json_object_del(manifest, "environment");
     json_object_del(manifest, "sign");
@@ -116,6 +119,8 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         return code;
     if (site_text(response, "warning") != NULL)
         (void)site_error(NULL, NULL, "warning: %s", site_text(response, "warning"));
+    if (entry->lacks_wheels)
+        (void)site_error(NULL, NULL, "warning: its code was not validated, because --diff stores no new wheels");
     json_t *current = json_object_get(response, "current");
     entry->current = json_is_object(current) ? json_incref(current) : NULL;
     entry->wanted = json_incref(json_object_get(response, "settings"));
@@ -131,7 +136,7 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         entry->preview = json_incref(entry->wanted);
     else if (json_is_true(json_object_get(entry->wanted, "enabled")))
         code = warn_if_stopped(site, entry);
-    return code;
+    return code == CLI_OK ? site_check_pins(site, entry->fields, json_object_get(entry->wanted, "permissions")) : code;
 }
 
 int site_check_loaded(const json_t *response)

@@ -18,6 +18,7 @@ struct site_entry {
     json_t *changes;      /* a list of texts for people */
     json_t *preview;      /* its value in POST /v1/preview; NULL: it has none */
     bool deletes;         /* it shortens a retention */
+    bool lacks_wheels;    /* --diff has not stored them, so no node can load this lambda */
     struct bytes content; /* a lambda's file, or an object's value */
 };
 
@@ -76,6 +77,11 @@ int site_preview(struct site *self, size_t count);
 int site_check_lambda(struct site *self, const char *name, json_t *settings, json_t **out);
 /* Fails if the response to an upload or to a graph says that a node could not load the code. */
 int site_check_loaded(const json_t *response);
+
+/* --- pins.c --- */
+
+/* Fails unless each pin of the manifest will exist once the file's objects are stored. */
+int site_check_pins(struct site *self, const json_t *manifest, const json_t *permissions);
 
 /* --- report.c --- */
 

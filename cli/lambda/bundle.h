@@ -10,6 +10,7 @@ struct cli_bundle {
     const char *environment;     /* replaces that of the manifest; or NULL */
     const char *secret;          /* a file that must not be packed, or NULL */
     const json_t *private_files; /* a list of more such files, or NULL */
+    bool *lacks_wheels;          /* not NULL: no wheel is stored, and this is set if the store lacks one */
 };
 
 /* Resolves the requirements, stores the wheels, and makes the archive. */
@@ -18,7 +19,8 @@ int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bu
 bool cli_folder_holds(const char *folder, const char *name);
 
 /* Gives the lock of a folder whose wheels are now in the store, or NULL if it asks for no packages. */
-int cli_wheels_provide(const struct cli_common *common, const char *folder, const json_t *manifest, json_t **lock);
+int cli_wheels_provide(const struct cli_common *common, const struct cli_bundle *bundle, const json_t *manifest,
+                       json_t **lock);
 /* Creates WHEELS_POOL, unless it exists. */
 int cli_wheels_pool(const struct cli_common *common);
 /* Writes one key of that pool. */

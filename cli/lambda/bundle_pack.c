@@ -263,7 +263,7 @@ int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bu
                 check_size(&self, source);
     int code = good ? CLI_OK : CLI_ERROR;
     if (good && json_object_get(self.manifest, "environment") == NULL)
-        code = cli_wheels_provide(common, bundle->path, self.manifest, &lock);
+        code = cli_wheels_provide(common, bundle, self.manifest, &lock);
     if (code == CLI_OK && !((lock == NULL || add_document(&self, BUNDLE_LOCK, lock)) && finish(&self, source, archive)))
         code = CLI_ERROR;
     if (self.zip != NULL)

@@ -81,7 +81,8 @@ static int unreadable(const struct cli_common *common, const char *name)
     return CLI_ERROR;
 }
 
-static int store_wheel(const struct cli_common *common, const struct wheel *wheel, FILE *file, uint8_t *buffer)
+static int store_wheel(const struct cli_common *common, const struct wheel *wheel, FILE *file, uint8_t *buffer,
+                       bool *lacks)
 {
     char key[WHEELS_KEY_BYTES], path[WHEELS_KEY_BYTES + 32], size[CLI_NUMBER_BYTES];
     json_t *listing = NULL;
@@ -89,7 +90,7 @@ static int store_wheel(const struct cli_common *common, const struct wheel *whee
     (void)snprintf(key, sizeof(key), WHEELS_PREFIX "%s/" WHEELS_CLAIM, wheel->sha256);
     (void)snprintf(path, sizeof(path), "/v1/objects?prefix=" WHEELS_PREFIX "%s/", wheel->sha256);
     cli_size_text(wheel->size, size);
-    int code = cli_wheels_put(common, key, "", 0);
+    int code = lacks != NULL ? CLI_OK : cli_wheels_put(common, key, "", 0);
     if (code == CLI_OK)
         code = http_get_json(common, path, wheel->name, &listing);
     for (uint32_t i = 0; code == CLI_OK && i < wheel_chunks(wheel); i++) {
@@ -98,6 +99,10 @@ static int store_wheel(const struct cli_common *common, const struct wheel *whee
         (void)snprintf(key, sizeof(key), WHEELS_PREFIX "%s/%u", wheel->sha256, i);
         if (is_listed(listing, key))
             continue;
+        if (lacks != NULL) {
+            *lacks = true;
+            break;
+        }
         if (!announced)
             cli_complain(common, "storing %s (%s)", wheel->name, size);
         announced = true;
@@ -124,7 +129,7 @@ static bool hash_file(FILE *file, uint8_t *buffer, uint64_t *size, char sha256[6
     return good;
 }
 
-static int add_wheel(const struct cli_common *common, const char *path, json_t *list)
+static int add_wheel(const struct cli_common *common, const char *path, json_t *list, bool *lacks)
 {
     char sha256[65];
     struct wheel wheel = {.name = basename(path), .sha256 = sha256};
@@ -143,7 +148,7 @@ static int add_wheel(const struct cli_common *common, const char *path, json_t *
         code = CLI_ERROR;
     }
     if (code == CLI_OK)
-        code = store_wheel(common, &wheel, file, buffer);
+        code = store_wheel(common, &wheel, file, buffer, lacks);
     free(buffer);
     (void)fclose(file);
     return code;
@@ -156,7 +161,7 @@ static int is_wheel(const struct dirent *entry)
     return entry->d_name[0] != '.' && fnmatch("*.whl", entry->d_name, 0) == 0;
 }
 
-static int add_wheels(const struct cli_common *common, const char *folder, json_t *list)
+static int add_wheels(const struct cli_common *common, const char *folder, json_t *list, bool *lacks)
 {
     struct dirent **entries = NULL;
     int count = scandir(folder, &entries, is_wheel, alphasort);
@@ -165,12 +170,12 @@ static int add_wheels(const struct cli_common *common, const char *folder, json_
         cli_complain(common, "the bundle needs %d wheels; the limit is %u", count, WHEELS_COUNT_MAX);
         code = CLI_ERROR;
     }
-    if (code == CLI_OK && count > 0)
+    if (code == CLI_OK && count > 0 && lacks == NULL)
         code = cli_wheels_pool(common);
     for (int i = 0; i < count; i++) {
         struct bytes path = {0};
         cli_must_status(bytes_printf(&path, "%s/%s", folder, entries[i]->d_name));
-        code = code == CLI_OK ? add_wheel(common, cli_text(&path), list) : code;
+        code = code == CLI_OK ? add_wheel(common, cli_text(&path), list, lacks) : code;
         bytes_free(&path);
         free(entries[i]);
     }
@@ -207,7 +212,8 @@ static int remove_one(const char *path, const struct stat *facts, int type, stru
 }
 
 /* Sets `*list` to NULL if the folder turns out to have no requirements. */
-static int add_resolved(const struct cli_common *common, const char *folder, const json_t *platform, json_t **list)
+static int add_resolved(const struct cli_common *common, const char *folder, const json_t *platform, json_t **list,
+                        bool *lacks)
 {
     struct bytes output = {0};
     const char *temporary = getenv("TMPDIR");
@@ -219,7 +225,7 @@ static int add_resolved(const struct cli_common *common, const char *folder, con
         cli_complain(common, "%s cannot be created: %s", path, strerror(errno));
     } else {
         int result = resolve(common, folder, path, platform);
-        code = result == 0 ? add_wheels(common, path, *list) : result == NO_REQUIREMENTS ? CLI_OK : CLI_ERROR;
+        code = result == 0 ? add_wheels(common, path, *list, lacks) : result == NO_REQUIREMENTS ? CLI_OK : CLI_ERROR;
         if (result == NO_REQUIREMENTS) {
             json_decref(*list);
             *list = NULL;
@@ -241,8 +247,10 @@ static bool has_wheels(const char *folder)
     return count > 0;
 }
 
-int cli_wheels_provide(const struct cli_common *common, const char *folder, const json_t *manifest, json_t **lock)
+int cli_wheels_provide(const struct cli_common *common, const struct cli_bundle *bundle, const json_t *manifest,
+                       json_t **lock)
 {
+    const char *folder = bundle->path;
     struct bytes wheels = {0};
     json_t *platform = cli_must(json_pack("{s:s}", "python", bundle_python)), *list = NULL;
     (void)json_object_update(platform, json_object_get(manifest, "platform"));
@@ -251,11 +259,11 @@ int cli_wheels_provide(const struct cli_common *common, const char *folder, cons
     int code = CLI_OK;
     if (asks) {
         list = cli_must(json_array());
-        code = add_resolved(common, folder, platform, &list);
+        code = add_resolved(common, folder, platform, &list, bundle->lacks_wheels);
     }
     if (code == CLI_OK && list == NULL && has_wheels(cli_text(&wheels))) {
         list = cli_must(json_array());
-        code = add_wheels(common, cli_text(&wheels), list);
+        code = add_wheels(common, cli_text(&wheels), list, bundle->lacks_wheels);
     }
     *lock = NULL;
     if (code == CLI_OK && (asks || list != NULL))

@@ -28,6 +28,17 @@ static json_t *time_json(uint64_t time)
 
 /* --- Definitions. Backups store this JSON, so members may be added but not changed. --- */
 
+/* A restore records these backfills as cancelled, so that a site file that names one does not start it again. */
+static bool add_backfills(json_t *version, const struct map *map, const struct map_lambda *lambda)
+{
+    const struct map_background *range = &lambda->background;
+    return map->level < MAP_LEVEL_BACKGROUND || (lambda->from_ns == 0 && range->started_ns == 0) ||
+           json_object_set_new(version, "backfilled",
+                               json_pack("{s:o, s:o, s:o, s:o}", "from", time_json(lambda->from_ns), "range_from",
+                                         time_json(range->from_ns), "range_to", time_json(range->to_ns),
+                                         "range_started", time_json(range->started_ns))) == 0;
+}
+
 static json_t *version_json(const struct map *map, const struct map_lambda *lambda, json_t *canary)
 {
     json_t *version =
@@ -36,7 +47,7 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
                   "placement", lambda->placement, "isolation", lambda->isolation, "order", map_lambda_order(lambda),
                   "enabled", lambda->enabled, "for_graphs", lambda->watch_count == 0, "share",
                   (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary", canary);
-    if (lambda_options_write(&lambda->options, false, version) &&
+    if (lambda_options_write(&lambda->options, false, version) && add_backfills(version, map, lambda) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&
         json_object_set_new(version, "registered_ns", time_json(lambda->registered_ns)) == 0 &&
         (map->level < MAP_LEVEL_OPTIONS || json_object_set_new(version, "identity", time_json(lambda->identity)) == 0))

@@ -348,6 +348,14 @@ static void prepared(void *arg, const struct sluice_answer *answer)
     next_stage(self);
 }
 
+/* A restored stage has no record of its backfill, but the graph's document has. */
+static bool had_backfill(const struct graph_job *self, const struct graph_vertex *vertex)
+{
+    const struct map_graph *entry = map_graph_find(self->job.client->map, self->job.name);
+    json_auto_t *former = entry != NULL ? json_loads(entry->document, 0, NULL) : NULL;
+    return graph_check_same_backfill(former, vertex);
+}
+
 /* What the vertex changes in the manifest of its lambda. A backfill or an identity that the stage already has is left
  * out, so that applying a graph again does not repeat the backfill. NULL: out of memory. */
 static json_t *overrides_of(const struct graph_job *self, const struct graph_vertex *vertex,
@@ -361,6 +369,8 @@ static json_t *overrides_of(const struct graph_job *self, const struct graph_ver
     /* Restored versions are not events, so a restore does not start a backfill either. */
     if (self->identities != NULL || (stage != NULL && lambda__read_from(from, &from_ns) && from_ns == stage->from_ns &&
                                      lambda_pins_match(pins, stage->pins)))
+        from = pins = NULL;
+    if (from != NULL && stage != NULL && stage->from_ns == 0 && had_backfill(self, vertex))
         from = pins = NULL;
     if (stage != NULL && json_is_string(identity) && strtoull(json_string_value(identity), NULL, 10) == stage->identity)
         identity = NULL;

@@ -47,3 +47,20 @@ bool graph_check_batches(struct graph_check *self, const struct graph *graph)
     }
     return true;
 }
+
+static bool same_member(const json_t *left, const json_t *right, const char *name)
+{
+    const json_t *a = json_object_get(left, name), *b = json_object_get(right, name);
+    return a == b || json_equal(a, b);
+}
+
+bool graph_check_same_backfill(const json_t *former, const struct graph_vertex *vertex)
+{
+    const json_t *vertices = json_object_get(former, "vertices");
+    for (size_t i = 0; i < json_array_size(vertices); i++) {
+        const json_t *each = json_array_get(vertices, i);
+        if (same_member(each, vertex->json, "name"))
+            return same_member(each, vertex->json, "from") && same_member(each, vertex->json, "pins");
+    }
+    return false;
+}

@@ -2,6 +2,8 @@
 #ifndef CLIENT_GRAPH_CHECK_H
 #define CLIENT_GRAPH_CHECK_H
 
+#include <jansson.h>
+
 #include "protocol/lambda/graph.h"
 
 /* Zero-initialize it. A function that returns false has set `error`. */
@@ -14,5 +16,7 @@ struct graph_check {
 bool graph_check_watch(struct graph_check *self, const struct graph *graph, size_t vertex, int kind, const char *text);
 /* A batch must not feed a fan-in. All writes of a batch have one origin, so only one event would be joined. */
 bool graph_check_batches(struct graph_check *self, const struct graph *graph);
+/* Does the `former` document of the graph, which may be NULL, give this vertex the same backfill? */
+bool graph_check_same_backfill(const json_t *former, const struct graph_vertex *vertex);
 
 #endif

@@ -346,7 +346,9 @@ static void kept(void *arg, const struct sluice_answer *answer)
         self->placement[0] == '\0' ? NULL : self->placement, "isolation", self->isolation, "order",
         self->order[0] == '\0' ? NULL : self->order, "size", (json_int_t)self->file_size);
     bool again = self->made_of != NULL && !self->unnamed;
+    json_t *backfilled = json_object_get(self->manifest, "backfilled");
     if (json_object_set(document, "config", self->config) != 0 ||
+        (backfilled != NULL && json_object_set(document, "backfilled", backfilled) != 0) ||
         json_object_set(document, "watches", self->watches) != 0 ||
         !lambda_options_write(&self->options, again, document) ||
         json_object_set(document, "permissions", self->permissions != NULL ? self->permissions : json_null()) != 0 ||
@@ -436,6 +438,37 @@ static void keep_both(struct lambda_job *self)
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }
 
+/* Can each stored file make retention remove an earlier one, which a rollback may need? */
+static bool displaces_files(const struct lambda_job *self)
+{
+    const struct map_pool *pool = map_pool_of(self->job.client->map, LAMBDA__KEY_PREFIX, strlen(LAMBDA__KEY_PREFIX));
+    return pool != NULL && (pool->retention_count != 0 || pool->retention_bytes != 0);
+}
+
+static void same_fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
+{
+    struct lambda_job *self = LIST__OF(image, struct lambda_job, image);
+    self->former = file;
+    if (failed == NULL && size == self->file_size)
+        named_shows(&self->job);
+    else
+        keep(self);
+}
+
+/* An identical upload normally restarts the lambda as a new version. That is not worth the rollback's file. */
+static void keep_unless_same(struct lambda_job *self)
+{
+    const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
+    if (lambda != NULL && lambda->before != NULL && displaces_files(self) && !self->unnamed && self->from_ns == 0 &&
+        self->identity[0] == '\0' && lambda->enabled == !(self->idle || self->paused) &&
+        lambda_settings__unchanged(self)) {
+        self->version = lambda->version;
+        if (image__fetch(&self->image, &self->job, self->job.name, lambda->version, same_fetched))
+            return;
+    }
+    keep(self);
+}
+
 /* What it registers that not all nodes know yet, as a message; NULL: nothing. */
 static const char *is_ahead(const struct lambda_job *self)
 {
@@ -518,7 +551,7 @@ static void checked(struct ask *ask, const struct reply *reply)
     else if (self->share != 0)
         keep_both(self);
     else
-        keep(self);
+        keep_unless_same(self);
 }
 
 bool lambda_job__hash_file(struct lambda_job *self)
@@ -592,7 +625,8 @@ void lambda_job__validate(struct lambda_job *self)
         self->options.profile = known ? LAMBDA_PROFILE_MODEL : LAMBDA_PROFILE_STANDARD;
     }
     /* The file is stored under the name before the map judges the change. */
-    if (((self->job.grants != NULL || self->dry_run) && change__renew(&self->change, &self->job, upload_go)) ||
+    if (((self->job.grants != NULL || self->dry_run || displaces_files(self)) &&
+         change__renew(&self->change, &self->job, upload_go)) ||
         !lambda_job__name_permitted(self))
         return;
     if (self->dry_run && lambda_settings__unchanged(self)) {
@@ -626,7 +660,9 @@ void lambda_job__validate(struct lambda_job *self)
         job__fail(&self->job, status, why);
         return;
     }
-    if (self->dry_run || !pinning__resolve(&self->pinning, &self->job, self->permissions, upload_go))
+    if (self->unchecked)
+        lambda_settings__respond(self);
+    else if (self->dry_run || !pinning__resolve(&self->pinning, &self->job, self->permissions, upload_go))
         choose_validator(self);
 }
 

@@ -44,6 +44,7 @@ struct lambda_job {
     bool idle;      /* kept for graphs: it is loaded on trial, but neither initialised nor run */
     bool unnamed;   /* the map is not changed: the answer is the change */
     bool dry_run;   /* it ends after validation */
+    bool unchecked; /* a dry run that ends before it */
     bool paused;    /* the new version is disabled, like the one that it patches */
     char *crashed;  /* how `version` has */
     struct sluice_value *file;

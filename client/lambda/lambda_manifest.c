@@ -190,7 +190,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
 {
     static const char *const known[] = {"name",     "config",      "placement", "isolation", "order",
                                         "enabled",  "signature",   "canary",    "from",      "to",
-                                        "identity", "permissions", LAMBDA_PINS};
+                                        "identity", "permissions", LAMBDA_PINS, "backfilled"};
     json_error_t where = {0};
     const char *name;
     json_t *value;
@@ -207,7 +207,14 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
         good = false;
     }
     self->dry_run = json_is_true(dry_run);
+    const json_t *validate = json_object_get(manifest, "validate");
+    self->unchecked = self->dry_run && json_is_false(validate);
+    if (good && validate != NULL && !json_is_true(validate) && !self->unchecked) {
+        job__refuse(&self->job, SLUICE_INVALID, "the manifest's \"validate\" must be true, or false in a dry run");
+        good = false;
+    }
     json_object_del(manifest, "dry_run");
+    json_object_del(manifest, "validate");
     if (good && self->file != NULL)
         good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest,
                                        &self->implies_model);

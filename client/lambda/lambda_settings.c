@@ -96,11 +96,12 @@ static json_t *all_watches(const struct map_lambda *lambda)
 void lambda_settings__respond(struct lambda_job *self)
 {
     json_auto_t *current = in_service(self) != NULL ? current_settings(self) : json_null();
-    job__answer_document(&self->job,
-                         json_pack("{s:s, s:o, s:O, s:o, s:O*}", "name", self->job.name, "settings",
-                                   new_settings(self, current), "current", current, "registrations",
-                                   self->watches != NULL ? json_incref(self->watches) : all_watches(in_service(self)),
-                                   "warning", self->warning));
+    job__answer_document(&self->job, json_pack("{s:s, s:o, s:O, s:o, s:O*}", "name", self->job.name, "settings",
+                                               new_settings(self, current), "current", current, "registrations",
+                                               self->watches != NULL ? json_incref(self->watches)
+                                               : self->unchecked     ? json_array()
+                                                                     : all_watches(in_service(self)),
+                                               "warning", self->warning));
 }
 
 bool lambda_settings__patch(json_t *manifest, const struct map *map, const struct map_lambda *lambda, json_t *patch)

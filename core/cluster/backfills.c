@@ -1,5 +1,7 @@
 #include "core/cluster/backfills__.h"
 
+#include <string.h>
+
 void change__backfill_range(struct edit *edit, struct map_lambda *lambda)
 {
     const uint64_t now = edit->change->time;
@@ -17,6 +19,28 @@ void change__backfill_range(struct edit *edit, struct map_lambda *lambda)
         .from_ns = lambda->from_ns, .to_ns = to < now ? to : now, .started_ns = now, .pins = lambda->pins};
     lambda->from_ns = 0;
     lambda->pins = NULL;
+}
+
+void change__backfill_restore(struct edit *edit, struct map_lambda *lambda)
+{
+    const json_t *record = json_object_get(edit->document, "backfilled");
+    const struct map_lambda *former = map_lambda_find(edit->next, lambda->name);
+    struct map_background range = {.cancelled = true};
+    uint64_t from = 0;
+    if (record == NULL || edit->next->level < MAP_LEVEL_BACKGROUND || edit->change->outcome != SLUICE_OK)
+        return;
+    if (json_object_get(edit->document, "from") != NULL || !change__number(json_object_get(record, "from"), &from) ||
+        !change__number(json_object_get(record, "range_from"), &range.from_ns) ||
+        !change__number(json_object_get(record, "range_to"), &range.to_ns) ||
+        !change__number(json_object_get(record, "range_started"), &range.started_ns) || range.from_ns > range.to_ns ||
+        range.to_ns > range.started_ns) {
+        change__refuse(edit, SLUICE_INVALID, "\"backfilled\" must be as a backup has it, and excludes \"from\"");
+    } else if ((former == NULL || former->watch_count == 0) && strcmp(lambda->placement, "all") != 0) {
+        lambda->from_ns = from;
+        lambda->from_cancelled = from != 0;
+        if (range.from_ns != 0)
+            lambda->background = range;
+    }
 }
 
 void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda *former)

@@ -6,6 +6,8 @@
 
 /* For an upload whose watches have been read: with "to", its backfill runs in the background. */
 void change__backfill_range(struct edit *edit, struct map_lambda *lambda);
+/* For a restore: records the backfills in "backfilled" as cancelled. A lambda that already runs keeps its own. */
+void change__backfill_restore(struct edit *edit, struct map_lambda *lambda);
 /* A new version continues the backfills of the former one, except for one that it replaces. */
 void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda *former);
 /* The change "lambda_cancel_backfill". */

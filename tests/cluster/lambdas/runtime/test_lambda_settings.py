@@ -36,6 +36,20 @@ def test_an_identical_version_keeps_the_rollback(store):
         assert settings(store, "same", "max_hops") == [expected]
 
 
+def test_under_a_count_limit_an_identical_upload_stores_no_file():
+    with Cluster(nodes=1) as store:
+        store.cli("pool", "set", "/", "--policy", '{"retention": {"count": 2}}')
+        for hops in 1, 2, 2:
+            put(store, "same", "--max-hops", hops)
+        store.cli("lambda", "set", "same", "--max-hops", 2)
+        assert store.http().get("_sluice/lambdas/same").headers["Sluice-Version"] == "2"
+        store.cli("lambda", "rollback", "same")
+        assert settings(store, "same", "version", "max_hops") == [3, 1]
+        store.cli("lambda", "disable", "same")
+        put(store, "same", "--max-hops", 1)
+        assert settings(store, "same", "enabled") == [True]
+
+
 def test_an_upload_names_the_options_that_it_resets(store):
     put(store, "reset", "--placement", "spread", "--order", "latest", "--retry-ms", "1m", "--max-hops", 5, "--deadline-ms", 9000)
     warning = put(store, "reset", "--max-hops", 0, "--deadline-ms", 8000).stderr

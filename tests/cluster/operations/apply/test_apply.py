@@ -10,6 +10,7 @@ import textwrap
 import zipfile
 
 import pytest
+from bundle_kit import stored_wheels, wheel
 from harness import BUILD, Cluster, Empty, Http, free_ports
 from mixed import Mixed
 from waiting import wait_for
@@ -155,6 +156,9 @@ MISTAKES = [  # each is in the last line, unless a comment marks another
     (LAMBDA + "    selector: gpu", "no node matches"),
     (LAMBDA + "    memory_mib: 1000GiB", "memory"),
     (LAMBDA + "    wait_for: [sensors/]", "lateness"),
+    (LAMBDA + "    from: 0\n    pins: {absent: latest}", "cannot pin absent@latest"),
+    ("objects: {model: {value: 1}}\n" + LAMBDA + "    from: 0\n    pins: {model: 2}", "cannot pin model@2"),
+    (GRAPH + "        prefix: a/\n        config: {from: a/, to: b/}\n        from: 0\n        pins: {absent: 1}", "cannot pin absent@1"),
     (GRAPH + "        config: {from: a/, to: b/}\n        prefix: c/", "make them agree"),
     (GRAPH + "        prefix: a/\n        ordre: free", '"ordre"'),
     ("graphs:\n  g:\n    vertices:\n      - {name: v, prefix: a/, lambda: unknown}", "neither in this file"),
@@ -264,6 +268,51 @@ def test_a_backfill_runs_once_and_a_disabled_lambda_stays_so(store, apply):
     assert len(store.get("history/past/out/a").json["versions"]) == 2
     store.cli("lambda", "disable", "past")
     assert "its state is disabled" in apply(site % ", max_hops: 9").stderr and not store.get("lambdas/past").json["enabled"]
+
+
+def test_no_backfill_repeats_after_a_restore(apply, tmp_path):
+    site = """
+        objects: {model: {value: 1}}
+        lambdas:
+          ordered: {file: relay.so, from: 0, pins: {model: 1}, config: {from: in/, to: ordered/}}
+          ranged: {file: relay.so, from: 0, to: now, pins: {model: latest}, config: {from: in/, to: ranged/}}
+          stage: relay.so
+        graphs:
+          g: {description: first, vertices: [{name: v, prefix: in/, lambda: stage, from: 0, config: {from: in/, to: staged/}}]}
+        """
+    outputs = "ordered/a", "ranged/a", "staged/a"
+
+    def relay(cluster, value):
+        cluster.http().put("in/a", value)
+        wait_for(lambda: all(cluster.http().get(key).body == value for key in outputs), 60, f"{value} does not arrive")
+
+    with Cluster(nodes=1) as first:
+        apply(site, to=first)
+        relay(first, b"1")
+        first.cli("backup", tmp_path / "backup")
+    with Empty(nodes=1) as second:
+        second.cli("restore", tmp_path / "backup")
+        relay(second, b"2")
+        before = [int(second.http().get(key).headers["Sluice-Version"]) for key in outputs]
+        assert apply(site, to=second).stdout == "0 changed, 5 unchanged\n"
+        apply(site.replace("first", "second"), to=second)
+        relay(second, b"3")
+        assert [int(second.http().get(key).headers["Sluice-Version"]) - 1 for key in outputs] == before
+        assert len(changes(apply(site.replace("from: 0", "from: 2020-01-01T00:00Z"), "--diff", "--json", to=second))) == 3
+
+
+def test_a_diff_stores_no_wheels_and_validates_code_whose_wheels_are_stored(store, apply, tmp_path):
+    site = "lambdas: {packed: packed/}\ngraphs: {packed: {vertices: [{name: v, prefix: packed/, lambda: packed}]}}"
+    (tmp_path / "packed/wheels").mkdir(parents=True)
+    for name, content in wheel("tiny", "1.0").items():
+        (tmp_path / "packed" / name).write_bytes(content)
+    (tmp_path / "packed/main.py").write_text("import tiny, sluice_lambda\nsluice_lambda.on_key('packed/a')(lambda event, context: None)")
+    shown = apply(site, "--diff", "--json")
+    assert "not validated" in shown.stderr and not stored_wheels(store) and store.get("pools/_sluice/wheels").status == 404
+    assert apply(site, "--json").stdout == shown.stdout and stored_wheels(store)
+    (tmp_path / "packed/main.py").write_text("import absent")
+    assert "absent" in apply(site, "--diff", status=1).stderr
+    assert store.http().call("PATCH", "/v1/lambdas/packed", b'{"validate": false}', Content_Type="application/json").status == 400
 
 
 def test_a_team_applies_only_what_its_token_allows(hub, apply):
