@@ -3434,6 +3434,7 @@ components:
         name: {$ref: "#/components/schemas/LambdaName"}
         permissions: {$ref: "#/components/schemas/Permissions"}
         dry_run: {description: "Validate the upload, but change nothing. `POST /v1/preview` checks the rules of the cluster map.", type: boolean, default: false}
+        validate: {description: "If false, a dry run only reports the settings, and no node loads the code.", type: boolean, default: true}
         bundle_defaults: {description: "Take the fields that this manifest lacks from the bundle's sluice.json.", type: boolean, default: true}
         object:
           description: "Take the code from this object instead of from a file. The lambda keeps a copy, so later changes to the object do not affect it. An object that is missing or has another hash is refused with 422."
@@ -3454,6 +3455,7 @@ components:
         to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key. Needs cluster level 6.", type: [string, number]}
         pins: {$ref: "#/components/schemas/Pins"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
+        backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled.", type: object, additionalProperties: {type: string}}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
         signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}
         enabled: {description: "If false, the lambda runs only as a stage of a graph. Validation loads it without initializing it, so it needs no configuration.", type: boolean, default: true}
@@ -3755,7 +3757,7 @@ components:
           properties:
             from: {type: string, format: date-time}
             to: {description: Only for a backfill that runs beside new events., type: string, format: date-time}
-            cancelled: {description: Only if it was cancelled. It then counts as finished., type: boolean}
+            cancelled: {description: Only if it was cancelled or preceded a restore. It then counts as finished., type: boolean}
             done: {description: Log entries that it has passed., type: integer}
             total: {description: "Log entries between `from` and `to` or the upload, in the shards that responded.", type: integer}
             finished: {type: boolean}
