@@ -74,18 +74,28 @@ void balance_observe(struct balance *self, uint32_t slots, uint32_t runs, uint64
     self->load.mean = (uint32_t)(self->mean >> 16);
     self->observed_ns = now;
     if (runs == 0 && now > self->ran_ns + SPEED_EXPIRES_NS)
-        self->load.run_us = self->local_samples = 0;
+        self->run_us = self->local_samples = 0;
+    if (runs == 0)
+        self->idle_ns = now;
+    /* A node that turns slow or hangs shows it before any run has ended. */
+    const uint64_t silent_us = (now - lower(higher(self->ran_ns, self->idle_ns), now)) / NS_PER_US;
+    self->load.run_us = self->run_us == 0 ? 0 : (uint32_t)higher(self->run_us, lower(silent_us, UINT32_MAX));
 }
 
 void balance_ran(struct balance *self, uint32_t took_us, uint64_t now)
 {
+    self->ran_ns = now;
+    if (took_us == 0)
+        return;
     /* The first run of each sandbox may have loaded a model. */
     const bool warming = self->local_samples <= self->load.slots;
     self->local_samples += warming;
-    self->load.run_us =
-        warming && took_us < self->load.run_us ? took_us : smooth(self->load.run_us, took_us, self->last_us);
+    /* If no other run has ended meanwhile either, this one was no outlier. */
+    if (self->load.slots > 1 && self->load.runs > 1 && self->load.run_us > self->run_us)
+        self->last_us = self->load.run_us;
+    self->run_us = warming && took_us < self->run_us ? took_us : smooth(self->run_us, took_us, self->last_us);
+    self->load.run_us = self->run_us;
     self->last_us = took_us;
-    self->ran_ns = now;
     sample_typical(self, took_us);
 }
 
@@ -397,6 +407,6 @@ struct wire_run_load balance_report(const struct balance *self, uint32_t caller)
 
 uint64_t balance_patience_ns(const struct balance *self, bool skips)
 {
-    const uint64_t run_ns = self->load.run_us * NS_PER_US;
-    return lower(higher((skips ? 2 : 4) * run_ns, (skips ? 300 : 500) * NS_PER_MS), MOVE_US_MAX * NS_PER_US);
+    const uint64_t run_ns = self->run_us * NS_PER_US;
+    return lower(higher((skips ? 2 : 3) * run_ns, 300 * NS_PER_MS), MOVE_US_MAX * NS_PER_US);
 }

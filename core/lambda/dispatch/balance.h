@@ -45,7 +45,8 @@ struct balance {
 
     struct wire_run_load load; /* of this node, with `backlog` */
     uint32_t backlog;          /* of all peers */
-    uint64_t observed_ns, ran_ns;
+    uint64_t observed_ns, ran_ns, idle_ns;
+    uint32_t run_us;              /* of the runs that have ended */
     uint64_t mean;                /* `load.mean` with 16 more bits */
     uint32_t last_us;             /* of the last run here */
     uint32_t local_samples;       /* since `load.run_us` was last unknown */
@@ -102,7 +103,7 @@ void balance_guest_leave(struct balance *self, uint32_t caller);
 struct wire_run_load balance_report(const struct balance *self, uint32_t caller);
 /* How long a guest waits before it returns to its leader. `skips`: the leader may have a newer event in its place. */
 uint64_t balance_patience_ns(const struct balance *self, bool skips);
-/* For its own events and for guests. */
+/* For its own events and for guests. `took_us` is 0 if the run has failed. */
 void balance_ran(struct balance *self, uint32_t took_us, uint64_t now);
 
 #endif

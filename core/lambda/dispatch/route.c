@@ -160,6 +160,7 @@ bool lambda__route(struct lambda__event *event)
     const uint16_t node = destinations(event) == 0 ? BALANCE_NOWHERE : balance_choose(balance, &described, now);
     const bool leaves = node != BALANCE_NOWHERE && node != balance->node;
     event->routed_ns = event->routed_ns != 0 ? event->routed_ns : now;
+    event->listed_ns = event->routed_ns; /* lanes are balanced by the whole wait */
     if (leaves)
         enqueue(lambda__routes_of(event), event, node);
     const bool may_wait = leaves ? balance->peers[node].sent + balance->peers[node].held > 1
@@ -264,8 +265,7 @@ void lambda__route_ran_here(struct lambda__event *event, uint64_t took_ns, uint6
     struct balance *balance = &lambda__routes_of(event)->balance;
     if (guest != NULL || !balance_stays_local(balance))
         (void)lambda__balance(event, now);
-    if (took_us != 0)
-        balance_ran(balance, took_us, now);
+    balance_ran(balance, took_us, now);
     if (guest != NULL)
         lambda__guest_ran(event, took_us);
     else

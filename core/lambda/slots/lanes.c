@@ -217,15 +217,17 @@ static int target(const struct period *self, int source)
     return fresh == LANE_NONE || (open != LANE_NONE && self->lanes->each[open].load < NEGLIGIBLE) ? open : fresh;
 }
 
-/* The lane's longest resident among the keys that matter to it and have less than `load_max`. NULL: there is none. */
-static struct key_record *candidate(const struct period *self, int lane, double load_max)
+/* The lane's longest resident among the keys that matter to it and have less than `load_max`. NULL: there is none.
+ * `by_lag` takes the one that lags least instead, which leaves the lane to those that have to catch up. */
+static struct key_record *candidate(const struct period *self, int lane, double load_max, bool by_lag)
 {
     const double demand_min = self->each[lane].demand / self->each[lane].keys / 4;
     struct key_record *best = NULL;
     for (unsigned i = 0; i < self->key_count; i++) {
         struct key_record *key = &self->table->records[self->keys[i]];
         if (key->lane == lane && key_load(self, key) < load_max && key_demand(self, key) >= demand_min &&
-            (best == NULL || key->placed_ns < best->placed_ns))
+            (best == NULL ||
+             (by_lag && key->time != best->time ? key->time > best->time : key->placed_ns < best->placed_ns)))
             best = key;
     }
     return best;
@@ -252,7 +254,7 @@ static bool take_turn(struct period *self, int from, int to)
 {
     struct lanes *lanes = self->lanes;
     self->unfair = true;
-    if (lanes->unfair_ns == 0)
+    if (lanes->unfair_ns == 0 || pressure(self, to) < BUSY) /* then short turns let all keys keep up */
         lanes->unfair_ns = self->end_ns;
     const uint64_t turn_ns = MIN(since(lanes->unfair_ns, self->end_ns) / TURNS, TURN_PERIODS_MAX * period_ns(lanes));
     if ((self->changed & (LANE_BIT(from) | LANE_BIT(to))) != 0 ||
@@ -269,14 +271,14 @@ static struct key_record *key_to_move(struct period *self, int from, int to)
         return NULL;
     if ((self->saturated & LANE_BIT(from)) == 0) {
         const struct lane *each = self->lanes->each;
-        struct key_record *key = candidate(self, from, each[from].load - each[to].load - NEGLIGIBLE);
+        struct key_record *key = candidate(self, from, each[from].load - each[to].load - NEGLIGIBLE, false);
         self->uneven |= key != NULL ? LANE_BIT(from) : 0;
         return (self->lanes->uneven & LANE_BIT(from)) != 0 ? key : NULL;
     }
     const double high = pressure(self, from), low = pressure(self, to);
     if (high < UNFAIR * low || high - low < 0.5 || (high - low < 1.5 && !take_turn(self, from, to)))
         return NULL;
-    return candidate(self, from, SATURATED);
+    return candidate(self, from, SATURATED, low < BUSY);
 }
 
 static void period_end(struct lanes *lanes, struct key_table *table, uint64_t now)

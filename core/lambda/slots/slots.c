@@ -61,8 +61,9 @@ void lambda__lane_take(struct lambda__run *run)
     if (run->lane == LANE_NONE)
         return;
     run->unit = unit_of(run->event);
-    lanes_begin(&lambda->lanes, run->lane, keys_use(lambda->keys, run->unit), lambda->choice.waited_ns,
-                run->started_ns);
+    struct key_record *key = keys_use(lambda->keys, run->unit);
+    key->time = run->event->time;
+    lanes_begin(&lambda->lanes, run->lane, key, lambda->choice.waited_ns, run->started_ns);
     if (lambda->lanes.open != open) /* other lambdas must not count on the same memory */
         lambda->host->slots_due_ns = 0;
     lambda__slots_refresh(lambda->host, run->started_ns);
