@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import sluice
-from harness import Cluster
 from harness import Cluster, Empty
 from ledger import make_pool
 from mixed import Mixed
