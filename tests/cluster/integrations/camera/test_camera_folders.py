@@ -123,5 +123,5 @@ def test_an_interrupted_import_continues_at_the_next_frame(store, key, footage, 
         found = store.http().get(f"{key}/whole", f"?version={each['version']}")
         assert store.http().put(key, found.body, Content_Type=each["content_type"], Sluice_Labels=found.headers["Sluice-Labels"],
                                 Sluice_Object_Time=f"{time_of(each)}ns").status in (200, 201)
-    assert f"{stored} frames until then" in record(store, tmp_path / "in", key, env=UTC, status=1).stderr
+    assert f"{stored} frames were stored already" in record(store, tmp_path / "in", key, env=UTC).stderr
     assert frames(key) == frames(f"{key}/whole")
