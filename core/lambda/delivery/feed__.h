@@ -232,9 +232,12 @@ struct lambda_feed {
 /* Has it nothing to wait for that its order puts before it? */
 static inline bool lambda__event_may_begin(const struct lambda__event *event)
 {
-    enum lambda__order order = event->item.feed->order;
-    if (order != LAMBDA__BY_KEY && atomic_load(&event->item.feed->deferred.used))
-        return false; /* see lambda_feed_can_serve */
+    const struct lambda_feed *feed = event->item.feed;
+    enum lambda__order order = feed->order;
+    /* Such a feed is about to restart (lambda_feed_can_serve), unless its last batch delays the order "key". */
+    if (order != LAMBDA__BY_KEY && atomic_load(&feed->deferred.used) &&
+        (feed->slot->current == NULL || feed->slot->current->order != LAMBDA__BY_KEY))
+        return false;
     return order == LAMBDA__BY_KEY ? event->line_end != NULL
                                    : order == LAMBDA__FREE || (order == LAMBDA__BY_SHARD && event->older == NULL);
 }

@@ -8,6 +8,7 @@ import sluice
 from delivery_kit import kill_leader, names, pool, put, status, upload, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S
+from quota_kit import set_quota
 
 # Keys named busy* fail, and so stand still, until an upload opens them. Each run is one version of out/KEY.
 SOURCE = """
@@ -129,3 +130,19 @@ def test_deferred_events_that_retention_removes_are_counted_exactly(cluster, tmp
     runs = handled(cluster, "short/busy", 800)
     assert runs == sorted(set(runs)) and len(runs) < 800
     wait_status(cluster, "short", lambda now: (now["state"], now["queued"], now["skipped"]) == ("active", 0, 800 - len(runs)))
+
+
+@pytest.mark.long
+def test_a_batch_that_waits_for_room_finishes_after_a_change_to_the_order_key(cluster, tmp_path):
+    pool(cluster, "unbatched")
+    install(cluster, tmp_path, "unbatched", "--batch", "8", "--batch-ms", "1000", is_open=True)
+    pool(cluster, "out/unbatched")
+    set_quota(cluster.http(), "out/unbatched", bytes=1)
+    put_all(cluster, ["unbatched/a"] * 600)
+    wait_status(cluster, "unbatched", lambda now: now["stalled"])
+    install(cluster, tmp_path, "unbatched", is_open=True)
+    put_all(cluster, ["unbatched/a"] * 50)
+    wait_status(cluster, "unbatched", lambda now: now["events"] < 650 and now["queued"] > 616)
+    set_quota(cluster.http(), "out/unbatched", bytes=1 << 30)
+    wait_status(cluster, "unbatched", lambda now: now["queued"] < 600)
+    assert handled(cluster, "unbatched/a", 650) == upto(650)
