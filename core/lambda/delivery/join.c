@@ -56,8 +56,10 @@ static uint64_t batch_time_left(const struct lambda__event *event)
     return MIN(timeout, full);
 }
 
-uint64_t lambda__join_due(const struct lambda__event *event)
+uint64_t lambda__join_due(struct lambda__event *event)
 {
+    if (event->entered_ns == 0) /* it was queued for a version without a join */
+        event->entered_ns = clock_monotonic_ns();
     if (event->sending || event->superseded)
         return 0;
     uint64_t left = time_left(event, 0);

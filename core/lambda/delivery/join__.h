@@ -17,7 +17,7 @@ uint64_t lambda__join_delay(const struct lambda__event *event);
 /* Is it still too early for the event to run? */
 bool lambda__join_pending(const struct lambda__event *event);
 /* The monotonic time until which the event is held back, also for its batch to fill; 0: it is not. */
-uint64_t lambda__join_due(const struct lambda__event *event);
+uint64_t lambda__join_due(struct lambda__event *event);
 
 /* Sets context->join for a run whose events are known. */
 void lambda__join_begin(struct sluice_context *context);

@@ -113,6 +113,21 @@ def test_the_wait_takes_no_worker_and_follows_the_lateness(store):
     assert "has no lateness" in wait_status(store, name, lambda now: now["health"]["status"] == "failing")["health"]["summary"]
 
 
+@pytest.mark.long
+def test_queued_events_wait_once_an_upload_adds_a_join(store):
+    site = Site(store)
+    name = site.install(wait_for=[], failures=99, retry_ms=3600000)
+    expected = site.shoot("1")
+    wait_status(store, name, lambda now: now["failures"] > 0)
+    site.install()
+    runs = lambda_status(store, name)["runs"]
+    time.sleep(5)
+    status = lambda_status(store, name)
+    assert (status["queued"], status["runs"]) == (1, runs), status["last_error"]
+    site.set_lateness("1ms")
+    assert site.result() == expected
+
+
 def test_a_dead_sensor_and_a_camera_from_the_future_delay_little(store):
     site = Site(store, "200ms")
     site.install()
