@@ -20,6 +20,9 @@ static void supersede(struct lambda__event *event)
         lambda__call_finished(event);
     event->item.feed->slot->statistics.superseded++;
     atomic_fetch_sub(&event->item.feed->queued_bytes, event->value_size);
+    if (event->share != NULL) /* it was queued under the order "key" */
+        lambda__share_refund(event);
+    event->share = NULL;
     buf_unref(event->owner);
     event->owner = NULL;
     event->value = NULL;
