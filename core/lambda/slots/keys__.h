@@ -21,6 +21,7 @@ struct key_record {
     uint64_t time;             /* the commit timestamp of that run's event */
     uint32_t busy_us, wait_us; /* in this period */
     uint8_t lane;
+    bool background; /* it stands for a key's events in a background backfill */
 };
 
 struct key_table {

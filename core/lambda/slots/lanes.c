@@ -3,7 +3,9 @@
  * 1. Its event has waited too long, either behind a single run or beside a lane without work.
  * 2. Another lane was clearly less busy than its own for two periods, or for one if its own was saturated.
  * 3. The lanes are overloaded, and the keys do not divide evenly among them. The keys then take turns in the fuller
- *    lanes. The turns get longer while the overload lasts, so that shares stay fair with ever fewer moves. */
+ *    lanes. The turns get longer while the overload lasts, so that shares stay fair with ever fewer moves.
+ *
+ * Live keys are balanced as if there were no background backfill, because their events overtake it in every lane. */
 #include "core/lambda/slots/lanes__.h"
 
 #include <sys/param.h>
@@ -114,14 +116,18 @@ void lanes_begin(struct lanes *self, int lane, struct key_record *key, uint64_t 
         self->period_start_ns = now;
     self->busy |= LANE_BIT(lane);
     self->each[lane].began_ns = now;
+    self->each[lane].background = key->background;
     place(self, key, lane, now);
     add_us(&key->wait_us, waited_ns);
-    self->wait_ns = (7 * self->wait_ns + waited_ns) / 8;
+    if (!key->background)
+        self->wait_ns = (7 * self->wait_ns + waited_ns) / 8;
 }
 
 static void count_busy(struct lanes *self, int lane, uint64_t now)
 {
-    self->each[lane].busy_ns += since(MAX(self->each[lane].began_ns, self->period_start_ns), now);
+    const uint64_t ns = since(MAX(self->each[lane].began_ns, self->period_start_ns), now);
+    self->each[lane].busy_ns += ns;
+    self->each[lane].live_ns += self->each[lane].background ? 0 : ns;
 }
 
 void lanes_end(struct lanes *self, int lane, struct key_record *key, uint64_t run_ns, uint64_t now)
@@ -140,9 +146,11 @@ void lanes_end(struct lanes *self, int lane, struct key_record *key, uint64_t ru
 struct period {
     struct lanes *lanes;
     struct key_table *table;
+    struct lanes_history *history;
+    bool background; /* which keys may move */
     uint64_t end_ns;
     double length_us;
-    uint16_t keys[KEY_TABLE_SIZE]; /* the records of the keys that ran */
+    uint16_t keys[KEY_TABLE_SIZE]; /* the records of the keys that ran and may move */
     unsigned key_count;
     struct {
         unsigned keys;
@@ -169,16 +177,16 @@ static void measure(struct period *self)
         const struct key_record *key = &self->table->records[i];
         if (self->table->ids[i] == 0 || key->placed_ns == 0 || (key->busy_us == 0 && key->wait_us == 0))
             continue;
-        self->keys[self->key_count++] = (uint16_t)i;
+        if (key->background && !self->background)
+            continue;
+        if (key->background == self->background)
+            self->keys[self->key_count++] = (uint16_t)i;
         self->each[key->lane].keys++;
         self->each[key->lane].demand += key_demand(self, key);
     }
     for (int i = 0; i < LANES_MAX; i++) {
         struct lane *lane = &lanes->each[i];
-        if ((lanes->busy & LANE_BIT(i)) != 0)
-            count_busy(lanes, i, self->end_ns);
-        lane->load = (double)lane->busy_ns / (double)NS_PER_US / self->length_us;
-        lane->busy_ns = 0;
+        lane->load = (double)(self->background ? lane->busy_ns : lane->live_ns) / (double)NS_PER_US / self->length_us;
         if (since(lane->began_ns, self->end_ns) > period_ns(lanes) / 2)
             self->stuck |= LANE_BIT(i) & lanes->busy;
         if (lane->load >= SATURATED)
@@ -252,15 +260,16 @@ static void move(struct period *self, struct key_record *key, int to)
 /* For a move that only passes the disadvantage on to other keys. */
 static bool take_turn(struct period *self, int from, int to)
 {
-    struct lanes *lanes = self->lanes;
+    const struct lanes *lanes = self->lanes;
+    struct lanes_history *history = self->history;
     self->unfair = true;
-    if (lanes->unfair_ns == 0 || pressure(self, to) < BUSY) /* then short turns let all keys keep up */
-        lanes->unfair_ns = self->end_ns;
-    const uint64_t turn_ns = MIN(since(lanes->unfair_ns, self->end_ns) / TURNS, TURN_PERIODS_MAX * period_ns(lanes));
+    if (history->unfair_ns == 0 || pressure(self, to) < BUSY) /* then short turns let all keys keep up */
+        history->unfair_ns = self->end_ns;
+    const uint64_t turn_ns = MIN(since(history->unfair_ns, self->end_ns) / TURNS, TURN_PERIODS_MAX * period_ns(lanes));
     if ((self->changed & (LANE_BIT(from) | LANE_BIT(to))) != 0 ||
-        (lanes->rotated_ns != self->end_ns && since(lanes->rotated_ns, self->end_ns) < turn_ns))
+        (history->rotated_ns != self->end_ns && since(history->rotated_ns, self->end_ns) < turn_ns))
         return false;
-    lanes->rotated_ns = self->end_ns;
+    history->rotated_ns = self->end_ns;
     return true;
 }
 
@@ -273,7 +282,7 @@ static struct key_record *key_to_move(struct period *self, int from, int to)
         const struct lane *each = self->lanes->each;
         struct key_record *key = candidate(self, from, each[from].load - each[to].load - NEGLIGIBLE, false);
         self->uneven |= key != NULL ? LANE_BIT(from) : 0;
-        return (self->lanes->uneven & LANE_BIT(from)) != 0 ? key : NULL;
+        return (self->history->uneven & LANE_BIT(from)) != 0 ? key : NULL;
     }
     const double high = pressure(self, from), low = pressure(self, to);
     if (high < UNFAIR * low || high - low < 0.5 || (high - low < 1.5 && !take_turn(self, from, to)))
@@ -281,10 +290,12 @@ static struct key_record *key_to_move(struct period *self, int from, int to)
     return candidate(self, from, SATURATED, low < BUSY);
 }
 
-static void period_end(struct lanes *lanes, struct key_table *table, uint64_t now)
+static void balance_keys(struct lanes *lanes, struct key_table *table, bool background, uint64_t now)
 {
     struct period self = {.lanes = lanes,
                           .table = table,
+                          .history = background ? &lanes->background : &lanes->live,
+                          .background = background,
                           .end_ns = now,
                           .length_us = (double)(now - lanes->period_start_ns) / (double)NS_PER_US};
     measure(&self);
@@ -301,13 +312,24 @@ static void period_end(struct lanes *lanes, struct key_table *table, uint64_t no
     for (unsigned i = 0; i < self.key_count; i++)
         table->records[self.keys[i]].busy_us = table->records[self.keys[i]].wait_us = 0;
     if (!self.unfair)
-        lanes->unfair_ns = 0;
-    lanes->uneven = self.uneven & ~self.changed;
-    lanes->period_start_ns = now;
+        self.history->unfair_ns = 0;
+    self.history->uneven = self.uneven & ~self.changed;
 }
 
 void lanes_balance(struct lanes *self, struct key_table *keys, uint64_t now)
 {
-    if (since(self->period_start_ns, now) >= period_ns(self))
-        period_end(self, keys, now);
+    if (since(self->period_start_ns, now) < period_ns(self))
+        return;
+    bool has_background = false;
+    for (int i = 0; i < LANES_MAX; i++) {
+        if ((self->busy & LANE_BIT(i)) != 0)
+            count_busy(self, i, now);
+        has_background |= self->each[i].busy_ns > self->each[i].live_ns;
+    }
+    if (has_background)
+        balance_keys(self, keys, true, now);
+    balance_keys(self, keys, false, now);
+    for (int i = 0; i < LANES_MAX; i++)
+        self->each[i].busy_ns = self->each[i].live_ns = 0;
+    self->period_start_ns = now;
 }

@@ -13,7 +13,16 @@ struct lane {
     uint64_t began_ns;   /* its latest run */
     uint64_t changed_ns; /* when a key last came or left */
     uint64_t busy_ns;    /* in this period, without a run in progress */
-    double load;         /* the share of the last period in which it was busy */
+    uint64_t live_ns;    /* the same, without background runs */
+    double load;         /* the share of the last period in which it was busy with live events */
+    bool background;     /* its latest run */
+};
+
+/* What balancing remembers between periods. */
+struct lanes_history {
+    uint64_t uneven;    /* a mask of the lanes that were clearly busier than another in the last period */
+    uint64_t unfair_ns; /* since when overloaded lanes have had unequal numbers of keys; 0: they do not */
+    uint64_t rotated_ns;
 };
 
 struct lanes {
@@ -21,9 +30,7 @@ struct lanes {
     uint64_t open, busy;      /* masks */
     uint64_t period_start_ns; /* 0: nothing has run yet */
     uint64_t run_ns, wait_ns; /* moving averages */
-    uint64_t uneven;          /* a mask of the lanes that were clearly busier than another in the last period */
-    uint64_t unfair_ns;       /* since when overloaded lanes have had unequal numbers of keys; 0: they do not */
-    uint64_t rotated_ns;
+    struct lanes_history live, background;
     struct lane each[LANES_MAX];
 };
 

@@ -63,6 +63,7 @@ void lambda__lane_take(struct lambda__run *run)
     run->unit = unit_of(run->event);
     struct key_record *key = keys_use(lambda->keys, run->unit);
     key->time = run->event->time;
+    key->background = lambda__in_background(run->event);
     lanes_begin(&lambda->lanes, run->lane, key, lambda->choice.waited_ns, run->started_ns);
     if (lambda->lanes.open != open) /* other lambdas must not count on the same memory */
         lambda->host->slots_due_ns = 0;

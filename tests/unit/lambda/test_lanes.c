@@ -54,12 +54,19 @@ static struct site *site_create(unsigned cameras, unsigned lanes, unsigned inter
     return self;
 }
 
+/* The order of the ready list. */
+static bool goes_before(struct site *self, const struct camera *a, const struct camera *b)
+{
+    const bool yields = key_of(self, b)->background;
+    return key_of(self, a)->background != yields ? yields : a->ready_ms <= b->ready_ms;
+}
+
 static bool begin_one(struct site *self, bool steal)
 {
     struct camera *best = NULL;
     int lane = LANE_NONE;
     for (struct camera *each = self->cameras; each < self->cameras + self->count; each++) {
-        if (each->ready_ms == 0 || (best != NULL && best->ready_ms <= each->ready_ms))
+        if (each->ready_ms == 0 || (best != NULL && goes_before(self, best, each)))
             continue;
         const int its = (steal ? lanes_steal : lanes_choose)(
             &self->lanes, key_of(self, each), (self->now_ms - each->ready_ms) * NS_PER_MS, self->now_ms * NS_PER_MS);
@@ -159,6 +166,33 @@ Test(lanes, a_run_that_hangs_does_not_hold_up_the_other_keys_of_its_lane)
     for (unsigned i = 1; i < site->count; i++)
         cr_expect_geq(site->cameras[i].runs, 35);
     free(site);
+}
+
+static void check_backfill(unsigned live, unsigned old, unsigned lanes)
+{
+    struct site *site = site_create(live + old, lanes, 200, 140);
+    site->lanes.open = LANE_BIT(lanes) - 1;
+    for (unsigned i = live; i < site->count; i++) {
+        site->cameras[i] = (struct camera){.interval_ms = 1, .run_ms = 30};
+        key_of(site, &site->cameras[i])->background = true;
+        key_of(site, &site->cameras[i])->lane = 1;
+    }
+    simulate(site, 15);
+    simulate(site, 20);
+    for (unsigned i = 0; i < live; i++)
+        cr_expect_geq(site->cameras[i].runs, 95, "%u and %u on %u: %u runs", live, old, lanes, site->cameras[i].runs);
+    cr_expect_geq(site->busy_ms, 16000UL * lanes, "%u and %u on %u: busy for %lu ms", live, old, lanes, site->busy_ms);
+    cr_expect_leq(site->moves, site->runs / 25, "%u and %u on %u: %u moves", live, old, lanes, site->moves);
+    free(site);
+}
+
+Test(lanes, live_keys_keep_up_beside_a_backfill_which_gets_the_rest)
+{
+    for (unsigned lanes = 2; lanes <= 4; lanes++)
+        for (unsigned live = 0; live <= lanes; live++) {
+            check_backfill(live, lanes, lanes);
+            check_backfill(live, 16, lanes);
+        }
 }
 
 Test(lanes, the_table_keeps_busy_keys_among_many_that_come_once)
