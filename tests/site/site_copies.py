@@ -49,4 +49,29 @@ def replicas(site):
         heal(site)
 
 
-COPY_FAULTS = {fault.__name__: fault for fault in (emptied, rot, lost_node, replicas)}
+def growth(site):
+    """The site doubles its nodes while its writers continue, and large shards move to the new disks. Then those nodes leave."""
+    def shards():
+        return [shard for shard in site.status()["shards"] if shard["pool"] == "footage"]
+
+    site.store.call("PUT", "pools/footage", {"shards": 4})
+    frames = {f"objects/footage/{number}": site.random.randbytes(1_000_000) for number in range(120)}
+    for path, frame in frames.items():
+        site.store.call("PUT", path, frame)
+    wait_for(lambda: all("bytes" in shard for shard in shards()), PATIENCE_S, "the map lacks the sizes", interval=1)
+    added = {site.add_node(through=min(site.nodes)) for _ in range(3)}
+
+    def has_spread():
+        large = [shard for shard in site.status()["shards"] if "bytes" in shard and not shard["moving"]]
+        return added <= {replica["node"] for shard in large for replica in shard["replicas"]}
+
+    wait_for(has_spread, PATIENCE_S, "a new disk has no large shard", interval=1, show=shards)
+    for node in added:
+        site.cli("cluster", "remove", node)
+        wait_for(lambda node=node: site.membership(node) == "gone", PATIENCE_S, f"node {node} does not leave", interval=0.5)
+        site.lose_node(node)
+    assert all(site.store.call("GET", path).body == frame for path, frame in frames.items())
+    site.cli("pool", "rm", "footage", "--force")
+
+
+COPY_FAULTS = {fault.__name__: fault for fault in (emptied, rot, lost_node, replicas, growth)}
