@@ -171,7 +171,7 @@ static int apply_graph(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL;
     const int code = site_request(site, "PUT", "graphs", entry->name, entry->fields, &response);
-    return code == CLI_OK ? site_check_loaded(response) : code;
+    return code == CLI_OK ? site_await_loaded(site, entry, response) : code;
 }
 
 const struct site_section site_graphs = {

@@ -5,7 +5,11 @@
 #include "cli/apply/site.h"
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/upload.h"
+#include "core/base/clock.h"
 #include "protocol/map/map.h"
+
+#define LOADING_POLL_US 250000
+#define LOADING_WAIT_NS (300 * NS_PER_S)
 
 static bool runs_in_graph(const struct site *site, const char *name)
 {
@@ -139,19 +143,35 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
     return code == CLI_OK ? site_check_pins(site, entry->fields, json_object_get(entry->wanted, "permissions")) : code;
 }
 
-int site_check_loaded(const json_t *response)
+static bool has_state(const json_t *status, const char *state)
 {
-    const char *state = site_text(response, "state");
-    return state == NULL || strcmp(state, "failed") != 0
-               ? CLI_OK
-               : site_error(NULL, NULL, "it was stored, but a node could not load it; see `sluice lambda ls`");
+    return site_text(status, "state") != NULL && strcmp(site_text(status, "state"), state) == 0;
+}
+
+/* The store waits about as long as validation took, but the other nodes may have yet to unpack the wheels. */
+int site_await_loaded(const struct site *self, const struct site_entry *entry, json_t *response)
+{
+    const uint64_t deadline = clock_monotonic_ns() + LOADING_WAIT_NS;
+    json_auto_t *status = json_incref(response);
+    int code = CLI_OK;
+    while (has_state(status, "loading") && clock_monotonic_ns() < deadline) {
+        json_decref(status);
+        status = NULL;
+        (void)usleep(LOADING_POLL_US);
+        code = site_request(self, "GET", entry->section->name, entry->name, NULL, &status);
+    }
+    if (has_state(status, "loading"))
+        (void)site_error(NULL, NULL, "warning: a node is still loading it; see `sluice lambda ls`");
+    return has_state(status, "failed")
+               ? site_error(NULL, NULL, "it was stored, but a node could not load it; see `sluice lambda ls`")
+               : code;
 }
 
 static int apply_lambda(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL;
     const int code = upload(site, entry, entry->fields, false, &response);
-    return code == CLI_OK ? site_check_loaded(response) : code;
+    return code == CLI_OK ? site_await_loaded(site, entry, response) : code;
 }
 
 const struct site_section site_lambdas = {.name = "lambdas",

@@ -75,8 +75,8 @@ int site_preview(struct site *self, size_t count);
 
 /* Validates a lambda of the file or of the store with other settings. `out` gets the response of the dry run. */
 int site_check_lambda(struct site *self, const char *name, json_t *settings, json_t **out);
-/* Fails if the response to an upload or to a graph says that a node could not load the code. */
-int site_check_loaded(const json_t *response);
+/* After the response to an upload or to a graph: waits for the nodes to load the code, and fails if one cannot. */
+int site_await_loaded(const struct site *self, const struct site_entry *entry, json_t *response);
 
 /* --- pins.c --- */
 

@@ -66,6 +66,7 @@ def deploy(store, graph, folder, **models):
     for name, content in models.items():
         (folder / name).write_bytes(content)
     store.cli("apply", EXAMPLES / graph / "site.yaml", *(f"--var={name}={folder / name}" for name in models))
+    assert store.request("GET", "/v1/graphs/" + graph)["state"] == "active"
     store.control_lambda(f"{graph}.detect", "disable")
 
 
