@@ -109,16 +109,47 @@ struct report {
     bool spent; /* it has paid for a write */
 };
 
+/* What a lambda did in an earlier call that got its result. */
+enum role {
+    ROLE_UNKNOWN, /* it got no event, or its filter skipped it */
+    ROLE_SILENT,  /* it finished without a write */
+    ROLE_SIDE,    /* it wrote elsewhere, or the result came without it */
+    ROLE_PATH,    /* it wrote the result, or an event of a lambda on the path */
+};
+
 struct tally {
     const struct call_stages *stages;
     const char *result;
     struct report *reports, *end;
     struct call_outcome outcome;
+    bool on_path;           /* side branches do not count */
+    const enum role *roles; /* by stage; NULL: there is no precedent */
+    const char *silent;     /* an unfinished lambda with ROLE_SILENT */
 };
+
+static bool is_on_path(const struct tally *self, const char *lambda)
+{
+    for (size_t i = 0; i < self->stages->count; i++) {
+        const struct stage *stage = &self->stages->each[i];
+        if (strcmp(stage->lambda->name, lambda) == 0 &&
+            (self->roles != NULL ? self->roles[i] == ROLE_PATH : may_contribute(self->stages, stage, self->result)))
+            return true;
+    }
+    return false;
+}
+
+static void await(struct tally *self, const struct stage *stage)
+{
+    const enum role role = self->roles != NULL ? self->roles[stage - self->stages->each] : ROLE_UNKNOWN;
+    if (role == ROLE_SILENT)
+        self->silent = stage->lambda->name;
+    else if (role != ROLE_SIDE)
+        self->outcome.awaited = stage->lambda->name;
+}
 
 static void blame(struct tally *self, enum call_reason reason, const char *lambda, const char *key, const char *text)
 {
-    if (reason <= self->outcome.reason)
+    if (reason <= self->outcome.reason || (self->on_path && !is_on_path(self, lambda)))
         return;
     self->outcome.reason = reason;
     self->outcome.lambda = lambda;
@@ -150,7 +181,7 @@ static bool follow_write(struct tally *self, const char *key, json_int_t hops)
         if (pay(self, name, key, hops) || !may_contribute(self->stages, stage, self->result))
             continue;
         if (stage->lambda->enabled)
-            self->outcome.awaited = name;
+            await(self, stage);
         else
             blame(self, REASON_DISABLED, name, key, "");
     }
@@ -196,30 +227,37 @@ static void follow_fan_in(struct tally *self, const struct stage *stage, size_t 
         present += has_report(self, stage, CALL_HANDLED, stage->patterns[index - back]);
     if (present == 0 || present == inputs || has_report(self, stage, CALL_TIMER_HANDLED, NULL))
         return;
-    self->outcome.awaited = stage->lambda->name;
+    await(self, stage);
     if (timeout_ns > self->outcome.fan_in_ns)
         self->outcome.fan_in_ns = timeout_ns;
 }
 
-struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
-                                    const char *result)
+/* The caller frees self->reports. False: no memory. */
+static bool read_reports(struct tally *self, json_t *reports)
 {
-    struct report *all = stages == NULL ? NULL : calloc(json_object_size(reports) + 1, sizeof(*all));
-    if (all == NULL)
-        return (struct call_outcome){.uncertain = true};
-    struct tally self = {.stages = stages, .result = result, .reports = all, .end = all};
+    self->reports = self->end = calloc(json_object_size(reports) + 1, sizeof(*self->reports));
+    if (self->reports == NULL)
+        return false;
     for (void *at = json_object_iter(reports); at != NULL; at = json_object_iter_next(reports, at)) {
-        struct report *next = self.end;
+        struct report *next = self->end;
         if (json_unpack(json_object_iter_value(at), "{s:i, s:I, s:s, s:s, s:s}", "kind", &next->kind, "hops",
                         &next->hops, "lambda", &next->lambda, "key", &next->key, "text", &next->text) == 0 &&
             next->hops <= UINT32_MAX)
-            self.end++;
+            self->end++;
         else
-            self.outcome.uncertain = true;
+            self->outcome.uncertain = true;
     }
-    if (!follow_write(&self, key, 0) && self.end == all)
+    return true;
+}
+
+static struct call_outcome evaluate(struct tally self, json_t *reports, const char *key)
+{
+    const struct call_stages *stages = self.stages;
+    if (stages == NULL || !read_reports(&self, reports))
+        return (struct call_outcome){.uncertain = true};
+    if (!follow_write(&self, key, 0) && self.end == self.reports)
         self.outcome.reason = REASON_UNWATCHED;
-    for (const struct report *each = all; each < self.end; each++)
+    for (const struct report *each = self.reports; each < self.end; each++)
         take_report(&self, each);
     /* A branch's failure is reported without waiting for the fan-in to notice it. */
     for (size_t i = 0; i < stages->count && self.outcome.reason < REASON_REFUSED; i++) {
@@ -228,6 +266,87 @@ struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *re
             if (map_watch_is_fan_in(version->watches[k].kind, version->watches[k].pattern))
                 follow_fan_in(&self, &stages->each[i], k);
     }
-    free(all);
+    /* A lambda that ignored the events of the path may be there for those that the path filters out. */
+    if (self.outcome.awaited == NULL && self.outcome.reason <= REASON_FILTERED)
+        self.outcome.awaited = self.silent;
+    free(self.reports);
     return self.outcome;
+}
+
+struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
+                                    const char *result)
+{
+    return evaluate((struct tally){.stages = stages, .result = result}, reports, key);
+}
+
+/* --- Precedents --- */
+
+static bool is_write(const struct report *report)
+{
+    return report->kind == CALL_PUT || report->kind == CALL_REMOVED;
+}
+
+static enum role role_off_path(const struct tally *self, const struct stage *stage, const char *key)
+{
+    bool reached = watches(stage, key);
+    for (const struct report *each = self->reports; !reached && each < self->end; each++)
+        reached = is_write(each) && watches(stage, each->key);
+    if (!reached || has_report(self, stage, CALL_FILTERED, NULL))
+        return ROLE_UNKNOWN;
+    return has_report(self, stage, CALL_HANDLED, NULL) && !has_report(self, stage, CALL_PUT, NULL) ? ROLE_SILENT
+                                                                                                   : ROLE_SIDE;
+}
+
+static bool leads_to_result(const struct tally *self, const enum role *roles, const struct report *write)
+{
+    bool leads = write->kind == CALL_PUT && strncmp(write->key, self->result, strlen(self->result)) == 0;
+    for (size_t i = 0; !leads && i < self->stages->count; i++)
+        leads = roles[i] == ROLE_PATH && watches(&self->stages->each[i], write->key);
+    return leads;
+}
+
+/* False: the path is complete. */
+static bool extend_path(const struct tally *self, enum role *roles)
+{
+    bool extended = false;
+    for (struct report *each = self->reports; each < self->end; each++) {
+        if (each->spent || !is_write(each) || !leads_to_result(self, roles, each))
+            continue;
+        extended = each->spent = true;
+        for (size_t i = 0; i < self->stages->count; i++)
+            if (strcmp(self->stages->each[i].lambda->name, each->lambda) == 0)
+                roles[i] = ROLE_PATH;
+    }
+    return extended;
+}
+
+/* NULL: the reports show no path from the key to a result, or there is no memory. */
+static enum role *roles_create(const struct call_stages *stages, const struct call_trace *precedent, const char *result)
+{
+    struct tally self = {.stages = stages, .result = result};
+    enum role *roles = calloc(stages->count + 1, sizeof(*roles));
+    bool connected = false;
+    if (roles != NULL && read_reports(&self, precedent->reports)) {
+        for (size_t i = 0; i < stages->count; i++)
+            roles[i] = role_off_path(&self, &stages->each[i], precedent->key);
+        while (extend_path(&self, roles))
+            continue;
+        for (size_t i = 0; i < stages->count; i++)
+            connected |= roles[i] == ROLE_PATH && watches(&stages->each[i], precedent->key);
+    }
+    free(self.reports);
+    if (connected)
+        return roles;
+    free(roles);
+    return NULL;
+}
+
+struct call_outcome call_outcome_on_path(const struct call_stages *stages, const struct call_trace *call,
+                                         const struct call_trace *precedent, const char *result)
+{
+    enum role *roles = stages != NULL && precedent != NULL ? roles_create(stages, precedent, result) : NULL;
+    const struct tally tally = {.stages = stages, .result = result, .on_path = true, .roles = roles};
+    const struct call_outcome outcome = evaluate(tally, call->reports, call->key);
+    free(roles);
+    return outcome;
 }

@@ -38,4 +38,15 @@ void call_stages_destroy(struct call_stages *self);
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
                                     const char *result);
 
+/* The `reports` and the `key` of one call. */
+struct call_trace {
+    json_t *reports;
+    const char *key;
+};
+
+/* The outcome without side branches: lambdas whose permissions rule out a result, and those that did not lead to the
+ * result of `precedent`, an earlier call with the same prefix. That may be NULL. */
+struct call_outcome call_outcome_on_path(const struct call_stages *stages, const struct call_trace *call,
+                                         const struct call_trace *precedent, const char *result);
+
 #endif

@@ -225,6 +225,21 @@ def test_other_branches_do_not_decide_a_call(client):
         assert failure(client, "side/in/k", b"1", result="side/mistyped/").reason == "no_result"
 
 
+def test_a_stuck_side_branch_does_not_delay_or_hide_a_failure(cluster, client):
+    http = cluster.http()  # one connection, and so one thread of the gateway
+
+    def post(value, timeout="60s"):
+        return http.call("POST", "/v1/call/volatile/a/beside?result=volatile/out/beside", value, Authorization=f"Bearer {ADMIN}", Sluice_Timeout=timeout,
+                         Idempotency_Key=value.decode())
+
+    with relay(client, "volatile/a/beside", "volatile/log", {"fails": "refuse"}, retry_ms=600_000):
+        wait_for(lambda: post(b"refuse", "500ms").status == 422, 60, "the timeout hides the failure")
+        assert post(b"good").status == 200
+        failed = post(b"fail").json
+        assert (failed["reason"], failed["lambda"]) == ("failed", "stages")
+        assert failed["detail"].startswith("lambda stages failed on volatile/c/beside")  # not at the timeout
+
+
 def test_a_lambda_with_batches_keeps_calls_apart(client):
     with relay(client, "batch/in/", "batch/out/", {"sleep": 0.01}, batch=8, batch_ms=50), ThreadPoolExecutor(8) as threads:
         def call(value):
