@@ -279,6 +279,23 @@ static json_t *read_default(struct document *self, const char *name, const yaml_
     return given != NULL ? given : read_variable(self, name, node);
 }
 
+/* A message may quote a secret. Languages differ in their escapes, but all keep the text between them. */
+static void add_escaped_forms(struct document *self, const json_t *secret)
+{
+    enum { PART_BYTES_MIN = 6 }; /* a shorter part would match ordinary words */
+    char *quoted = cli_must(json_dumps(secret, JSON_ENCODE_ANY));
+    json_array_append_new(self->secrets, cli_must(json_stringn(quoted + 1, strlen(quoted) - 2)));
+    free(quoted);
+    for (const char *part = json_string_value(secret); *part != '\0';) {
+        size_t size = 0;
+        while (part[size] >= ' ' && part[size] <= '~' && strchr("\\\"'", part[size]) == NULL)
+            size++;
+        if (size >= PART_BYTES_MIN)
+            json_array_append_new(self->secrets, cli_must(json_stringn(part, size)));
+        part += size > 0 ? size : 1;
+    }
+}
+
 static json_t *read_secret(struct document *self, const char *name, const yaml_node_t *node)
 {
     struct bytes text = {0};
@@ -295,6 +312,8 @@ static json_t *read_secret(struct document *self, const char *name, const yaml_n
     bytes_free(&text);
     if (json_array_append(self->secrets, secret) != 0)
         source_fail(&self->error, line_of(node), "secret %s: %s", name, good ? "its file is empty" : error.text);
+    else
+        add_escaped_forms(self, secret);
     return secret;
 }
 

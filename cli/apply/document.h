@@ -10,7 +10,7 @@ struct document {
     bool (*read_secret)(void *arg, const char *path, struct bytes *out, struct source_error *error);
     void *arg;
     json_t *sections; /* without variables, secrets and x-* */
-    json_t *secrets;  /* their texts, as a list */
+    json_t *secrets;  /* a list of their texts, and of what shows of them once they are escaped */
     struct source_error error;
 
     /* Private. */

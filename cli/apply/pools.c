@@ -1,6 +1,7 @@
 /* The section "pools". */
 #include "cli/apply/site.h"
 #include "core/base/text.h"
+#include "protocol/map/backlog_defaults.h"
 
 static int read_pool(struct site *site, struct site_entry *entry)
 {
@@ -126,6 +127,22 @@ static bool shortens(const json_t *before, const json_t *after)
     return is_lower(before, after, "age");
 }
 
+static uint64_t backlog_of(const json_t *pool, const char *name, uint64_t fallback)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    const uint64_t limit = strtoull(cli_member(json_object_get(pool, "backlog"), name, scratch), NULL, 10);
+    return limit != 0 ? limit : fallback;
+}
+
+/* Retention then deletes the versions of waiting and parked events. */
+static bool shortens_backlog(const json_t *before, const json_t *after)
+{
+    const uint64_t bytes =
+        (uint64_t)json_integer_value(json_object_get(before, "shards")) * DEFAULT_BACKLOG_SHARD_BYTES;
+    return backlog_of(after, "age", DEFAULT_BACKLOG_NS) < backlog_of(before, "age", DEFAULT_BACKLOG_NS) ||
+           backlog_of(after, "bytes", bytes) < backlog_of(before, "bytes", bytes);
+}
+
 /* Without what describes its state, or comes from the enclosing pool. */
 static json_t *policy_of(json_t *pool)
 {
@@ -143,6 +160,7 @@ static int plan_pool(struct site *site, struct site_entry *entry)
     site_compare(entry, "", current, current != NULL ? wanted : entry->fields);
     if (current != NULL || is_shared(entry->wanted))
         entry->deletes = shortens(current != NULL ? current : pool_around(site, entry->name), wanted);
+    entry->deletes |= current != NULL && shortens_backlog(current, wanted);
     return CLI_OK;
 }
 
@@ -154,6 +172,10 @@ static int apply_pool(struct site *site, struct site_entry *entry)
         json_object_get(entry->current != NULL ? entry->current : pool_around(site, entry->name), "retention");
     if (entry->deletes)
         json_object_set(policy, "retention", before != NULL ? before : json_null());
+    if (entry->deletes && !is_shared(entry->wanted) && shortens_backlog(entry->current, entry->wanted)) {
+        json_t *backlog = json_object_get(entry->current, "backlog");
+        json_object_set(policy, "backlog", backlog != NULL ? backlog : json_null());
+    }
     /* Versions that the plan has not seen must not come under the new limits without a confirmation. */
     if (entry->current == NULL && !is_shared(entry->wanted) && !site->yes)
         json_object_set(policy, "shared", json_false());

@@ -16,6 +16,7 @@
 #include "core/versions/export.h"
 #include "core/versions/floors.h"
 #include "core/versions/trim/log.h"
+#include "protocol/map/backlog_defaults.h"
 
 #define TICK_ALL_NS (250 * NS_PER_MS)
 
@@ -124,9 +125,9 @@ enum sluice_status host_create(const struct host_options *options, const struct 
     if (self->options.retain_kept_ns == 0)
         self->options.retain_kept_ns = 60 * NS_PER_S;
     if (self->options.retain_lambda_ns == 0)
-        self->options.retain_lambda_ns = 3600 * NS_PER_S;
+        self->options.retain_lambda_ns = DEFAULT_BACKLOG_NS;
     if (self->options.retain_lambda_bytes == 0)
-        self->options.retain_lambda_bytes = 1u << 30;
+        self->options.retain_lambda_bytes = DEFAULT_BACKLOG_SHARD_BYTES;
     if (self->options.retain_tail_bytes == 0)
         self->options.retain_tail_bytes = 16u << 20;
     random_seed(&self->random, options->seed);

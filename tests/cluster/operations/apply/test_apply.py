@@ -222,6 +222,19 @@ def test_a_shorter_retention_needs_a_confirmation(store, apply):
     assert store.get("pools/kept").json["retention"] == {}
 
 
+def test_a_shorter_backlog_is_a_shorter_retention(store, apply):
+    site = "pools: {waits: {shards: 2, retention: {count: 1}, backlog: {%s}}}"
+    apply(site % "")
+    for shorter in "age: 59m", "bytes: 1GiB":
+        assert "--yes" in apply(site % shorter, status=1).stderr
+    apply(site % "age: 1d, bytes: 2GiB")
+    assert "--yes" in apply(site % "", status=1).stderr
+    assert "stopped after" in apply(site % "" + "\nquotas: {waits: {objects: 0}}\nobjects: {waits/a: {value: x}}", "--yes", status=1).stderr
+    assert set(store.get("pools/waits").json["backlog"]) == {"age", "bytes"}
+    apply(site % "", "--yes")
+    assert not store.get("pools/waits").json.get("backlog")
+
+
 @pytest.mark.parametrize("name", ["used", "deleted"])
 def test_a_prefix_with_versions_gets_only_a_confirmed_retention(store, apply, name):
     store.http().put(name + "/a", b"1")
@@ -255,6 +268,13 @@ def test_a_secret_reaches_the_configuration_but_neither_the_output_nor_the_bundl
     assert sorted(zipfile.ZipFile(io.BytesIO(store.get("objects/_sluice/lambdas/hook").body)).namelist()) == ["main.py", "sluice.json"]
     (tmp_path / "key.txt").write_text("rotated")
     assert changes(apply(site, "--diff", "--json")) == {"update lambda hook": ["config.auth: changed"]}
+
+
+def test_a_secret_stays_hidden_when_a_message_escapes_it(apply, tmp_path):
+    (tmp_path / "key.txt").write_text("sesame-one\nsesame\\two\"ü'sesame-three\n")
+    (tmp_path / "shows.py").write_text("import json\nfrom sluice_lambda import config\nraise ValueError(config(), json.dumps(config()))")
+    error = apply("secrets: {key: key.txt}\nlambdas: {shows: {file: shows.py, config: {auth: ${key}}}}", status=1).stderr
+    assert "ValueError" in error and "sesame" not in error
 
 
 def test_a_backfill_runs_once_and_a_disabled_lambda_stays_so(store, apply):
