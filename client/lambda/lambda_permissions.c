@@ -24,10 +24,15 @@ static bool complete(const struct lambda_job *self, json_t *wanted)
            json_object_set(wanted, "write", json_object_get(grants, "write")) == 0;
 }
 
+static bool reuses_stored(const struct lambda_job *self)
+{
+    return self->made_of != NULL && !json_is_object(json_object_get(self->patch, "permissions"));
+}
+
 static enum sluice_status resolve(struct lambda_job *self, const json_t *given, char error[PERMISSIONS_ERROR_BYTES])
 {
     bool absent = given == NULL || json_is_null(given);
-    if (self->made_of != NULL || (absent ? self->job.grants == NULL : !json_is_object(given)))
+    if (reuses_stored(self) || (absent ? self->job.grants == NULL : !json_is_object(given)))
         return permissions_read(given, &self->permissions, error);
     json_t *wanted = absent ? json_object() : json_deep_copy(given);
     enum sluice_status status = SLUICE_MEMORY;
@@ -47,7 +52,7 @@ bool lambda_job__take_permissions(struct lambda_job *self, const json_t *manifes
         (void)snprintf(self->isolation, sizeof(self->isolation), "process");
     const char *sandbox = permissions_sandbox_error(self->permissions, self->isolation, &self->options.limits);
     bool covered = status == SLUICE_OK && grants_cover(grants, self->permissions, error);
-    if (status == SLUICE_OK && !covered && self->made_of != NULL)
+    if (status == SLUICE_OK && !covered && reuses_stored(self))
         job__refuse(&self->job, SLUICE_FORBIDDEN, "this token does not own that version of the lambda");
     else if (!covered)
         job__refuse(&self->job, status == SLUICE_OK ? SLUICE_FORBIDDEN : status, "the manifest's %s", error);

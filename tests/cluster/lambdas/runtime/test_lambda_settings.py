@@ -70,3 +70,11 @@ def test_set_changes_only_what_it_names(store):
     assert settings(store, "set", "config", "order", "retry_ms", "max_hops", "isolation", "enabled", "permissions") == [
         CONFIG, "latest", 0, 5, "process", False, {"read": ["in/"], "write": ["other/"]}]
     store.cli("lambda", "enable", "set")
+
+
+def test_set_completes_permissions_as_an_upload_does(store):
+    config = {"from": "team/in/", "to": "team/out/"}
+    put(store, "uploaded", "--owner", "team/", config=config)
+    put(store, "handed", config=config)
+    store.cli("lambda", "set", "handed", "--owner", "team/")
+    assert settings(store, "handed", "permissions", "isolation") == settings(store, "uploaded", "permissions", "isolation")
