@@ -38,11 +38,15 @@ char *change__lambda_rollback(const struct map *map, const struct map_lambda *ol
     if ((old_config == NULL && json_error_code(&old_error) <= json_error_out_of_memory) ||
         (config == NULL && json_error_code(&error) <= json_error_out_of_memory))
         return NULL;
-    const bool same =
-        json_equal(old_config, config) && strcmp(old->placement, fresh->placement) == 0 &&
-        strcmp(old->isolation, fresh->isolation) == 0 && strcmp(map_lambda_order(old), map_lambda_order(fresh)) == 0 &&
-        (old->watch_count > 0) == (fresh->watch_count > 0) && permissions_equal(old->permissions, fresh->permissions) &&
-        memcmp(&old->options, &fresh->options, sizeof(old->options)) == 0;
+    json_auto_t *old_options = json_object(), *options = json_object();
+    if (!lambda_options_write(&old->options, true, old_options) ||
+        !lambda_options_write(&fresh->options, true, options))
+        return NULL;
+    const bool same = json_equal(old_config, config) && strcmp(old->placement, fresh->placement) == 0 &&
+                      strcmp(old->isolation, fresh->isolation) == 0 &&
+                      strcmp(map_lambda_order(old), map_lambda_order(fresh)) == 0 &&
+                      (old->watch_count > 0) == (fresh->watch_count > 0) &&
+                      permissions_equal(old->permissions, fresh->permissions) && json_equal(old_options, options);
     return same ? strdup(old->before) : lambda_text(old);
 }
 
