@@ -77,7 +77,7 @@ def test_each_event_takes_effect_once_and_in_order():
         cluster.wait_for_preferred_leaders()
         put(cluster, "sensors/door")
         site.film(b"old", BACKLOG, 20)
-        site.install(False, **{"from": "0", "to": str(time.time_ns())})
+        site.install(False, **{"from": "0", "to": "now"})
         site.film(b"new", BACKLOG, 20)
         for key in QUIET:
             site.check(key)
