@@ -177,6 +177,9 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         backup_lambdas_start(&self->lambdas, self->begin);
         if (!add_site(self, block))
             return false;
+        json_auto_t *omitted = backup_lambdas_omitted(&self->lambdas);
+        for (size_t i = 0; i < json_array_size(omitted); i++)
+            cli_complain(&self->common, "the backup lacks %s", json_string_value(json_array_get(omitted, i)));
         if (self->history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
             cli_complain(&self->common,
                          "below cluster level 5, pools with retention are backed up without their older versions");

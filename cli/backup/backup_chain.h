@@ -15,6 +15,8 @@ struct backup_chain {
     uint64_t at;     /* later versions are left out; 0: none are */
     bool drops_held; /* so are those that only holds need */
 
+    bool has_waiting; /* the restore will queue events for lambdas */
+
     struct backup_file file; /* has the current block */
     size_t next;             /* the link to open next */
     json_t *previous;        /* the BEGIN document of the backup before the current one; NULL: none */

@@ -13,6 +13,7 @@
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/run.h"
+#include "protocol/lambda/waiting.h"
 
 void backup_lambdas_free(struct backup_lambdas *self)
 {
@@ -20,6 +21,7 @@ void backup_lambdas_free(struct backup_lambdas *self)
     json_decref(self->files);
     json_decref(self->parked);
     json_decref(self->state);
+    json_decref(self->waiting);
     json_decref(self->wheels);
     json_decref(self->needs);
     if (self->spool != NULL)
@@ -33,6 +35,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->begin = json_incref(begin);
     self->files = cli_must(json_object());
     self->parked = cli_must(json_object());
+    self->waiting = cli_must(json_object());
     self->state = cli_must(json_object());
     self->wheels = cli_must(json_object());
     self->needs = cli_must(json_object());
@@ -170,6 +173,22 @@ static void take_state(struct backup_lambdas *self, const struct backup_view *vi
         cli_must(NULL);
 }
 
+/* Other events were waiting at any other time than the backup's. */
+static void take_waiting(struct backup_lambdas *self, const struct backup_view *view, uint64_t until_ns)
+{
+    const char *line = view->value, *end = line + view->record.value_size, *next;
+    if (!self->keep || (until_ns != 0 && until_ns != backup_time(self->begin, "at_ns")))
+        return;
+    for (; (next = memchr(line, '\n', (size_t)(end - line))) != NULL; line = next + 1) {
+        json_auto_t *event = json_loadb(line, (size_t)(next - line), 0, NULL);
+        const char *name = backup_text(event, "lambda");
+        if (json_object_get(self->waiting, name) == NULL)
+            json_object_set_new(self->waiting, name, cli_must(json_array()));
+        json_array_append(json_object_get(self->waiting, name), event);
+        json_object_del(event, "lambda");
+    }
+}
+
 static bool is_below(const struct backup_view *view, const char *prefix)
 {
     return view->record.key_size >= strlen(prefix) && memcmp(view->key, prefix, strlen(prefix)) == 0;
@@ -182,6 +201,8 @@ void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t s
     while (backup_record_next(body, size, &offset, &view))
         if (is_below(&view, RUN_STATE_POOL "/"))
             take_state(self, &view);
+        else if (is_below(&view, WAITING_RECORD_KEY))
+            take_waiting(self, &view, until_ns);
         else if (is_below(&view, WHEELS_PREFIX))
             take_chunk(self, &view);
         else if (!is_below(&view, PARKED_PREFIX))
@@ -193,6 +214,28 @@ void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t s
 json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name)
 {
     return json_object_get(json_object_get(self->begin, "content"), name);
+}
+
+json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
+{
+    static const char *const kinds[][2] = {
+        {"excess", "waiting events beyond the limit of a backup"},
+        {"fan_in", "waiting inputs of a fan-in"},
+        {"unsent", "runs whose unsent effects were too large or gone"},
+        {"backfill", "shards with an unfinished background backfill"},
+        {"corrupt", "shards whose waiting events follow a corrupt log entry"},
+        {"old_parked", "parked events over a day old, whose replay may need a backup with --history"},
+    };
+    json_t *phrases = cli_must(json_array()), *counts;
+    const char *name;
+    json_object_foreach(backup_lambdas_list(self, "waiting"), name, counts)
+    {
+        for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+            if (json_object_get(counts, kinds[i][0]) != NULL)
+                json_array_append_new(phrases, json_sprintf("work of the lambda %s (%s: %lld)", name, kinds[i][1],
+                                                            json_integer_value(json_object_get(counts, kinds[i][0]))));
+    }
+    return phrases;
 }
 
 /* What the backup lacks of this version; NULL: nothing. */

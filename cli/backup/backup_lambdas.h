@@ -12,6 +12,7 @@ struct backup_lambdas {
     json_t *begin;      /* of the backup; its "content" has the definitions */
     json_t *files;      /* by SHA-256; the strings hold raw bytes, and are empty unless `keep` is set */
     json_t *parked;     /* notes of parked events, by the key under which they are restored */
+    json_t *waiting;    /* by lambda: its waiting events; empty unless `keep` is set */
     json_t *state;      /* by key: [content type, raw bytes]; empty unless `keep` is set */
     json_t *wheels;     /* by the key of a chunk: its [offset, size] in `spool` */
     FILE *spool;        /* a temporary file, because wheels can have gigabytes; NULL unless `keep` is set */
@@ -27,6 +28,8 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin);
 void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t size, uint64_t until_ns);
 /* "lambdas", "graphs" or "keys": a borrowed array, or NULL if the backup was made without them. */
 json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name);
+/* A new array of phrases for the unfinished work that the backup has counted but lacks. */
+json_t *backup_lambdas_omitted(const struct backup_lambdas *self);
 /* Are the file and the wheels of every lambda there? False after a complaint that starts with `where`. */
 bool backup_lambdas_complete(const struct cli_common *common, const struct backup_lambdas *self, const char *where);
 /* Reads a chunk that `wheels` lists into an empty buffer. Needs `keep`. False after a complaint. */

@@ -365,7 +365,11 @@ static int install_lambdas(struct restore *self)
     if (code == CLI_OK)
         code = restore_state(&self->common, state, self->only_lambdas);
     if (code == CLI_OK) {
-        const int installed = restore_lambdas(&self->common, chosen);
+        int installed = restore_lambdas(&self->common, chosen);
+        if (installed == CLI_OK)
+            installed = restore_waiting(&self->site, chosen);
+        if (installed != CLI_OK && json_object_size(chosen->waiting) > 0)
+            cli_complain(&self->common, "the lambdas that have waiting events stay disabled for now");
         code = restore_timers_start(&self->common, chosen);
         code = installed != CLI_OK ? installed : code;
     }
@@ -386,6 +390,13 @@ static void list_lambdas_omitted(struct restore *self)
                           self->no_lambdas ? "--no-lambdas" : "the backup does not record them");
         return;
     }
+    if (backup_lambdas_list(chosen_lambdas(self), "waiting") != NULL &&
+        (self->at == 0 || self->at == backup_time(chosen_lambdas(self)->begin, "at_ns"))) {
+        json_auto_t *omitted = backup_lambdas_omitted(chosen_lambdas(self));
+        for (size_t i = 0; i < json_array_size(omitted); i++)
+            restore_site_omit(&self->site, "%s", json_string_value(json_array_get(omitted, i)));
+        return;
+    }
     for (size_t i = 0; i < json_array_size(waiting); i++)
         restore_site_omit(&self->site, "the backlog of the lambda %s, which was behind or did not run",
                           backup_text(json_array_get(waiting, i), "name"));
@@ -400,12 +411,14 @@ static int finish_lambdas(struct restore *self, bool deferred)
     if (code != CLI_OK)
         restore_timers_list_pending(&self->site, chosen_lambdas(self));
     if (code == CLI_OK && deferred) {
+        restore_waiting_await(&self->site, chosen_lambdas(self), "retention");
         restore_timers_await(&self->site, chosen_lambdas(self));
         code = restore_pools_finish(&self->chain, self->begins, NULL);
     }
     self->site.lacks_retention = code != CLI_OK && deferred;
     if (self->site.lacks_retention)
-        restore_site_omit(&self->site, "the retention of pools with a lateness, until you repeat the restore");
+        restore_site_omit(&self->site, "the retention of pools%s, until you repeat the restore",
+                          self->chain.has_waiting ? "" : " with a lateness");
     else if (call_deferral(self, "GET", NULL, NULL) == 200 && call_deferral(self, "DELETE", NULL, NULL) != 200)
         code = CLI_ERROR;
     return code;
@@ -467,11 +480,13 @@ static int restore(struct restore *self)
     if (code == CLI_OK)
         code = take_blocks(self);
     backup_progress(&self->progress, true);
+    self->chain.has_waiting = json_object_size(chosen_lambdas(self)->waiting) > 0;
     if (code == CLI_OK && !self->only_lambdas)
         code = end_run(self, true);
     if (code == CLI_OK && !self->only_lambdas)
         code = restore_pools_finish(&self->chain, self->begins,
-                                    restore_timers_overdue(chosen_lambdas(self)) ? &deferred : NULL);
+                                    self->chain.has_waiting || restore_timers_overdue(chosen_lambdas(self)) ? &deferred
+                                                                                                            : NULL);
     if (code != CLI_OK) {
         cli_complain(&self->common, self->progress.versions == 0
                                         ? "nothing was restored"

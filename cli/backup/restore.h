@@ -18,8 +18,8 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
  * pool has objects. */
 int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force);
 /* After the last version: creates trigger pools and applies policies. `begins` is an array of the restored backups'
- * BEGIN documents, oldest first. If `deferred` is not NULL, pools with a lateness get no retention yet, and it says
- * whether there are any. */
+ * BEGIN documents, oldest first. If `deferred` is not NULL, pools with a lateness, or all if events are waiting, get no
+ * retention yet, and it says whether there are any. */
 int restore_pools_finish(const struct backup_chain *chain, const json_t *begins, bool *deferred);
 /* Follows changes of replica counts, and lists how the store's pools still differ from the backup's. */
 int restore_pools_compare(const struct backup_chain *chain, const json_t *begins, struct restore_site *site);
@@ -47,6 +47,7 @@ int restore_state(const struct cli_common *common, json_t *state, bool keeps);
 /* Gives a copy of the backup's state whose timers do not fire until restore_timers_start. */
 int restore_timers_suspend(struct restore_site *site, const struct backup_lambdas *backup, bool keeps, json_t **out);
 int restore_timers_start(const struct cli_common *common, const struct backup_lambdas *backup);
+bool restore_timers_exist(const struct backup_lambdas *backup);
 /* Has a window closed since the backup? The second call waits until those have run. */
 bool restore_timers_overdue(const struct backup_lambdas *backup);
 void restore_timers_await(struct restore_site *site, const struct backup_lambdas *backup);
@@ -55,5 +56,9 @@ void restore_timers_list_pending(struct restore_site *site, const struct backup_
 /* Installs signing keys, lambdas, graphs and parked events. It leaves alone what already matches the backup, and
  * continues after a failure. */
 int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup);
+/* That leaves the lambdas with waiting events disabled. This queues the events, and then enables the lambdas. */
+int restore_waiting(struct restore_site *site, const struct backup_lambdas *backup);
+/* Waits until they have run. For a lambda that is disabled or stalls, it lists that `next` has started without it. */
+void restore_waiting_await(struct restore_site *site, const struct backup_lambdas *backup, const char *next);
 
 #endif

@@ -196,7 +196,8 @@ static bool upload(struct installer *self, const json_t *lambda, const char *nam
 
 static void set_enabled(struct installer *self, const json_t *lambda, bool enabled_now)
 {
-    if (!flag(lambda, "for_graphs") && enabled_now != flag(lambda, "enabled"))
+    const bool has_events = json_object_get(self->backup->waiting, backup_text(lambda, "name")) != NULL;
+    if (!flag(lambda, "for_graphs") && enabled_now != (flag(lambda, "enabled") && !has_events))
         (void)ask(self, "POST", "/v1/lambdas/", backup_text(lambda, "name"), enabled_now ? "/disable" : "/enable",
                   NULL);
 }

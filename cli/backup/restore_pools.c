@@ -203,10 +203,10 @@ int restore_pools_finish(const struct backup_chain *chain, const json_t *begins,
         json_auto_t *wanted = cli_must(json_deep_copy(wanted_pool(chain, begins, pool)));
         if (code != CLI_OK || !is_live(pool) || (existing != NULL && !needs_policy(existing, wanted, begins)))
             continue;
-        if (deferred != NULL && backup_time(wanted, "lateness") != 0 &&
+        if (deferred != NULL && (chain->has_waiting || backup_time(wanted, "lateness") != 0) &&
             json_object_size(json_object_get(wanted, "retention")) > 0) {
-            cli_complain(chain->common, "the pool \"%s\" gets its retention once the overdue windows have run",
-                         name_of(pool));
+            cli_complain(chain->common, "the pool \"%s\" gets its retention once the %s have run", name_of(pool),
+                         chain->has_waiting ? "waiting events" : "overdue windows");
             json_object_del(wanted, "retention");
             *deferred = true;
         }

@@ -288,10 +288,12 @@ int restore_shared_finish(const struct backup_chain *chain, const json_t *here, 
         json_auto_t *wanted = wanted_retention(chain, begins, entry);
         if (existing == NULL || has_own_retention(existing, begins))
             continue;
-        const bool waits = deferred != NULL && json_object_size(wanted) > 0 &&
-                           backup_time(backup_pool(last, host_of(last, prefix)), "lateness") != 0;
+        const bool waits =
+            deferred != NULL && json_object_size(wanted) > 0 &&
+            (chain->has_waiting || backup_time(backup_pool(last, host_of(last, prefix)), "lateness") != 0);
         if (waits) {
-            cli_complain(chain->common, "the pool \"%s\" gets its retention once the overdue windows have run", prefix);
+            cli_complain(chain->common, "the pool \"%s\" gets its retention once the %s have run", prefix,
+                         chain->has_waiting ? "waiting events" : "overdue windows");
             *deferred = true;
         }
         code = set_retention(chain->common, prefix, waits ? NULL : wanted);

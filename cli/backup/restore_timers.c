@@ -152,6 +152,13 @@ int restore_timers_start(const struct cli_common *common, const struct backup_la
     return code;
 }
 
+bool restore_timers_exist(const struct backup_lambdas *backup)
+{
+    struct timer timer;
+    void *at = json_object_iter(backup->state);
+    return next_timer(backup->state, &at, &timer);
+}
+
 static bool is_overdue_window(const struct backup_lambdas *backup, const struct timer *timer)
 {
     return timer_view_is(&timer->view, "window") && timer->view.head.due <= clock_realtime_ns() &&

@@ -206,6 +206,8 @@ static void replay_found(struct cause_job *self, const struct sluice_object *not
         return;
     self->query->object_version = note->version;
     self->ask.flags |= WIRE_FLAG_ADMIN;
+    self->ask.target = ASK_SHARD; /* a restore's request is in the shard of its event */
+    self->ask.shard = note->shard;
     ask__start(&self->ask);
 }
 

@@ -59,6 +59,8 @@ static json_t *event_json(const struct sluice_object *note, const struct map_lam
     json_object_del(event, "time_ns");
     json_object_del(event, "origin");
     json_object_del(event, "labels");
+    json_object_del(event, "outbox");
+    json_object_del(event, "sent");
     json_object_del(event, "timer_record");
     json_object_set_new(event, LAMBDA_PINS, lambda_pins_show(json_object_get(event, LAMBDA_PINS)));
     json_object_set_new(event, "at", json_string(when));

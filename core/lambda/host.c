@@ -75,7 +75,9 @@ const struct pattern *lambda_pattern(const struct lambda *self, size_t number)
         if (self->wanted[i].pattern != NULL && number-- == 0)
             return self->wanted[i].pattern;
     /* What one replica has passed over is parked nowhere. */
-    return self->placement == LAMBDA_ALL ? NULL : number == 0 ? self->replays : number == 1 ? self->timers : NULL;
+    if (self->placement == LAMBDA_ALL || number > 2)
+        return NULL;
+    return number == 0 ? self->replays : number == 1 ? self->resumed : self->timers;
 }
 
 void lambda_host_each(struct lambda_host *self, void (*each)(void *arg, struct lambda *lambda), void *arg)

@@ -80,6 +80,7 @@ struct lambda {
     size_t wanted_count;
     struct lambda__library library;
     struct pattern *replays; /* requests to handle parked events again */
+    struct pattern *resumed; /* events that a restore has queued */
     struct pattern *timers;  /* the keys of its timers; NULL unless `timed` */
     unsigned timed;          /* the kinds of its registrations that need timers, see timed__.h */
     char *path;

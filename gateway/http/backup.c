@@ -255,6 +255,11 @@ void restore__run(struct request *request)
         service_restore_token(&request->call, collect__data(&request->body), request->body.size, reply__done, request);
         return;
     }
+    if (service_flag(&request->call, "waiting")) {
+        archive_restore_waiting(request->call.service->client, &request->call.store, collect__data(&request->body),
+                                request->body.size, on_restored, request);
+        return;
+    }
     if (!read_gate(request, &gate))
         return;
     if (gate.step == RESTORE_BLOCK || gate.step == RESTORE_LONE_BLOCK)

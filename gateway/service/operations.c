@@ -159,7 +159,8 @@ const struct operation operation_table[] = {
                          {QUERY("step", CHOICE), .choices = {"begin", "end"}, .field = ""},
                          {QUERY("backup", TEXT), .field = ""}, {QUERY("since", TEXT), .field = ""},
                          {QUERY("last", TEXT), .field = ""}, {QUERY("until", TIME), .field = ""},
-                         {QUERY("final", FLAG), .field = ""}, {QUERY("token_id", TEXT), .field = ""}, VALUE)},
+                         {QUERY("final", FLAG), .field = ""}, {QUERY("token_id", TEXT), .field = ""},
+                         {QUERY("waiting", FLAG), .field = ""}, VALUE)},
 
     /* Pools and holds */
     {"getPool", "GET", "/v1/pools/{prefix}", "/sluice.v1.Pools/Get",

@@ -14,6 +14,7 @@
 #include "core/shard/sync_times.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/permissions.h"
+#include "protocol/lambda/waiting.h"
 
 enum sluice_status lambdas__create(struct node *self, char *error, size_t error_size)
 {
@@ -127,6 +128,9 @@ static bool feed_offer(void *arg, const struct version *version, const struct ru
         lambda_backfill__passed(feed, version->revision - 1);
         return false;
     }
+    if (version->key[0] == '_' && resume_is_key(version->key, version->key_size) &&
+        resume_is_obsolete(version->key, version->key_size, node__map(feed->lambdas->node)->history.restore.until_ns))
+        return true;
     lambda_resources__follow(feed, version->time);
     if (run_origin_is_call(origin))
         lambda_calls__offering(feed, version, origin);

@@ -42,12 +42,13 @@ def open_windows(folder):
 
 
 def check_windows(site, store):
-    """Each window that was open runs once, with the versions that it had at the time of the backup."""
+    """Each window that was open runs once, with the versions that it had at the backup and those of waiting events."""
     folder, at = site.whole_backup
     windows = sorted(open_windows(folder))
     assert windows, "no window was open"
     for key, start in windows:
         count = sum(int(each["time_ns"]) <= at and 0 <= int(each["object_time_ns"]) - start < SECOND for each in site.store.history(key))
+        count += sum(int(each["time_ns"]) > at and 0 <= int(each["object_time_ns"]) - start < SECOND for each in store.history(key))
         found = wait_for(lambda key=key, start=start: [text for text in store.texts(f"windows/{key}") if text.startswith(f"{start} ")], PATIENCE_S,
                          f"the window {start} of {key} has not run", show=lambda: store.document("lambdas/windows")["parked_events"])
         assert found == [f"{start} {count}"], f"{key}: {found} instead of {count} versions"

@@ -10,6 +10,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/delivery/resumed__.h"
 #include "core/lambda/dispatch/route__.h"
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
@@ -216,7 +217,9 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
         if (!has_room(feed, version->value_size) || !atomic_exchange(&feed->refused, false))
             return false;
     }
-    struct lambda__event *event = lambda__event_create(feed, lambda, version, origin);
+    struct lambda__event *event = internal && resume_is_key(version->key, version->key_size)
+                                      ? lambda__resumed_create(feed, lambda, version, origin)
+                                      : lambda__event_create(feed, lambda, version, origin);
     if (event == NULL)
         return refuse_starved(feed);
     event->timer = timer;

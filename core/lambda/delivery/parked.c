@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/lambda/calls__.h"
+#include "core/lambda/delivery/resumed__.h"
 #include "core/lambda/resources/pinned__.h"
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
@@ -35,6 +36,8 @@ uint64_t lambda__parked_client(const char *lambda, uint32_t shard, uint64_t epoc
 
 bool lambda__asks_replay(const struct lambda *lambda, const struct version *version)
 {
+    if (pattern_match(lambda->resumed, version->key, version->key_size))
+        return (version->flags & VERSION_TOMBSTONE) == 0;
     return (version->flags & VERSION_TOMBSTONE) == 0 && version->content_type_size == strlen(PARKED_REPLAY_TYPE) &&
            memcmp(version->content_type, PARKED_REPLAY_TYPE, version->content_type_size) == 0 &&
            pattern_match(lambda->replays, version->key, version->key_size);
@@ -65,7 +68,7 @@ static struct lambda__effect *word(struct lambda__outbox *outbox, enum lambda__p
 static void note_key(const struct lambda__event *event, char out[NOTE_KEY_BYTES])
 {
     const struct lambda_feed *feed = event->item.feed;
-    if (event->replays)
+    if (event->replays && !lambda__event_resumed(event))
         snprintf(out, NOTE_KEY_BYTES, "%s", lambda__event_key(event));
     else
         snprintf(out, NOTE_KEY_BYTES, PARKED_PREFIX "%s/%u.%llu.%llu.%u", feed->slot->name, feed->shard,
@@ -187,8 +190,10 @@ bool lambda__outbox_finish(struct lambda__event *event)
     bool claims = feed->generation == 0 && event->time <= feed->inherited && (outbox->first != NULL || event->replays);
     if ((!claims && !event->replays) || feed->guest != NULL) /* the node that has asked for the run adds them */
         return true;
+    if (event->replays && !lambda__resumed_trim(event))
+        return false;
     note_key(event, key);
-    if (event->replays) {
+    if (event->replays && !lambda__event_resumed(event)) {
         struct lambda__effect *settled = word(outbox, LAMBDA__SETTLED, key, "");
         if (settled == NULL)
             return false;
@@ -243,6 +248,7 @@ bool lambda__replay_open(struct sluice_context *context, const struct lambda__ev
     json_int_t time = json_integer_value(json_object_get(note, "time_ns"));
     struct sluice_lambda_object object;
     bool good = false;
+    out->object.version = 0; /* or a read of a resumed event's version would find the record instead */
     if (key == NULL || version <= 0 || time <= 0)
         snprintf(context->error, sizeof(context->error), "this parked event names no version; skip it");
     else if (!lambda__watched(event->lambda, key, strlen(key)))

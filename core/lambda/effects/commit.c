@@ -44,8 +44,8 @@ static bool effect_append(struct lambda__outbox *outbox, const struct lambda_wri
            (write->trace == NULL || outbox->trace != NULL);
 }
 
-static enum sluice_status outbox_read(struct lambda_host *host, const struct lambda_call *call, struct slice bytes,
-                                      struct lambda__outbox *out)
+enum sluice_status lambda__outbox_read(struct lambda_host *host, const struct lambda_call *call, struct slice bytes,
+                                       struct lambda__outbox *out)
 {
     const struct lambda_env *env = &host->options.env;
     struct lambda_write write;
@@ -81,7 +81,7 @@ enum sluice_status lambda__finish_writer(struct lambda_host *host, const struct 
     enum sluice_status status = env->outbox(env->arg, call, state->shard, state->revision, &stored);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-    status = outbox_read(host, call, (struct slice){stored.value, stored.value_size}, &outbox);
+    status = lambda__outbox_read(host, call, (struct slice){stored.value, stored.value_size}, &outbox);
     env->release(env->arg, stored.owner);
     after.at = state->time;
     if (outbox.map_stamp == 0 && state->time + FINISH_WITHIN_NS < clock_realtime_ns())
@@ -104,7 +104,7 @@ enum sluice_status lambda__finish_writer(struct lambda_host *host, const struct 
 static bool hands_on(const struct lambda__event *event, const struct lambda_write *write)
 {
     return write->value_size >= NAMED_BYTES_MIN && write->value_size == event->value_size && event->value != NULL &&
-           event->version != 0 && !wire_key_internal(lambda__event_key(event), event->key_size) &&
+           event->version != 0 && !event->replays && !wire_key_internal(lambda__event_key(event), event->key_size) &&
            (write->value == event->value || memcmp(write->value, event->value, write->value_size) == 0);
 }
 
@@ -181,7 +181,7 @@ static enum sluice_status take_over(struct lambda__event *event, const struct la
 {
     struct lambda__outbox earlier = {0};
     enum sluice_status status =
-        outbox_read(event->lambda->host, call, (struct slice){commit->outbox, commit->outbox_size}, &earlier);
+        lambda__outbox_read(event->lambda->host, call, (struct slice){commit->outbox, commit->outbox_size}, &earlier);
     lambda__arena_free(status == SLUICE_OK ? &event->outbox.arena : &earlier.arena);
     if (status == SLUICE_OK)
         event->outbox = earlier;

@@ -45,6 +45,9 @@ struct lambda_write lambda__write_of(const struct lambda__outbox *outbox, const 
  * is left of that one replaces the outbox. `made` is as in the first lambda_write. */
 enum sluice_status lambda__commit(struct lambda__event *event, const struct lambda_call *call, uint64_t *made,
                                   struct run_commit *commit) SLUICE_MUST_CHECK;
+/* Appends the writes of a stored outbox. The caller has entered the env. */
+enum sluice_status lambda__outbox_read(struct lambda_host *host, const struct lambda_call *call, struct slice bytes,
+                                       struct lambda__outbox *out) SLUICE_MUST_CHECK;
 /* Sends what is left of the run that wrote this version of a state, so that the reader's own effects follow it. */
 enum sluice_status lambda__finish_writer(struct lambda_host *host, const struct lambda_call *call,
                                          const struct lambda_object *state) SLUICE_MUST_CHECK;

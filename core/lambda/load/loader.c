@@ -12,6 +12,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/thread.h"
+#include "core/lambda/delivery/resumed__.h"
 #include "core/lambda/dispatch/route__.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/log_lines__.h"
@@ -78,7 +79,9 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
         self->options.deterministic = 0;
     self->config = strdup(entry->config == NULL ? "{}" : entry->config);
     self->wanted = calloc(entry->watch_count + 1, sizeof(*self->wanted));
-    if (self->config == NULL || self->wanted == NULL || lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK)
+    if (self->config == NULL || self->wanted == NULL ||
+        lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK ||
+        lambda__resumed_pattern(slot->name, &self->resumed) != SLUICE_OK)
         goto fail;
     if ((self->selects || self->placement == LAMBDA_SPREAD || self->placement == LAMBDA_AUTO) &&
         (self->routes = calloc(lambda__routes_count(self), sizeof(*self->routes))) == NULL)
@@ -113,6 +116,7 @@ void lambda__free(struct lambda *self)
     free(self->routes);
     free(self->keys);
     pattern_destroy(self->replays);
+    pattern_destroy(self->resumed);
     pattern_destroy(self->timers);
     json_decref(self->permissions);
     json_decref(self->pins);

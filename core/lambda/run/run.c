@@ -8,6 +8,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "core/lambda/delivery/resumed__.h"
 #include "core/lambda/dispatch/route__.h"
 #include "core/lambda/log_lines__.h"
 #include "core/lambda/process/process__.h"
@@ -194,6 +195,12 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->no_room = SLUICE_OK;
     if (!value_load(context, event, &view.object))
         return false;
+    const enum sluice_status resumed = event->replays ? lambda__resumed_outbox(context, event) : SLUICE_NOT_FOUND;
+    if (resumed != SLUICE_NOT_FOUND) {
+        run->called = false;
+        run->ended_ns = clock_monotonic_ns();
+        return resumed == SLUICE_OK;
+    }
     struct lambda__timer fired;
     const struct lambda__timer *timer =
         (event->timer || event->replays) && lambda__timer_open(context, event, &fired, &view) ? &fired : NULL;

@@ -3,6 +3,7 @@
  * It has not if it ran the version before. But lambdas skip versions, so it also counts if the process ran the key
  * earlier in the same stay. A stay ends with the leader's feed, or with a run on another node. */
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/resumed__.h"
 #include "core/lambda/run/run__.h"
 
 static void forget(const struct lambda *lambda, uint64_t id)
@@ -48,7 +49,7 @@ __attribute__((noinline)) static void mark_by_shard(struct lambda__run *run, uin
         shard->version = ++lambda->host->serials;
     shard->stay = run->feed->serial;
     const uint64_t stay = shard->version;
-    if (run->batch == NULL && !lambda__event_internal(event))
+    if (run->batch == NULL && (!lambda__event_internal(event) || lambda__event_resumed(event)))
         run->arrived = arrives(event, key_id(event->text, event->key_size), event->version, process, stay, false);
     for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++) {
         struct sluice_event *view = &run->batch->members[i].view;
@@ -62,7 +63,7 @@ void lambda__arrived_mark(struct lambda__run *run, uint64_t process)
     run->arrived = event->replays;
     if (event->lambda->order == LAMBDA__BY_SHARD)
         mark_by_shard(run, process);
-    else if (!lambda__event_internal(event))
+    else if (!lambda__event_internal(event) || lambda__event_resumed(event))
         run->arrived = arrives(event, key_id(event->text, event->key_size), event->version, process, run->feed->serial,
                                event->moved);
 }

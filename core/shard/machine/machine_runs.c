@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "core/shard/machine/machine__.h"
+#include "protocol/lambda/waiting.h"
 
 #define FEED_FACT    'g'
 #define OUTBOX_FACT  'o'
@@ -581,4 +582,27 @@ struct slice machine_outbox(const struct machine *self, uint64_t revision)
 {
     const struct runs_outbox *outbox = outbox_find(&self->runs, revision);
     return outbox == NULL ? (struct slice){0} : (struct slice){outbox->data, outbox->name.size};
+}
+
+void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg)
+{
+    for (const struct answer *record = self->ledgers.records.oldest; record != NULL; record = record->newer)
+        visit(arg, &(struct machine_mark){.client = record->id[0],
+                                          .sequence = record->id[1],
+                                          .flags = WAITING_APPLIED |
+                                                   (record->fact.digest == ANSWER_COMMITS ? WAITING_COMMITS : 0)});
+    for (const struct runs_feed *feed = self->runs.feeds; feed != NULL; feed = feed->hh.next) {
+        const uint64_t client = run_own_client(feed->id);
+        const uint32_t flags = WAITING_APPLIED | WAITING_COMMITS;
+        if (feed->fact != NULL && feed->fact->covered != 0)
+            visit(arg, &(struct machine_mark){.client = client,
+                                              .sequence = run_sequence(feed->fact->covered, 0),
+                                              .flags = flags | WAITING_COVERS});
+        for (const struct runs_outbox *outbox = feed->first; outbox != NULL; outbox = outbox->next)
+            visit(arg, &(struct machine_mark){client,
+                                              run_sequence(outbox->name.event, 0),
+                                              flags,
+                                              outbox->name.revision,
+                                              {outbox->data, outbox->name.size}});
+    }
 }

@@ -65,4 +65,15 @@ bool machine_outbox_waits(const struct machine *self, const struct wire_command 
 /* The outbox that the entry at `revision` left, borrowed; empty if it left none or that was dropped. */
 struct slice machine_outbox(const struct machine *self, uint64_t revision);
 
+/* Evidence of a run; see protocol/lambda/waiting.h. */
+struct machine_mark {
+    uint64_t client, sequence;
+    uint32_t flags;
+    uint64_t revision;
+    struct slice outbox;
+};
+typedef void (*machine_mark_visitor)(void *arg, const struct machine_mark *mark);
+/* Visits the ledgers' records, the outboxes and each feed's last batch. */
+void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg);
+
 #endif

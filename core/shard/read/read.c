@@ -11,6 +11,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "protocol/lambda/author.h"
+#include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
@@ -240,7 +241,8 @@ bool read__refuse_foreign(struct replica *self, void *link, const struct wire_he
                           const struct wire_query *query)
 {
     struct host *host = self->host;
-    if (host->env.owns(host->env.arg, self->group, wire_query_key(query), query->key_size))
+    if (host->env.owns(host->env.arg, self->group, wire_query_key(query), query->key_size) ||
+        resume_is_key(wire_query_key(query), query->key_size))
         return false;
     serve__text(host, link, header, SLUICE_STALE_MAP, "the key belongs to another shard in the current cluster map");
     return true;

@@ -19,6 +19,7 @@
 #include "core/versions/step.h"
 #include "core/versions/trim/body.h"
 #include "protocol/lambda/call.h"
+#include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"
 
 #define READER_BATCH_BYTES     (128u << 10)
@@ -98,7 +99,7 @@ bool watch__accepts(const struct host__reader *feed, const struct version *versi
 static bool offer(struct host__reader *feed, const struct version *version, const struct run_origin *origin)
 {
     const bool event = !wire_key_internal(version->key, version->key_size) && watch__accepts(feed, version);
-    if (event && !feed->replica->triggers)
+    if ((event || resume_is_key(version->key, version->key_size)) && !feed->replica->triggers)
         unfinished__note(feed, version, origin->time);
     if (!feed->feed.offer(feed->feed.arg, version, origin))
         return false;

@@ -10,6 +10,7 @@
 #include "core/shard/machine/idempotency.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/read/waiting.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/restate.h"
@@ -358,7 +359,8 @@ static bool all_owned(struct replica *self, const struct wire_command *command)
     if (!machine_makes_versions(command))
         return true;
     while (wire_operation_next(command, &offset, &view))
-        if (!self->host->env.owns(self->host->env.arg, self->group, view.key, view.operation->key_size))
+        if (!self->host->env.owns(self->host->env.arg, self->group, view.key, view.operation->key_size) &&
+            !resume_is_key(view.key, view.operation->key_size))
             return false;
     return true;
 }
@@ -705,6 +707,9 @@ void serve__message(struct host *self, void *link, const struct wire_header *hea
         break;
     case WIRE_OUTBOX:
         serve_outbox(replica, link, header, body);
+        break;
+    case WIRE_WAITING:
+        waiting__serve(replica, link, header, body);
         break;
     case WIRE_PINS:
         pins__serve(replica, link, header);

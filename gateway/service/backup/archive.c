@@ -36,6 +36,7 @@ static void writer_free(struct archive_writer *self)
         sluice__pin_advance(self->pin, 0);
     sluice__pin_destroy(self->pin);
     emit_free(&self->notes);
+    archive__free_waiting(self->waiting);
     json_decref(self->definitions);
     bytes_free(&self->page.records);
     free(self->page.cursor);
@@ -362,7 +363,7 @@ void archive__ask_page(struct archive_writer *self)
     ask_range(self, &range, on_page);
 }
 
-/* --- Lambdas: their files, then their parked events, then their state, then their wheels --- */
+/* --- Lambdas: their waiting events, files, parked events, state and wheels --- */
 
 static const char *const lambda_prefixes[] = {PARKED_PREFIX, RUN_STATE_POOL "/", WHEELS_PREFIX};
 
@@ -429,6 +430,11 @@ static void ask_preface(struct archive_writer *self)
     char key[128];
     size_t files = 2 * json_array_size(json_object_get(self->definitions, "lambdas"));
     struct sluice_call call = self->call;
+    struct emit out = {0};
+    if (archive__put_waiting(self, &out)) {
+        send(self, &out, false);
+        return;
+    }
     call.admin = true;
     self->asking = true;
     while (self->file < files && file_definition(self, self->file) == NULL)
@@ -523,6 +529,12 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
     send(self, &out, false);
 }
 
+void archive__begin_stream(struct archive_writer *self)
+{
+    self->asking = true;
+    sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+}
+
 static void on_state_kept(void *arg, const struct sluice_answer *answer);
 
 static void ask_state_kept(struct archive_writer *self, const char *cursor)
@@ -551,8 +563,10 @@ static void on_state_kept(void *arg, const struct sluice_answer *answer)
     self->asking = true;
     if (answer->cursor != NULL)
         ask_state_kept(self, answer->cursor);
+    else if (self->waiting != NULL)
+        archive__find_waiting(self);
     else
-        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+        archive__begin_stream(self);
 }
 
 /* The stream cannot report an error once it has begun, so the state of lambdas is listed once beforehand. */
@@ -562,7 +576,7 @@ void archive__ask_pools(struct archive_writer *self)
     if (json_array_size(json_object_get(self->definitions, "lambdas")) > 0)
         ask_state_kept(self, NULL);
     else
-        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+        archive__begin_stream(self);
 }
 
 /* Retention goes on while the backup is made, so the cut is a little later than it could be. */
@@ -672,7 +686,7 @@ static void on_founded(void *arg, const struct sluice_answer *answer)
     if (self->given_up)
         writer_free(self);
     else if (sluice__retains(self->client))
-        archive__pin(self);
+        archive__prepare_waiting(self);
     else
         sluice_backup_list(self->client, &list, archive__on_time, self);
 }

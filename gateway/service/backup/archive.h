@@ -50,5 +50,8 @@ void archive_restore(struct sluice_client *client, const struct sluice_call *cal
 #define ARCHIVE_FAILURE_BYTES 1536
 /* Why the store did not take versions, with the key that it names. */
 const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES]);
+/* Queues a page of the events that were waiting for a lambda. */
+void archive_restore_waiting(struct sluice_client *client, const struct sluice_call *call, const char *page,
+                             size_t size, sluice_done done, void *arg);
 
 #endif

@@ -23,8 +23,9 @@ enum phase {
 struct site_plan {
     bool wanted;
     uint64_t holds_epoch, holds; /* the backup covers the holds that were made up to this map; their number */
-    uint64_t windows_cut;        /* of the pools with open windows; 0: no lambda has windows */
+    uint64_t windows_cut;        /* of the pools with open windows; 0: no lambda needs history */
     uint64_t window_pools;       /* a Bloom filter of those pools */
+    uint64_t waiting_cut;        /* of all pools, before the oldest waiting or parked event; 0: there is none */
     /* Of the current pool: */
     uint64_t cut;
     uint64_t hold, listed; /* the time that is being listed, and the last one that was listed completely */
@@ -77,6 +78,8 @@ struct archive_writer {
     uint64_t lead_ns;  /* of the backup's time over the present */
     struct emit notes; /* blocks that precede the next part */
 
+    struct archive_waiting *waiting; /* NULL: the backup does not record waiting events */
+
     bool lambdas, remotes;
     bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
     json_t *definitions; /* of lambdas, graphs and keys */
@@ -91,8 +94,18 @@ bool archive__over(struct archive_writer *self, const struct sluice_answer *answ
 void archive__on_time(void *arg, const struct sluice_answer *answer);
 void archive__ask_pools(struct archive_writer *self);
 void archive__ask_page(struct archive_writer *self);
+void archive__begin_stream(struct archive_writer *self);
 
-/* archive_pools.c. The first three continue with the three steps above, in that order. */
+/* archive_waiting.c. The first continues with archive__pin, the second with archive__begin_stream. */
+void archive__prepare_waiting(struct archive_writer *writer);
+void archive__find_waiting(struct archive_writer *writer);
+/* False: no memory. */
+bool archive__describe_waiting(const struct archive_waiting *self, json_t *content);
+/* Writes the next block of events. False: there is none. */
+bool archive__put_waiting(struct archive_writer *writer, struct emit *out);
+void archive__free_waiting(struct archive_waiting *self);
+
+/* archive_pools.c. The first three continue with archive__on_time, archive__ask_pools and archive__ask_page. */
 void archive__pin(struct archive_writer *self);
 void archive__plan_pools(struct archive_writer *self);
 void archive__begin_pool(struct archive_writer *self);

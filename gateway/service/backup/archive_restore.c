@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_large.h"
+#include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive.h"
 
@@ -63,4 +64,10 @@ const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE
     snprintf(out, ARCHIVE_FAILURE_BYTES, "%.*s and what follows it, from version %llu on: %s", (int)object->key_size,
              object->key, (unsigned long long)object->version, answer->detail);
     return out;
+}
+
+void archive_restore_waiting(struct sluice_client *client, const struct sluice_call *call, const char *page,
+                             size_t size, sluice_done done, void *arg)
+{
+    sluice__waiting_resume(client, call, page, size, done, arg);
 }

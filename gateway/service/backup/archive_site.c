@@ -1,7 +1,8 @@
 /* What a backup with site=true has beyond the latest versions: those that holds keep, and those of open windows.
  *
  * A history gets both from its ranges. In a cut, a pool begins with one listing for each hold. A pool with open windows
- * is cut before the earliest of them, and its history follows. */
+ * is cut before the earliest of them, and its history follows. Lambdas can read any pool, so all are cut before the
+ * oldest waiting event. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -121,6 +122,18 @@ void archive__find_windows(struct archive_writer *self, const struct sluice_answ
     }
 }
 
+/* Where the current pool's history starts; UINT64_MAX: it needs none. */
+static uint64_t history_cut(const struct archive_writer *self)
+{
+    const struct site_plan *site = &self->plan.site;
+    const struct map *map = sluice__map(self->client);
+    const struct map_shard *shard = map_shard_find(map, self->plan.pool);
+    const uint64_t lateness = shard != NULL ? map->pools[shard->pool].lateness_ns : 0;
+    const uint64_t margin = lateness != 0 ? lateness + WINDOW_MARGIN_NS : 0;
+    const uint64_t cut = site->waiting_cut != 0 ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
+    return lateness != 0 && (site->window_pools & bit_of(self->plan.pool)) != 0 ? MIN(cut, site->windows_cut) : cut;
+}
+
 /* With 0, the pool comes with all that it retains. */
 static void begin_windows(struct archive_writer *self, uint64_t cut)
 {
@@ -140,14 +153,14 @@ static void on_listed(void *arg, const struct sluice_answer *answer)
     if (!self->given_up && (answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST))
         begin_windows(self, 0);
     else if (!archive__over(self, answer))
-        begin_windows(self, self->plan.site.windows_cut);
+        begin_windows(self, history_cut(self));
 }
 
 static void on_probed(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     const struct sluice_list list = {
-        .call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.site.windows_cut, .pool = self->plan.pool};
+        .call = self->call, .prefix = "", .limit = 1, .at_ns = history_cut(self), .pool = self->plan.pool};
     if (archive__over(self, answer))
         return;
     self->asking = true;
@@ -160,17 +173,14 @@ static void on_probed(void *arg, const struct sluice_answer *answer)
 void archive__begin_site_pool(struct archive_writer *self)
 {
     struct plan *plan = &self->plan;
-    const struct map *map = sluice__map(self->client);
-    const struct map_shard *shard = map_shard_find(map, plan->pool);
     const struct sluice_range range = {.call = self->call,
                                        .prefix = "",
-                                       .time_from_ns = plan->site.windows_cut,
+                                       .time_from_ns = history_cut(self),
                                        .time_to_ns = plan->at,
                                        .limit = 1,
                                        .gaps = true,
                                        .pool = plan->pool};
-    if ((plan->site.window_pools & bit_of(plan->pool)) != 0 && shard != NULL &&
-        map->pools[shard->pool].lateness_ns != 0) {
+    if (range.time_from_ns != UINT64_MAX) {
         sluice_backup_range(self->client, &range, on_probed, self);
         return;
     }
@@ -207,5 +217,6 @@ static json_t *remotes_json(const struct map *map)
 bool archive__describe_site(const struct archive_writer *self, json_t *content)
 {
     return (!self->plan.site.wanted || json_object_set_new(content, "holds", holds_json(self)) == 0) &&
+           archive__describe_waiting(self->waiting, content) &&
            (!self->remotes || json_object_set_new(content, "remotes", remotes_json(sluice__map(self->client))) == 0);
 }

@@ -3,6 +3,7 @@
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
+#include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "protocol/map/map.h"
 
@@ -101,4 +102,18 @@ void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
 {
     (void)pool;
     ASSERT(self == NULL);
+}
+
+void sluice__waiting_ask(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, json_t *request,
+                         sluice_done done, void *arg)
+{
+    (void)client, (void)call, (void)shard, (void)request, (void)done, (void)arg;
+    ASSERT(!"this store's level has no waiting events");
+}
+
+void sluice__waiting_resume(struct sluice_client *client, const struct sluice_call *call, const char *page, size_t size,
+                            sluice_done done, void *arg)
+{
+    (void)page, (void)size;
+    sluice_pool_put(client, call, "", "{\"kind\":0}", done, arg);
 }

@@ -1,0 +1,149 @@
+/* Queues the events that were waiting at the time of the backup. Their lambdas stay disabled until all are queued, or
+ * one stage's new results could overtake the older events of the next. */
+#include <stdlib.h>
+#include <time.h>
+
+#include "cli/backup/restore.h"
+#include "cli/common/http.h"
+#include "core/base/clock.h"
+#include "protocol/lambda/waiting.h"
+
+#define PAGE_BYTES (256U << 10)
+#define POLL_NS    (100 * NS_PER_MS)
+
+static json_int_t number_of(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+static int by_commit_order(const void *a, const void *b)
+{
+    static const char *const members[] = {"time_ns", "shard", "number"};
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+        const json_int_t left = number_of(*(json_t *const *)a, members[i]);
+        const json_int_t right = number_of(*(json_t *const *)b, members[i]);
+        if (left != right)
+            return left < right ? -1 : 1;
+    }
+    return 0;
+}
+
+/* Returns the HTTP status. */
+static long send_page(const struct restore_site *site, const struct backup_lambdas *backup, const char *name,
+                      size_t first, json_t *events)
+{
+    json_auto_t *page = cli_must(json_pack("{s:s, s:I, s:I, s:O}", "lambda", name, "at_ns",
+                                           (json_int_t)backup_time(backup->begin, "at_ns"), "first", (json_int_t)first,
+                                           "events", events));
+    return restore_site_call(
+        site, (struct restore_call){
+                  .method = "POST", .route = "/v1/restore?waiting=true", .name = "", .body = page, .quiet = {409}});
+}
+
+/* A repeated restore must send the same pages. */
+static long queue(const struct restore_site *site, const struct backup_lambdas *backup, const char *name,
+                  const json_t *events)
+{
+    const size_t count = json_array_size(events);
+    json_t **sorted = (json_t **)cli_must(calloc(count, sizeof(*sorted)));
+    long status = 200;
+    for (size_t i = 0; i < count; i++)
+        sorted[i] = json_array_get(events, i);
+    qsort((void *)sorted, count, sizeof(*sorted), by_commit_order);
+    for (size_t next = 0; status == 200 && next < count;) {
+        json_auto_t *page = cli_must(json_array());
+        const size_t first = next;
+        for (size_t bytes = 0; next < count && next - first < RESUME_EVENTS_MAX && bytes < PAGE_BYTES; next++) {
+            bytes += json_string_length(json_object_get(sorted[next], "outbox"));
+            json_object_del(sorted[next], "number");
+            json_array_append(page, sorted[next]);
+        }
+        status = send_page(site, backup, name, first, page);
+    }
+    free((void *)sorted);
+    return status;
+}
+
+/* The definition, if the lambda is to be enabled. */
+static const json_t *enabled_lambda(const struct backup_lambdas *backup, const char *name)
+{
+    json_auto_t *like = cli_must(json_pack("{s:s}", "name", name));
+    const json_t *lambda = backup_site_find(backup_lambdas_list(backup, "lambdas"), "name", like);
+    return json_is_true(json_object_get(lambda, "enabled")) ? lambda : NULL;
+}
+
+static long get_status(const struct restore_site *site, const char *name, json_t **out)
+{
+    return restore_site_call(
+        site,
+        (struct restore_call){.method = "GET", .route = "/v1/lambdas/", .name = name, .quiet = {404}, .out = out});
+}
+
+int restore_waiting(struct restore_site *site, const struct backup_lambdas *backup)
+{
+    const char *name;
+    json_t *events;
+    bool queued = false;
+    json_object_foreach(backup->waiting, name, events)
+    {
+        const size_t count = json_array_size(events);
+        const long status = get_status(site, name, NULL) == 404 ? 404 : queue(site, backup, name, events);
+        queued |= status == 200;
+        if (status == 200)
+            fprintf(stderr, "queued %zu waiting event%s for the lambda %s\n", count, restore_plural(count), name);
+        else if (status == 404 || status == 409)
+            cli_complain(site->common, "left out %zu waiting event%s of the lambda %s: %s", count,
+                         restore_plural(count), name,
+                         status == 404 ? "it is not installed" : "this store was not restored from that backup");
+        else
+            return CLI_ERROR;
+    }
+    json_object_foreach(backup->waiting, name, events)
+    {
+        json_auto_t *route = cli_must(json_sprintf("/v1/lambdas/%s/enable", name));
+        const struct restore_call enable = {
+            .method = "POST", .route = json_string_value(route), .name = "", .quiet = {404}};
+        const long status = enabled_lambda(backup, name) != NULL ? restore_site_call(site, enable) : 200;
+        if (status != 200 && status != 404)
+            return CLI_ERROR;
+    }
+    /* An overdue window needs the results of these events. */
+    if (queued && restore_timers_exist(backup))
+        restore_waiting_await(site, backup, "timers and windows");
+    return CLI_OK;
+}
+
+/* Waits as long as the lambda makes progress. */
+static bool drains(const struct restore_site *site, const char *name, json_int_t count)
+{
+    uint64_t deadline_ns = 0;
+    for (json_int_t most = INT64_MIN;;) {
+        json_auto_t *status = NULL;
+        if (get_status(site, name, &status) != 200)
+            return false;
+        const json_int_t queued = number_of(status, "queued");
+        const json_int_t done = number_of(status, "events") - queued;
+        if (done >= count && queued == 0)
+            return true;
+        if (done > most && most < count) {
+            most = done;
+            deadline_ns = clock_monotonic_ns() + site->common->timeout_ms * NS_PER_MS;
+        }
+        if (clock_monotonic_ns() >= deadline_ns)
+            return false;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    }
+}
+
+void restore_waiting_await(struct restore_site *site, const struct backup_lambdas *backup, const char *next)
+{
+    const char *name;
+    json_t *events;
+    json_object_foreach(backup->waiting, name, events)
+    {
+        if (enabled_lambda(backup, name) == NULL || !drains(site, name, (json_int_t)json_array_size(events)))
+            restore_site_omit(
+                site, "perhaps results of up to %zu waiting events of the lambda %s: they had not run when %s started",
+                json_array_size(events), name, next);
+    }
+}

@@ -1,0 +1,75 @@
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/lambda/delivery/resumed__.h"
+#include "core/lambda/effects/effects__.h"
+#include "core/lambda/run/run__.h"
+#include "protocol/hex.h"
+
+enum sluice_status lambda__resumed_pattern(const char *lambda, struct pattern **out)
+{
+    char prefix[sizeof(RESUME_PREFIX) + LAMBDA_NAME_BYTES_MAX + 1], error[128];
+    const int size = snprintf(prefix, sizeof(prefix), RESUME_PREFIX "%s/", lambda);
+    return pattern_compile(SLUICE_PREFIX, prefix, (size_t)size, out, error, sizeof(error));
+}
+
+struct lambda__event *lambda__resumed_create(struct lambda_feed *feed, struct lambda *lambda,
+                                             const struct version *version, const struct run_origin *origin)
+{
+    json_auto_t *record = json_loadb(version->value, version->value_size, 0, NULL);
+    const json_t *key = json_object_get(record, "key");
+    const bool named = json_string_length(key) > 0 && json_string_length(key) <= WIRE_KEY_BYTES_MAX;
+    struct version renamed = *version;
+    renamed.key = named ? json_string_value(key) : "unknown"; /* its run fails, and parks it */
+    renamed.key_size = (uint16_t)strlen(renamed.key);
+    renamed.version = (uint64_t)json_integer_value(json_object_get(record, "version"));
+    return lambda__event_create(feed, lambda, &renamed, origin);
+}
+
+static void keep_unsent(struct lambda__outbox *outbox, json_int_t sent)
+{
+    outbox->last = NULL;
+    for (struct lambda__effect **link = &outbox->first; *link != NULL;) {
+        if ((*link)->purpose != LAMBDA__EFFECT || run_sequence_index((*link)->sequence) < sent) {
+            *link = (*link)->next;
+        } else {
+            outbox->last = *link;
+            link = &(*link)->next;
+        }
+    }
+}
+
+enum sluice_status lambda__resumed_outbox(struct sluice_context *context, const struct lambda__event *event)
+{
+    json_auto_t *record = json_loadb(event->value, event->value_size, 0, NULL);
+    const json_t *text = json_object_get(record, "outbox");
+    if (text == NULL)
+        return SLUICE_NOT_FOUND;
+    struct lambda_host *host = event->lambda->host;
+    const size_t size = json_string_length(text) / 2;
+    uint8_t *bytes = malloc(size + 1);
+    enum sluice_status status = bytes == NULL ? SLUICE_MEMORY : SLUICE_CORRUPT;
+    if (bytes != NULL && hex_read(json_string_value(text), bytes, size) && lambda__env_enter(host)) {
+        status = lambda__outbox_read(host, &context->call, (struct slice){bytes, size}, &context->outbox);
+        lambda__env_leave(host);
+    }
+    free(bytes);
+    keep_unsent(&context->outbox, json_integer_value(json_object_get(record, "sent")));
+    if (status != SLUICE_OK)
+        (void)snprintf(context->error, sizeof(context->error), "its effects cannot be taken from the backup: %s",
+                       sluice_status_text(status));
+    return status;
+}
+
+bool lambda__resumed_trim(struct lambda__event *event)
+{
+    json_auto_t *record = json_loadb(event->value, event->value_size, 0, NULL);
+    uint64_t index = 0;
+    if (json_object_get(record, "sent") == NULL || json_object_get(record, "outbox") != NULL)
+        return record != NULL;
+    for (struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next)
+        effect->sequence = index++;
+    keep_unsent(&event->outbox, json_integer_value(json_object_get(record, "sent")));
+    return true;
+}

@@ -1,0 +1,463 @@
+/* Finds the events that wait for lambdas at the backup's time. docs/design/lambdas.md explains the steps. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "api/sluice_backup.h"
+#include "client/admin/mirror.h"
+#include "client/lambda/waiting.h"
+#include "core/base/clock.h"
+#include "gateway/service/backup/archive__.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/parked.h"
+
+#define EVENTS_MAX       100000U /* of one lambda */
+#define OUTBOX_BYTES_MAX (128U << 20)
+#define BLOCK_BYTES      (1U << 20)
+#define PARKED_AGE_NS    (86400 * NS_PER_S)
+#define EAGER_REQUESTS   64U /* for an entry that is being read from disk */
+
+/* Each step but the last visits every shard. The backup takes its time after STEP_CURSORS. */
+enum step { STEP_LEDGER, STEP_CURSORS, STEP_MARKS, STEP_EVENTS, STEP_PARKED };
+
+/* What the marks say about one event. */
+struct run {
+    uint64_t outbox; /* its revision in `shard` */
+    uint32_t shard;
+    uint32_t sent, effects;
+    uint32_t flags;
+    bool certain; /* the outbox is that of a commit which was applied */
+};
+
+struct archive_waiting {
+    enum step step;
+    uint32_t shard;
+    size_t lambda; /* its index among the definitions */
+    uint64_t from;
+    uint32_t stalls;
+    json_t *shards; /* by ID: `epoch`, `next` and `cursors` */
+    json_t *runs;   /* by client ID and event number: the bytes of a struct run */
+    json_t *summary;
+    struct emit lines;
+    size_t lines_sent, outbox_bytes;
+    bool broken; /* memory ran out */
+
+    /* Of the current feed: */
+    uint64_t feed, checkpoint, covered;
+    bool ordered, fans_in, deterministic;
+    json_t *keys;   /* by key: its waiting events */
+    size_t count;   /* of those */
+    json_t *unsent; /* by number: the events of committed runs with effects left */
+};
+
+struct name {
+    char text[24];
+};
+
+static struct name name_of(uint64_t number)
+{
+    struct name name;
+    (void)snprintf(name.text, sizeof(name.text), "%llu", (unsigned long long)number);
+    return name;
+}
+
+static uint64_t number_of(const json_t *object, const char *name)
+{
+    return (uint64_t)json_integer_value(json_object_get(object, name));
+}
+
+static void set(struct archive_waiting *self, json_t *object, const char *name, json_t *value)
+{
+    self->broken |= json_object_set_new(object, name, value) != 0;
+}
+
+static json_t *member(struct archive_waiting *self, json_t *object, const char *name, json_t *(*create)(void))
+{
+    if (json_object_get(object, name) == NULL)
+        set(self, object, name, create());
+    return json_object_get(object, name);
+}
+
+static void count(struct archive_waiting *self, const char *lambda, const char *what)
+{
+    json_t *counts = member(self, self->summary, lambda, json_object);
+    set(self, counts, what, json_integer((json_int_t)number_of(counts, what) + 1));
+}
+
+static json_t *shard_facts(struct archive_waiting *self)
+{
+    return member(self, self->shards, name_of(self->shard).text, json_object);
+}
+
+/* NULL after the last. */
+static const char *lambda_name(const struct archive_writer *writer)
+{
+    const json_t *lambdas = json_object_get(writer->definitions, "lambdas");
+    return json_string_value(json_object_get(json_array_get(lambdas, writer->waiting->lambda), "name"));
+}
+
+/* --- Runs --- */
+
+static struct run run_find(const struct archive_waiting *self, uint64_t client, uint64_t event)
+{
+    struct run run = {0};
+    const json_t *found = json_object_get(json_object_get(self->runs, name_of(client).text), name_of(event).text);
+    if (found != NULL)
+        memcpy(&run, json_string_value(found), sizeof(run));
+    return run;
+}
+
+static void take_marks(struct archive_waiting *self, const json_t *marks)
+{
+    for (size_t i = 0; i < json_array_size(marks); i++) {
+        json_int_t client = 0, sequence = 0, flags = 0, revision = 0, effects = 0;
+        self->broken |=
+            json_unpack(json_array_get(marks, i), "[IIIII]", &client, &sequence, &flags, &revision, &effects) != 0;
+        const uint64_t event = run_sequence_event((uint64_t)sequence);
+        const bool applied = (flags & WAITING_APPLIED) != 0;
+        struct run run = run_find(self, (uint64_t)client, event);
+        run.flags |= (uint32_t)flags;
+        if (applied)
+            run.sent = MAX(run.sent, run_sequence_index((uint64_t)sequence) + 1);
+        if (revision != 0 && (flags & WAITING_COMMITS) != 0 && !run.certain) {
+            run.outbox = (uint64_t)revision;
+            run.shard = self->shard;
+            run.effects = (uint32_t)effects;
+            run.certain = applied;
+        }
+        set(self, member(self, self->runs, name_of((uint64_t)client).text, json_object), name_of(event).text,
+            json_stringn_nocheck((const char *)&run, sizeof(run)));
+    }
+}
+
+/* A commit has the feed's ID if it is the run's first effect, and otherwise an ID of its own. */
+static struct run run_of(const struct archive_waiting *self, uint64_t event)
+{
+    const struct run effects = run_find(self, self->feed, event);
+    const struct run own = run_find(self, run_own_client(self->feed), event);
+    struct run run = effects.certain || own.outbox == 0 ? effects : own;
+    run.flags = effects.flags | own.flags;
+    run.sent = effects.sent;
+    return run;
+}
+
+static void review_runs(struct archive_waiting *self, uint64_t client)
+{
+    json_t *runs = json_object_get(self->runs, name_of(client).text);
+    for (void *at = json_object_iter(runs); at != NULL; at = json_object_iter_next(runs, at)) {
+        const uint64_t event = strtoull(json_object_iter_key(at), NULL, 10);
+        const struct run run = run_of(self, event);
+        if ((run.flags & WAITING_APPLIED) == 0 || run_event_revision(event) < self->from)
+            continue;
+        if ((run.flags & WAITING_COVERS) != 0)
+            self->covered = MAX(self->covered, event);
+        if (run.sent < run.effects) /* a timer's run gets no other description */
+            set(self, self->unsent, json_object_iter_key(at), json_object());
+    }
+}
+
+/* --- Events --- */
+
+static void keep_history(struct archive_writer *writer, const json_t *event)
+{
+    const char *origin = json_string_value(json_object_get(event, "origin"));
+    const uint64_t time = origin != NULL ? strtoull(origin, NULL, 10) : number_of(event, "time_ns");
+    uint64_t *cut = &writer->plan.site.waiting_cut;
+    if (time > 1 && !writer->plan.ranges && (*cut == 0 || time <= *cut))
+        *cut = time - 1;
+}
+
+static void write_event(struct archive_writer *writer, json_t *event)
+{
+    struct archive_waiting *self = writer->waiting;
+    set(self, event, "lambda", json_string(lambda_name(writer)));
+    json_object_del(event, "skips");
+    char *text = json_dumps(event, JSON_COMPACT);
+    self->broken |= text == NULL;
+    emit_text(&self->lines, text != NULL ? text : "");
+    emit_char(&self->lines, '\n');
+    free(text);
+    count(self, lambda_name(writer), "events");
+    keep_history(writer, event);
+}
+
+static void take_event(struct archive_writer *writer, json_t *event)
+{
+    struct archive_waiting *self = writer->waiting;
+    const uint64_t number = number_of(event, "number");
+    const struct run run = run_of(self, number);
+    const char *key = json_string_value(json_object_get(event, "key")), *lambda = lambda_name(writer);
+    const bool began = (run.flags & WAITING_APPLIED) != 0 || number <= self->covered;
+    /* Nothing records a run without effects, but a key's events finish in order. */
+    if ((began && self->ordered) || json_is_true(json_object_get(event, "skips"))) {
+        self->count -= json_array_size(json_object_get(self->keys, key));
+        json_object_del(self->keys, key);
+    }
+    if (json_object_get(self->unsent, name_of(number).text) != NULL)
+        set(self, self->unsent, name_of(number).text, json_incref(event));
+    if (began && (!self->deterministic || (run.flags & WAITING_COMMITS) != 0 || number <= self->covered))
+        return;
+    if (began)
+        set(self, event, "sent", json_integer(run.sent));
+    if (self->fans_in) {
+        count(self, lambda, "fan_in");
+    } else if (self->count + number_of(json_object_get(self->summary, lambda), "events") >= EVENTS_MAX) {
+        count(self, lambda, "excess");
+    } else {
+        self->broken |= json_array_append(member(self, self->keys, key, json_array), event) != 0;
+        self->count++;
+    }
+}
+
+static void take_outbox(struct archive_writer *writer, json_t *response)
+{
+    struct archive_waiting *self = writer->waiting;
+    void *first = json_object_iter(self->unsent);
+    json_t *event = json_object_iter_value(first), *outbox = json_object_get(response, "outbox");
+    const uint64_t number = strtoull(json_object_iter_key(first), NULL, 10);
+    self->outbox_bytes += json_string_length(outbox) / 2;
+    if (outbox == NULL || self->outbox_bytes > OUTBOX_BYTES_MAX) {
+        count(self, lambda_name(writer), "unsent");
+    } else {
+        set(self, event, "outbox", json_incref(outbox));
+        set(self, event, "sent", json_integer(run_of(self, number).sent));
+        set(self, event, "number", json_integer((json_int_t)number));
+        self->broken |= json_object_update_missing(event, response) != 0;
+        write_event(writer, event);
+    }
+    json_object_del(self->unsent, name_of(number).text);
+}
+
+static void begin_feed(struct archive_writer *writer)
+{
+    struct archive_waiting *self = writer->waiting;
+    const struct map_lambda *lambda = map_lambda_find(sluice__map(writer->client), lambda_name(writer));
+    char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    if (lambda == NULL)
+        return;
+    map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
+    const json_t *cursor = json_object_get(json_object_get(shard_facts(self), "cursors"), name);
+    self->feed = author_feed(name, self->shard, number_of(shard_facts(self), "epoch"));
+    self->from = number_of(cursor, "cursor") + 1;
+    self->checkpoint = number_of(cursor, "checkpoint");
+    self->ordered = strcmp(map_lambda_order(lambda), "free") != 0;
+    self->deterministic = lambda->options.deterministic != 0;
+    self->covered = 0;
+    self->fans_in = false;
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        self->fans_in |= map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern);
+    review_runs(self, self->feed);
+    review_runs(self, run_own_client(self->feed));
+    if (json_is_true(json_object_get(cursor, "backfill")))
+        count(self, lambda->name, "backfill");
+    if (json_is_false(json_object_get(cursor, "watches")))
+        self->from = 0;
+}
+
+static void end_feed(struct archive_writer *writer)
+{
+    struct archive_waiting *self = writer->waiting;
+    for (void *at = json_object_iter(self->keys); at != NULL; at = json_object_iter_next(self->keys, at))
+        for (size_t i = 0; i < json_array_size(json_object_iter_value(at)); i++)
+            write_event(writer, json_array_get(json_object_iter_value(at), i));
+    json_object_clear(self->keys);
+    self->count = 0;
+}
+
+/* --- Parked events --- */
+
+static void list_parked(struct archive_writer *writer, const char *cursor);
+
+/* One forgotten event must not turn every later backup into a history. */
+static void on_parked(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *writer = arg;
+    if (archive__over(writer, answer))
+        return;
+    for (size_t i = 0; i < answer->object_count && !writer->plan.ranges; i++) {
+        const struct sluice_object *record = &answer->objects[i];
+        json_auto_t *event = json_loadb(record->data, record->data_size, 0, NULL);
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        (void)snprintf(name, sizeof(name), "%.*s", (int)(record->key_size - strlen(PARKED_PREFIX)),
+                       record->key + strlen(PARKED_PREFIX));
+        *strchrnul(name, '/') = '\0';
+        if (number_of(event, "version") == 0 || map_lambda_find(sluice__map(writer->client), name) == NULL)
+            continue;
+        if (number_of(event, "time_ns") + PARKED_AGE_NS >= writer->plan.at)
+            keep_history(writer, event);
+        else
+            count(writer->waiting, name, "old_parked");
+    }
+    if (answer->cursor != NULL)
+        list_parked(writer, answer->cursor);
+    else
+        archive__begin_stream(writer);
+}
+
+static void list_parked(struct archive_writer *writer, const char *cursor)
+{
+    struct sluice_list list = {.call = writer->call,
+                               .prefix = PARKED_PREFIX,
+                               .prefix_size = strlen(PARKED_PREFIX),
+                               .cursor = cursor,
+                               .at_ns = writer->plan.at,
+                               .values = true};
+    list.call.admin = writer->asking = true;
+    sluice_backup_list(writer->client, &list, on_parked, writer);
+}
+
+/* --- Steps --- */
+
+static void on_response(void *arg, const struct sluice_answer *answer)
+{
+    static const struct sluice_answer nothing = {.status = SLUICE_OK};
+    struct archive_writer *writer = arg;
+    struct archive_waiting *self = writer->waiting;
+    /* Neither a corrupt log nor a pool that has just been removed prevents a backup. */
+    const bool corrupt = answer->status == SLUICE_CORRUPT && self->step == STEP_EVENTS;
+    if (corrupt || answer->status == SLUICE_STALE_MAP)
+        answer = &nothing;
+    if (archive__over(writer, answer))
+        return;
+    if (corrupt)
+        count(self, lambda_name(writer), "corrupt");
+    json_auto_t *response = answer->object_count == 0
+                                ? json_object()
+                                : json_loadb(answer->objects[0].data, answer->objects[0].data_size, 0, NULL);
+    const json_t *items = json_object_get(response, "items");
+    const uint64_t next = items != NULL ? number_of(response, "next") : 0;
+    self->broken |= response == NULL;
+    if (self->step == STEP_LEDGER) {
+        take_marks(self, json_object_get(response, "marks"));
+        json_object_del(response, "marks");
+        self->broken |= json_object_update(shard_facts(self), response) != 0;
+    } else if (self->step == STEP_CURSORS) {
+        set(self, shard_facts(self), "cursors", json_incref(response));
+    } else if (self->step == STEP_MARKS) {
+        take_marks(self, items);
+    } else if (self->from == 0) {
+        take_outbox(writer, response);
+    } else {
+        for (size_t i = 0; i < json_array_size(items); i++)
+            take_event(writer, json_array_get(items, i));
+    }
+    self->stalls = next == self->from ? self->stalls + 1 : 0;
+    self->from = next;
+    archive__find_waiting(writer);
+}
+
+static void ask(struct archive_writer *writer, const char *what, uint32_t shard, uint64_t from)
+{
+    struct archive_waiting *self = writer->waiting;
+    writer->asking = true;
+    sluice__waiting_ask(writer->client, &writer->call, shard,
+                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i}", "ask", what, "lambda", lambda_name(writer),
+                                  "from", (json_int_t)from, "to", (json_int_t)writer->plan.at, "epoch",
+                                  (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
+                                  (json_int_t)self->checkpoint, "waits", self->stalls >= EAGER_REQUESTS),
+                        on_response, writer);
+}
+
+/* Goes by IDs, because the map can change between two requests. False: that was the last. */
+static bool next_shard(struct archive_waiting *self, const struct map *map)
+{
+    const struct map_shard *next = NULL;
+    for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
+        const struct map_pool *pool = &map->pools[shard->pool];
+        if (shard->id > self->shard && (next == NULL || shard->id < next->id) && pool->state == MAP_POOL_LIVE &&
+            pool->kind != MAP_POOL_TRIGGER &&
+            (!run_is_internal_pool(pool->prefix) || strcmp(pool->prefix, RUN_STATE_POOL) == 0))
+            next = shard;
+    }
+    self->shard = next != NULL ? next->id : 0;
+    if (next != NULL && number_of(shard_facts(self), "epoch") < next->epoch)
+        set(self, self->shards, name_of(next->id).text, json_pack("{s:I}", "epoch", (json_int_t)next->epoch));
+    return next != NULL;
+}
+
+void archive__find_waiting(struct archive_writer *writer)
+{
+    static const char *const asks[] = {"ledger", "cursors", "marks", "events"};
+    struct archive_waiting *self = writer->waiting;
+    while (self->step != STEP_PARKED && self->from == 0 && json_object_size(self->unsent) == 0) {
+        end_feed(writer);
+        if (next_shard(self, sluice__map(writer->client))) {
+            if (self->step == STEP_EVENTS)
+                begin_feed(writer);
+            else
+                self->from = MAX(number_of(shard_facts(self), "next"), 1);
+        } else if (self->step == STEP_EVENTS) {
+            self->lambda++;
+            self->step = lambda_name(writer) != NULL ? STEP_EVENTS : STEP_PARKED;
+        } else if (++self->step == STEP_MARKS) {
+            archive__pin(writer);
+            return;
+        }
+    }
+    if (self->step == STEP_PARKED) {
+        json_object_clear(self->runs);
+        list_parked(writer, NULL);
+    } else if (self->from != 0) {
+        ask(writer, asks[self->step], self->shard, self->from);
+    } else {
+        const struct run run = run_of(self, strtoull(json_object_iter_key(json_object_iter(self->unsent)), NULL, 10));
+        ask(writer, "outbox", run.shard, run.outbox);
+    }
+}
+
+void archive__prepare_waiting(struct archive_writer *writer)
+{
+    const struct map *map = sluice__map(writer->client);
+    if (!writer->lambdas || !writer->plan.site.wanted || writer->plan.at != 0 || map->level < WAITING_LEVEL ||
+        map->lambda_count == 0) {
+        archive__pin(writer);
+    } else if ((writer->waiting = malloc(sizeof(*writer->waiting))) == NULL) {
+        (void)archive__over(writer, &(struct sluice_answer){.status = SLUICE_MEMORY});
+    } else {
+        *writer->waiting = (struct archive_waiting){.shards = json_object(),
+                                                    .runs = json_object(),
+                                                    .summary = json_object(),
+                                                    .keys = json_object(),
+                                                    .unsent = json_object()};
+        archive__find_waiting(writer);
+    }
+}
+
+bool archive__describe_waiting(const struct archive_waiting *self, json_t *content)
+{
+    return self == NULL ||
+           (!self->broken && !self->lines.failed && json_object_set(content, "waiting", self->summary) == 0);
+}
+
+bool archive__put_waiting(struct archive_writer *writer, struct emit *out)
+{
+    struct archive_waiting *self = writer->waiting;
+    if (self == NULL || self->lines_sent == self->lines.out.size)
+        return false;
+    const char *first = (const char *)self->lines.out.data + self->lines_sent;
+    const char *last = rawmemchr(first + MIN(BLOCK_BYTES, self->lines.out.size - self->lines_sent) - 1, '\n');
+    const struct sluice_object record = {.key = WAITING_RECORD_KEY,
+                                         .key_size = strlen(WAITING_RECORD_KEY),
+                                         .content_type = "",
+                                         .version = 1,
+                                         .time_ns = 1, /* an earlier release takes it for an unused upload */
+                                         .object_time_ns = 1,
+                                         .data = first,
+                                         .data_size = (size_t)(last + 1 - first)};
+    self->lines_sent += record.data_size;
+    archive__put_objects(writer, &(struct sluice_answer){.objects = &record, .object_count = 1}, BACKUP_LAMBDAS, out);
+    return true;
+}
+
+void archive__free_waiting(struct archive_waiting *self)
+{
+    if (self == NULL)
+        return;
+    json_decref(self->shards);
+    json_decref(self->runs);
+    json_decref(self->summary);
+    json_decref(self->keys);
+    json_decref(self->unsent);
+    emit_free(&self->lines);
+    free(self);
+}

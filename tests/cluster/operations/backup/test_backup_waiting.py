@@ -1,0 +1,253 @@
+"""Events that wait for a lambda during a backup run after its restore: once, in order, and at their own cut."""
+
+import json
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from backup_tools import Store
+from harness import Empty
+
+COPY = """
+import os
+from sluice_lambda import on_prefix
+
+@on_prefix("{source}/")
+def copy(event, context):
+    name, value = event.key.split("/", 1)[1], bytes(event.value).decode()
+    {extra}
+    context.put("{target}/" + name, value)
+"""
+
+
+def install(store, folder, name, *options, source="in", target="out", extra="pass"):
+    path = folder / f"{name}.py"
+    path.write_text(COPY.format(source=source, target=target, extra=extra))
+    store.cli("lambda", "put", path, *options)
+
+
+def status(store, name):
+    return store.client.call("GET", f"/v1/lambdas/{name}").json
+
+
+def disable(store, name):
+    store.cli("lambda", "disable", name)
+    store.wait_for(lambda: not status(store, name)["cursors"], 30, f"{name} still runs")
+
+
+def values(store, key):
+    """By version; None where the store lacks one."""
+    listed = store.client.call("GET", f"/v1/objects?prefix={key}").json["objects"]
+    answers = [store.client.call("GET", f"/v1/objects/{key}?version={n + 1}") for each in listed for n in range(int(each["version"]))]
+    return [answer.body.decode() if answer.status == 200 else None for answer in answers]
+
+
+def await_value(store, key, value):
+    store.wait_for(lambda: store.client.get(key).body == value.encode(), 60, f"{key} does not become {value}")
+
+
+def restore(store, *arguments):
+    done = store.run("restore", *arguments)
+    assert done.returncode == 0, done.stderr.decode()
+    return done.stderr.decode()
+
+
+@pytest.fixture
+def store():
+    with Store() as running:
+        yield running
+
+
+@pytest.fixture
+def target():
+    with Store() as running:
+        yield running
+
+
+@pytest.mark.parametrize("options", [[], pytest.param(["--history"], marks=pytest.mark.long)])
+def test_a_backlog_runs_in_order_at_its_own_cuts(store, target, tmp_path, options):
+    store.put_pool("in", shards=1)
+    target.put_pool("in", shards=3)
+    install(store, tmp_path, "copy", extra='value += bytes(context.get("unit").value).decode()')
+    install(store, tmp_path, "newest", "--order", "latest", target="last")
+    store.put("unit", "m")
+    store.put("in/done", "0")
+    await_value(store, "out/done", "0m")
+    await_value(store, "last/done", "0")
+    for name in "copy", "newest":
+        disable(store, name)
+    for number, unit in enumerate("xyz"):
+        store.put("unit", unit)
+        for key in "abc":
+            store.put(f"in/{key}", str(number))
+    store.backup(*options, tmp_path / "b")
+    for _ in range(2):
+        assert "queued 9 waiting events for the lambda copy" in restore(target, tmp_path / "b")
+    assert not status(target, "copy")["enabled"]
+    target.put("in/a", "new")
+    for name in "copy", "newest":
+        target.works("lambda", "enable", name)
+    for key, value in {"out/a": "newz", "out/b": "2z", "out/c": "2z", "last/b": "2"}.items():
+        await_value(target, key, value)
+    assert values(target, "out/a") == ["0x", "1y", "2z", "newz"]
+    assert values(target, "last/b") == ["2"] and values(target, "out/done") == ["0m"]
+    assert target.client.call("GET", "/v1/cause/out/b").json["event"]["key"] == "in/b"
+    assert "left out 9 waiting events" in restore(store, "--only-lambdas", tmp_path / "b")
+    assert not any(each["key"].startswith("_") for each in target.objects())
+    assert target.client.call("POST", "/v1/restore?waiting=true", "{}", Content_Type="application/json").status == 400
+
+
+@pytest.mark.parametrize("options", [[], pytest.param(["--deterministic"], marks=pytest.mark.long)])
+def test_a_run_with_unsent_effects_is_finished(store, target, tmp_path, options):
+    store.put("out/full", "")
+    store.works("quota", "put", "out", "--objects", "1")
+    store.wait_for(lambda: store.client.put(f"out/x{time.time_ns()}", b"").status > 400, 30, "the quota has no effect")
+    draw = "" if options else "value = os.urandom(8).hex(); "
+    install(store, tmp_path, "copy", *options, extra=draw + 'context.put("first", value); context.put("second", value)')
+    store.put("in/a", "1")
+    store.wait_for(lambda: values(store, "second"), 30, "no run")
+    store.backup(tmp_path / "b")
+    target.works("quota", "put", "out", "--objects", "100000")
+    assert "queued 1 waiting event for" in restore(target, tmp_path / "b")
+    (drawn,) = values(store, "first")
+    await_value(target, "out/a", drawn)
+    assert values(target, "first") == values(target, "second") == values(target, "out/a") == [drawn]
+
+
+@pytest.mark.long
+def test_retrying_and_parked_events_keep_their_versions(store, target, tmp_path):
+    broken = tmp_path / "broken"
+    broken.touch()
+    extra = f'assert value != "bad" or not os.path.exists("{broken}")'
+    store.put_pool("in", shards=1, retention={"count": 1})
+    install(store, tmp_path, "parks", source="p", target="q", extra=extra)
+    install(store, tmp_path, "retries", "--retry-ms", "600000", extra=extra)
+    for key, value in ("p/a", "bad"), ("p/a", "good"), ("in/a", "bad"), ("in/a", "good"), ("in/b", "good"):
+        store.put(key, value)
+    await_value(store, "q/a", "good")
+    await_value(store, "out/b", "good")
+    store.backup(tmp_path / "b")
+    broken.unlink()
+    said = restore(target, tmp_path / "b")
+    assert "queued 2 waiting events for the lambda retries" in said and "perhaps" not in said
+    assert values(target, "out/a") == ["bad", "good"] and values(target, "out/b") == ["good"]
+    assert target.pools()["in"]["retention"] == store.pools()["in"]["retention"]
+    target.works("lambda", "replay", "parks")
+    await_value(target, "q/a", "bad")
+
+
+@pytest.mark.long
+def test_a_later_backup_replaces_the_backlog_and_a_restored_one_is_backed_up(store, target, tmp_path):
+    chain = tmp_path / "chain"
+    install(store, tmp_path, "copy", extra='assert value != "bad"')
+    disable(store, "copy")
+    store.put("in/a", "1")
+    store.backup(chain)
+    restore(target, chain)
+    store.works("lambda", "enable", "copy")
+    await_value(store, "out/a", "1")
+    disable(store, "copy")
+    for value in "2", "bad", "3":
+        store.put("in/a", value)
+    store.backup("--since", chain, chain)
+    restore(target, chain)
+    target.backup(tmp_path / "again")
+    with Store() as third:
+        restore(third, tmp_path / "again")
+        for each in target, third:
+            each.works("lambda", "enable", "copy")
+            await_value(each, "out/a", "3")
+            assert values(each, "out/a") == ["1", "2", "3"]
+            assert [event["version"] for event in status(each, "copy")["parked_events"]] == [3]
+
+
+@pytest.mark.long
+def test_an_event_that_waits_for_a_join_runs(store, target, tmp_path):
+    store.works("pool", "put", "sensor", "--lateness", "20s")
+    extra = 'value = bytes(context.get("sensor/t", event_time=event.object_time_ns).value)'
+    install(store, tmp_path, "copy", "--wait-for", "sensor/", extra=extra)
+    store.put("sensor/t", "before")
+    store.put("in/a", "")
+    store.put("sensor/t", "after")
+    store.backup(tmp_path / "b")
+    assert "queued 1 waiting event" in restore(target, tmp_path / "b")
+    await_value(target, "out/a", "before")
+
+
+@pytest.mark.long
+def test_a_long_backlog_is_read_from_disk(store, target, tmp_path):
+    install(store, tmp_path, "copy")
+    disable(store, "copy")
+    for number in range(1100):
+        store.put("in/a", str(number))
+    store.nodes[1].kill()
+    store.nodes[1].start()
+    store.backup(tmp_path / "b")
+    assert "queued 1100 waiting events" in restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "copy")
+    await_value(target, "out/a", "1099")
+    assert values(target, "out/a") == [str(number) for number in range(1100)]
+
+
+@pytest.mark.long
+def test_the_inputs_of_a_fan_in_are_counted(store, target, tmp_path):
+    (tmp_path / "both.py").write_text('from sluice_lambda import on_all\n@on_all(["a/", "b/"], timeout=5)\ndef both(inputs, context): pass')
+    store.works("lambda", "put", tmp_path / "both.py")
+    disable(store, "both")
+    store.put("a/1", "")
+    assert "inputs of a fan-in: 1" in store.run("backup", tmp_path / "b").stderr.decode()
+    assert "inputs of a fan-in: 1" in restore(target, tmp_path / "b")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind, options", [("persistent", []), ("volatile", ["--batch", "4"])])
+def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options):
+    count = 'n = int(context.state.get(name, b"0")) + 1; context.state.put(name, str(n)); context.put("count/" + name, str(n))'
+    vertices = [{"name": "one", "prefix": "in/", "lambda": "one"}, {"name": "two", "prefix": "mid/", "lambda": "two"}]
+    (tmp_path / "g.json").write_text(json.dumps({"vertices": vertices, "edges": []}))
+    with Empty(nodes=3) as source, ThreadPoolExecutor() as threads:
+        source.cli("pool", "put", "mid", "--kind", kind)
+        install(source, tmp_path, "one", "--for-graphs", target="mid", extra='context.put("side/" + name, value)')
+        install(source, tmp_path, "two", "--for-graphs", *options, source="mid", extra="import time; time.sleep(0.02); " + count)
+        source.cli("graph", "apply", tmp_path / "g.json")
+        client, number = source.http(), 0
+        for index in range(4):
+            backup = None
+            while backup is None or not backup.done():
+                number += 1
+                assert all(client.put(f"in/{key}", str(number).encode()).status < 300 for key in "abc")
+                if backup is None and number % 20 == 0:
+                    backup = threads.submit(source.cli, "backup", tmp_path / str(index))
+            backup.result()
+    for index in range(4):
+        with Store() as target:
+            restore(target, tmp_path / str(index))
+            for key in "abc":
+                last = int(target.client.get(f"in/{key}").body) + 1
+                target.put(f"in/{key}", str(last))
+                await_value(target, f"out/{key}", str(last))
+                for stage in "side", "mid", "count", "out":
+                    found = values(target, f"{stage}/{key}")
+                    assert len(found) == last and all(each in (None, str(n + 1)) for n, each in enumerate(found))
+
+
+@pytest.mark.long
+def test_an_overdue_window_gets_the_results_of_waiting_events(store, target, tmp_path):
+    broken = tmp_path / "broken"
+    broken.touch()
+    store.works("pool", "put", "out", "--lateness", "5s")
+    extra = f'assert value == "1" or not os.path.exists("{broken}"); import time; time.sleep(0.5)'
+    install(store, tmp_path, "copy", "--cut", "origin", "--retry-ms", "600000", extra=extra)
+    (tmp_path / "sums.py").write_text(
+        'from sluice_lambda import on_window\n@on_window("out/", size=1)\n'
+        'def sums(window, context): context.put("sum", str(len(list(window.versions()))))')
+    store.works("lambda", "put", tmp_path / "sums.py")
+    start = int(time.time()) + 1
+    for n in 1, 2, 3:
+        assert store.client.call("PUT", "/v1/objects/in/a", str(n), Sluice_Object_Time=str(start * 10**9 + n)).status < 300
+    await_value(store, "out/a", "1")
+    store.wait_for(lambda: time.time() > start + 6, 30, "the window does not close")
+    store.backup(tmp_path / "b")
+    broken.unlink()
+    restore(target, tmp_path / "b")
+    assert target.wait_for(lambda: values(target, "sum"), 60, "the window does not run") == ["3"]
