@@ -35,7 +35,9 @@ static void raise_if_due(struct python_run *run, uint64_t now)
 /* Raises what is due, and says when to look again. */
 static uint64_t look(uint64_t now)
 {
-    uint64_t next = NEVER;
+    /* A short run has ended before this thread gets Python's lock. Its deadline stays, or the next run would wake the
+     * thread again. */
+    uint64_t next = wakes_ns > now ? wakes_ns : NEVER;
     for (struct python_run *run = runs; run != NULL; run = run->next) {
         if (run->paused)
             continue;
