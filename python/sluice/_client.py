@@ -490,13 +490,14 @@ class Client:
 
 
 def _from_headers(key: str, response: _http.Response, value: bytes | None = None) -> Object:
-    headers = response.headers
-    if "Sluice-Version" not in headers:
+    headers = {name.lower(): text for name, text in reversed([*response.headers.raw_items()])}  # a Message scans for each name
+    if "sluice-version" not in headers:
         raise Error("the response is not from a Sluice gateway: it has no Sluice-Version header", status=response.status)
-    time_ns, event_time = _time.parse(headers["Sluice-Time"]), headers["Sluice-Object-Time"]
-    return Object(key.removeprefix("/"), int(headers["Sluice-Version"]), time_ns, _time.parse(event_time) if event_time else time_ns,
-                  int(headers["Content-Length"]) if value is None else len(value), headers.get("Content-Type", _values.BYTES), value, False,
-                  int(headers["Sluice-Revision"]), headers["ETag"], headers["Content-Encoding"], _labels.from_header(headers[_labels.HEADER]))
+    time_ns, event_time = _time.parse(headers["sluice-time"]), headers.get("sluice-object-time")
+    return Object(key.removeprefix("/"), int(headers["sluice-version"]), time_ns, _time.parse(event_time) if event_time else time_ns,
+                  int(headers["content-length"]) if value is None else len(value), headers.get("content-type", _values.BYTES), value, False,
+                  int(headers["sluice-revision"]), response.headers["ETag"], headers.get("content-encoding"),
+                  _labels.from_header(headers.get(_labels.HEADER.lower())))
 
 
 def _token_path(token_id: str) -> str:

@@ -35,6 +35,7 @@ LOAD_SECONDS_MAX = 2 * 600  # twice the largest load_timeout_ms
 LOADS_CODE = re.compile(r"PUT /v1/graphs/.+|PUT /v1/lambdas/.+/config|POST /v1/lambdas(/.+/rollback)?")
 IDLE_MAX = 32
 PIECE_BYTES = 1 << 20
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 # The gateway gives these without looking at the idempotency key, so they say nothing about an earlier attempt.
 _INCONCLUSIVE = (_errors.Unauthenticated, _errors.Forbidden, _errors.StorageFull)
 
@@ -54,7 +55,11 @@ class Cancellation:
 
     @classmethod
     def current(cls) -> Cancellation:
-        return getattr(cls._active, "value", None) or cls()
+        return cls.active() or cls()
+
+    @classmethod
+    def active(cls) -> Cancellation | None:
+        return getattr(cls._active, "value", None)
 
     def __enter__(self) -> None:
         self._active.value = self
@@ -295,7 +300,7 @@ class Transport:
             target = f"http://{url.netloc}{target}"
             headers |= proxy.headers
         for name, value in headers.items():
-            if re.search(r"[\x00-\x08\x0a-\x1f\x7f]", value):
+            if _CONTROL.search(value):
                 raise _errors.Invalid(f"a line feed or another control character cannot be sent in {name}")
 
         def pieces() -> Iterator[memoryview]:
@@ -321,7 +326,7 @@ class Transport:
     @contextlib.contextmanager
     def attempt(self, request: Request, seconds: float) -> Iterator[Response]:
         """Yields a successful response. Raises an Error, or one of BROKEN if the request may have arrived."""
-        index, cancellation = self._current, Cancellation.current()
+        index, cancellation = self._current, Cancellation.active()
         # With several gateways, one that hangs must not use up all the time.
         share = (request.seconds or self.timeout) / (1 if request.seconds else min(len(self._gateways), 2))
         seconds = max(min(seconds, share, REQUEST_SECONDS_MAX), 0.1)
@@ -331,7 +336,8 @@ class Transport:
         response, reusable = None, False
         try:
             connection.sock.settimeout(seconds + request.extra_seconds + request.work_seconds)
-            cancellation.guard(connection.sock)
+            if cancellation:
+                cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
             if _proxy.is_from_stranger(request.path, response) or (_proxy.is_unmarked(response) and self._accepts_anything(index, seconds)):
                 raise Unavailable(f"the response of {self._gateways[index].geturl()} (HTTP status {response.status}) is not from a Sluice gateway, "
@@ -349,7 +355,8 @@ class Transport:
             self._current = (index + 1) % len(self._gateways)
             raise
         finally:
-            cancellation.guard(None)
+            if cancellation:
+                cancellation.guard(None)
             with self._lock:
                 if reusable and connection.sock is not None and len(self._idle) < IDLE_MAX:
                     self._idle.append((index, connection))

@@ -49,9 +49,9 @@ def for_gateway(gateway: urllib.parse.SplitResult) -> Proxy | None:
 
 def is_from_stranger(path: str, response: http.client.HTTPResponse) -> bool:
     """Whether the status says nothing about the store, as that of a captive portal's page or a proxy's own 404."""
-    kind = response.headers.get_content_type()
     if "Sluice-Time" in response.headers or response.status in _PROXY_REFUSALS or response.status >= 500:
         return False
+    kind = response.headers.get_content_type()
     if response.status >= 400:
         return kind != "application/problem+json"
     return response.status >= 300 or path.startswith("/v1/objects/") or kind not in _GATEWAY_TYPES
@@ -60,4 +60,4 @@ def is_from_stranger(path: str, response: http.client.HTTPResponse) -> bool:
 def is_unmarked(response: http.client.HTTPResponse) -> bool:
     """Whether it is a successful JSON response without a gateway's headers, as from a portal or a gateway below level 5."""
     headers = response.headers
-    return response.status < 300 and headers.get_content_type() == "application/json" and "Sluice-Time" not in headers and "Sluice-Gateway" not in headers
+    return response.status < 300 and "Sluice-Time" not in headers and "Sluice-Gateway" not in headers and headers.get_content_type() == "application/json"
