@@ -111,7 +111,7 @@ void call__release_write(struct call *self)
 }
 
 /* A pipeline is behind if calls have waited for longer than this one would, and no later one has been served. */
-static bool admit(const struct call *self, struct job *write)
+static bool admit(struct call *self, struct job *write)
 {
     unsigned all = 0, expired = 0, same = 0, overdue = 0;
     for (struct list *item = self->link.prev; item != &self->calls->all; item = item->prev) {
@@ -125,6 +125,7 @@ static bool admit(const struct call *self, struct job *write)
         same++;
         overdue += !other->overtaken && self->started_ns - other->started_ns >= self->deadline_ns - self->started_ns;
     }
+    self->ahead = same;
     if (all >= CALLS_MAX || same >= PREFIX_CALLS_MAX)
         job__refuse(write, SLUICE_BUSY, "the limit of %u unfinished calls%s is reached; nothing was applied, try again",
                     all >= CALLS_MAX ? CALLS_MAX : PREFIX_CALLS_MAX, all >= CALLS_MAX ? "" : " for one result prefix");

@@ -54,6 +54,7 @@ struct call {
     json_t *reports;
     struct call_precedent *precedent; /* only after one lambda has failed or skipped while another is unfinished */
     uint64_t poll_ns;
+    unsigned ahead;    /* unfinished calls with its prefix, at its start */
     uint64_t lambdas;  /* a digest of their versions at its start */
     uint64_t journals; /* a digest of the last poll's replies */
     uint64_t quiet;    /* the cluster time since which that has not changed */

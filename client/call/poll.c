@@ -6,6 +6,7 @@
 
 #define PAUSE_MIN_NS (25 * NS_PER_MS) /* between a call's polls, which is otherwise a quarter of its age */
 #define PAUSE_MAX_NS (250 * NS_PER_MS)
+#define PER_CALL_NS  (3 * NS_PER_MS) /* added for each call ahead, so that polls do not slow a busy pipeline */
 #define SPACING_NS   (5 * NS_PER_MS) /* between a client's polls */
 #define SWEEP_NS     NS_PER_S
 #define RESULT_NS    NS_PER_S /* from the report of a result until the watch or the search must have it */
@@ -79,7 +80,8 @@ static void wake_by(struct calls *self, uint64_t at_ns)
 void call_poll__schedule(struct call *call)
 {
     const uint64_t now = clock_monotonic_ns();
-    call->poll_ns = now + MIN(MAX((now - call->started_ns) / 4, PAUSE_MIN_NS), PAUSE_MAX_NS);
+    const uint64_t least_ns = PAUSE_MIN_NS + call->ahead * PER_CALL_NS;
+    call->poll_ns = now + MIN(MAX((now - call->started_ns) / 4, least_ns), PAUSE_MAX_NS);
     wake_by(call->calls, call->poll_ns);
 }
 
