@@ -123,11 +123,16 @@ static int memory_file(size_t bytes)
     return fd;
 }
 
+static bool may_create(size_t bytes, unsigned files_left)
+{
+    return files_left > (bytes < LARGE_BYTES_MIN ? pool.files_for_large : 0);
+}
+
 static struct shared__file *file_create(size_t bytes)
 {
     unsigned left = atomic_load(&pool.files_left);
     do {
-        if (left <= (bytes < LARGE_BYTES_MIN ? pool.files_for_large : 0))
+        if (!may_create(bytes, left))
             return NULL;
     } while (!atomic_compare_exchange_weak(&pool.files_left, &left, left - 1));
     int fd = memory_file(bytes);
@@ -370,7 +375,7 @@ struct shared__file *shared__take(size_t size, uint64_t writer)
     for (;;) {
         pthread_mutex_lock(&pool.lock);
         struct shared__file *self = spare_take(bytes, writer);
-        bool scarce = !spares_suffice(bytes);
+        bool scarce = may_create(bytes, atomic_load(&pool.files_left)) && !spares_suffice(bytes);
         if (scarce)
             pool.wanted_bytes = bytes;
         pthread_mutex_unlock(&pool.lock);

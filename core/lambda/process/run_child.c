@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/lambda/effects/effects__.h"
@@ -19,13 +20,19 @@
 #include "core/lambda/run/values__.h"
 #include "core/lambda/sandbox/jail__.h"
 
+#define BORROW_PAUSE_NS     (100 * NS_PER_MS)
+#define ALWAYS_BORROW_BYTES (256U << 10)
+#define KEPT_HEAP_BYTES_MAX (4U << 20)
+#define KEPT_HEAP_SHARE     32U /* of the memory limit */
+
 /* One run at a time. Its effects are gathered here, as in a node's own process, and go over together. */
 static struct {
     struct channel *channel;
     struct lambda__library library;
     struct sluice_context context;
     bool codes; /* a delta codec is at work: what is taken is for what it gives, so that nothing else is asked for */
-    uint64_t given; /* bytes of that */
+    uint64_t given;        /* bytes of that */
+    uint64_t borrow_at_ns; /* before this time, it does not ask the node for small output buffers */
 } self;
 
 /* --- Talking to the node --------------------------------------------------------------------------------------------
@@ -294,9 +301,15 @@ static int child_give(struct sluice_context *context, const void *bytes, uint64_
     return 0;
 }
 
+/* A node that has run out of shared values stays so for long, and each request costs two context switches. */
 static struct lambda__value *borrow_output(struct sluice_context *context, uint64_t size)
 {
-    return !self.codes && say(CHANNEL_OUTPUT, 0, size, NULL, 0) == 0 ? child__loans_take(self.channel, context) : NULL;
+    if (self.codes || (size < ALWAYS_BORROW_BYTES && clock_monotonic_ns() < self.borrow_at_ns))
+        return NULL;
+    if (say(CHANNEL_OUTPUT, 0, size, NULL, 0) == 0)
+        return child__loans_take(self.channel, context);
+    self.borrow_at_ns = clock_monotonic_ns() + BORROW_PAUSE_NS;
+    return NULL;
 }
 
 static int child_resource(struct sluice_context *context, const struct sluice_resource *resource, const char *key,
@@ -448,6 +461,14 @@ static void run(void)
         (void)say(CHANNEL_FAILED, 0, (uint64_t)result, context->error, strlen(context->error));
 }
 
+/* glibc returns free memory beyond 128 KiB to the kernel, so each run would fault in the pages of its values again.
+ * Freeing one mapped block raises that threshold to twice its size. mallopt would also keep it from rising further. */
+static void keep_free_heap(const struct lambda_limits *limits)
+{
+    void *volatile block = malloc(MIN(((size_t)limits->memory_mib << 20) / KEPT_HEAP_SHARE, KEPT_HEAP_BYTES_MAX) / 2);
+    free(block);
+}
+
 int child__run(int argc, char **argv)
 {
     char error[LAMBDA__ERROR_BYTES];
@@ -473,6 +494,7 @@ int child__run(int argc, char **argv)
         _exit(0);
     }
     close(file);
+    keep_free_heap(&limits);
     (void)say(CHANNEL_READY, self.library.single_threaded, (uint64_t)(uintptr_t)memory, NULL, 0);
     for (uint32_t task; (task = self.channel->task) != CHANNEL_END;) {
         if (task == CHANNEL_EVENT)
