@@ -13,7 +13,7 @@
 #define SPARE_BYTES 640u  /* of an event with such memory; larger ones are allocated */
 #define SPARE_MAX   1024u /* events */
 
-/* `spares`: the caller is the reactor. */
+/* All `size` bytes are zero. `spares`: the caller is the reactor. */
 static struct lambda__event *take(struct lambda_host *host, size_t size, bool spares)
 {
     bool pooled = spares && size <= SPARE_BYTES;
@@ -30,7 +30,7 @@ static struct lambda__event *take(struct lambda_host *host, size_t size, bool sp
         if (pooled)
             host->spared++;
     }
-    memset(event, 0, sizeof(*event));
+    memset(event, 0, size);
     event->pooled = pooled;
     return event;
 }
@@ -99,17 +99,16 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     event->key_size = version->key_size;
     event->content_type_size = version->content_type_size;
     memcpy(event->text, version->key, version->key_size);
-    event->text[version->key_size] = '\0';
-    char *content_type = event->text + version->key_size + 1;
     if (version->content_type_size > 0)
-        memcpy(content_type, version->content_type, version->content_type_size);
-    content_type[version->content_type_size] = '\0';
+        memcpy(event->text + version->key_size + 1, version->content_type, version->content_type_size);
     return event;
 }
 
 struct sluice_event lambda__event_view(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
+    const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
+    const uint64_t timeout_ns = lambda__deadline_ns(event->lambda);
     return (struct sluice_event){
         .size = sizeof(struct sluice_event),
         .attempt = event->attempts,
@@ -126,11 +125,20 @@ struct sluice_event lambda__event_view(const struct lambda__event *event)
                 .shard = feed->shard,
                 .deleted = event->deleted,
             },
-        .timeout_ns = lambda__deadline_ns(event->lambda),
+        .timeout_ns = timeout_ns,
         .origin_time_ns = event->origin.time,
         .origin_object_time_ns = event->origin.object_time,
         .hops = event->origin.hops,
-        .labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size),
+        .labels = labels,
+        /* With every member named, the compiler does not clear the whole structure first. */
+        .traceparent = NULL,
+        .run_traceparent = NULL,
+        .timer = NULL,
+        .window_start_ns = 0,
+        .window_end_ns = 0,
+        .inputs = NULL,
+        .input_count = 0,
+        .arrived = 0,
     };
 }
 

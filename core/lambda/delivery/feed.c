@@ -131,7 +131,7 @@ void lambda__event_push(struct lambda__event *event)
     intake_push(event->item.feed->host, &event->item);
 }
 
-static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
+static inline bool has_room(const struct lambda_feed *feed, uint64_t bytes)
 {
     unsigned events = atomic_load(&feed->queued_events);
     uint64_t queued = atomic_load(&feed->queued_bytes);
@@ -140,7 +140,7 @@ static bool has_room(const struct lambda_feed *feed, uint64_t bytes)
            (events == 0 || queued + bytes <= atomic_load(&feed->queued_bytes_max));
 }
 
-static bool accepts(const struct lambda_feed *feed, const struct lambda *lambda, const struct version *version)
+static inline bool accepts(const struct lambda_feed *feed, const struct lambda *lambda, const struct version *version)
 {
     return (feed->background == 0 || version->time <= feed->backfill_to) &&
            version_is_event(version, lambda__rule(feed, lambda));
@@ -153,7 +153,7 @@ static bool subscribes(const struct lambda_feed *feed, const struct lambda *lamb
 
 /* The version that has the key; NULL: that one does not subscribe to the event. Where there is one alone, the caller
  * has matched the key. */
-static struct lambda *whose(const struct lambda_feed *feed, const struct version *version, bool replays)
+static inline struct lambda *whose(const struct lambda_feed *feed, const struct version *version, bool replays)
 {
     if (feed->canary == NULL && feed->upcoming == NULL)
         return replays || accepts(feed, feed->serving, version) ? feed->serving : NULL;
@@ -237,8 +237,8 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     return true;
 }
 
-static bool offer_bare(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
-                       bool superseded)
+__attribute__((noinline)) static bool offer_bare(struct lambda_feed *feed, const struct version *version,
+                                                 const struct run_origin *origin, bool superseded)
 {
     struct version bare = *version;
     bare.value = NULL;
@@ -380,7 +380,8 @@ void lambda__event_ready(struct lambda__event *event)
             lambda__order_settle(feed);
         return;
     }
-    hand_on(event);
+    if (!atomic_load(&event->lambda->active))
+        hand_on(event);
     if (held_back(event))
         return;
     struct lambda *lambda = event->lambda;
@@ -449,12 +450,14 @@ bool lambda__feed_room(struct lambda_feed *feed)
     unsigned events = atomic_load(&feed->queued_events);
     if (atomic_load(&feed->deferred.wants_refill) && atomic_exchange(&feed->deferred.wants_refill, false))
         return !atomic_load(&feed->stopped);
+    if (!atomic_load(&feed->refused))
+        return false;
     /* The reactor is not asked for each single event. Where events are deferred, one slow key can hold half. */
     const unsigned quarters = atomic_load(&feed->deferred.enabled) ? 3 : 2;
     if (events > options->queue_events_max * quarters / 4 ||
         (events > 0 && atomic_load(&feed->queued_bytes) > atomic_load(&feed->queued_bytes_max) * quarters / 4))
         return false;
-    return atomic_load(&feed->refused) && !atomic_load(&feed->stopped) && atomic_exchange(&feed->refused, false);
+    return !atomic_load(&feed->stopped) && atomic_exchange(&feed->refused, false);
 }
 
 void lambda__room_tell(struct lambda_host *self, bool told, uint64_t tag)

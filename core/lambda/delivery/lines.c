@@ -135,7 +135,8 @@ void lambda__event_remove(struct lambda__event *event)
         lambda__share_refund(event);
     if (atomic_load(&feed->deferred.enabled))
         lambda__checkpoint_note(event);
-    lambda__unsent_leave(event);
+    if (event->unsent_bytes != 0 || atomic_load(&feed->blocked) > 0)
+        lambda__unsent_leave(event);
 }
 
 void lambda__event_replace(struct lambda__event *event, struct lambda__event *fresh)

@@ -175,7 +175,8 @@ void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ER
              lambda__event_label(event).text);
 }
 
-bool lambda__outbox_finish(struct lambda__event *event)
+/* Apart, so that other events do not pay for its stack frame. */
+__attribute__((noinline)) static bool add_words(struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     struct lambda__outbox *outbox = &event->outbox;
@@ -206,6 +207,11 @@ bool lambda__outbox_finish(struct lambda__event *event)
         outbox->first = claim;
     }
     return !claims || claim != NULL;
+}
+
+bool lambda__outbox_finish(struct lambda__event *event)
+{
+    return (!event->lost && !event->replays && event->time > event->item.feed->inherited) || add_words(event);
 }
 
 /* --- Once more ------------------------------------------------------------------------------------------------------

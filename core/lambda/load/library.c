@@ -259,9 +259,12 @@ static bool matches(const struct lambda__watch *watch, const struct sluice_event
     return watch->pattern != NULL && pattern_match(watch->pattern, event->object.key, strlen(event->object.key));
 }
 
-static int call_with_batch(const struct lambda__watch *watch, struct sluice_context *context,
-                           const struct sluice_event *const *events, size_t count)
+/* Apart, so that other handlers do not pay for its stack frame. */
+__attribute__((noinline)) static int call_with_batch(const struct lambda__watch *watch, struct sluice_context *context,
+                                                     const struct sluice_event *event)
 {
+    const struct sluice_event *const *events = context->event_count > 0 ? context->events : &event;
+    const size_t count = context->event_count > 0 ? context->event_count : 1;
     const struct sluice_event *own[LAMBDA_BATCH_MAX];
     size_t own_count = 0;
     for (size_t i = 0; i < count; i++)
@@ -270,24 +273,29 @@ static int call_with_batch(const struct lambda__watch *watch, struct sluice_cont
     return own_count == 0 ? 0 : watch->batch_callback(context, own, own_count, watch->closure);
 }
 
+static inline int call_with_event(const struct lambda__watch *watch, const struct lambda__watch *end,
+                                  struct sluice_context *context, const struct sluice_event *event)
+{
+    int result = 0;
+    lambda__running.event = event;
+    for (; watch < end && result == 0; watch++)
+        if (watch->callback != NULL && matches(watch, event))
+            result = watch->callback(context, event, watch->closure);
+    return result;
+}
+
 int lambda__library_call(const struct lambda__library *self, struct sluice_context *context,
                          const struct sluice_event *event)
 {
-    const struct sluice_event *const *events = context->event_count > 0 ? context->events : &event;
-    size_t count = context->event_count > 0 ? context->event_count : 1;
-    size_t watches = event->timer == NULL ? self->watch_count : 0;
-    int result = 0;
+    const struct lambda__watch *end = self->watches + (event->timer == NULL ? self->watch_count : 0);
     lambda__running.event = event;
     lambda__running.library = self;
-    for (size_t k = 0; k < count; k++) {
-        lambda__running.event = events[k];
-        for (size_t i = 0; i < watches && result == 0; i++)
-            if (self->watches[i].callback != NULL && matches(&self->watches[i], events[k]))
-                result = self->watches[i].callback(context, events[k], self->watches[i].closure);
-    }
-    for (size_t i = 0; i < watches && result == 0; i++)
-        if (self->watches[i].batch_callback != NULL)
-            result = call_with_batch(&self->watches[i], context, events, count);
+    int result = context->event_count == 0 ? call_with_event(self->watches, end, context, event) : 0;
+    for (size_t i = 0; i < context->event_count && result == 0; i++)
+        result = call_with_event(self->watches, end, context, context->events[i]);
+    for (const struct lambda__watch *watch = self->watches; watch < end && result == 0; watch++)
+        if (watch->batch_callback != NULL)
+            result = call_with_batch(watch, context, event);
     if (result == 0 && (event->timer != NULL || event->inputs != NULL))
         result = lambda__timed_call(self, context, event);
     lambda__running.library = NULL;

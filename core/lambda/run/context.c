@@ -640,7 +640,7 @@ void lambda__context_free(struct sluice_context *self)
         self->kept->arena = self->arena;
         self->kept->owned = self->owned;
         context_let_go(self->kept);
-    } else {
+    } else if (self->owned != NULL || self->arena.chunks != NULL) {
         lambda__context_forget(self);
     }
     lambda__arena_free(&self->outbox.arena);

@@ -102,7 +102,7 @@ static void slot_release_early(struct lambda_host *host, struct lambda__run *run
     lambda__worker_relieve(host, run->event->lambda);
 }
 
-static void run_unlist(struct lambda_host *host, struct lambda__run *run)
+static inline void run_unlist(struct lambda_host *host, struct lambda__run *run)
 {
     if (run->previous != NULL)
         run->previous->next = run->next;
@@ -158,6 +158,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     struct lambda__event *event = run->event;
     struct lambda_feed *feed = run->feed;
     struct sluice_event view = lambda__event_view(event);
+    const uint64_t timeout_ns = view.timeout_ns;
     /* Field by field: its error buffer need not be cleared for each event. */
     context->host = host;
     context->feed = feed;
@@ -176,7 +177,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
                                          .shard = feed->shard,
                                          .epoch = feed->epoch,
                                          .at = event->time,
-                                         .deadline_ns = run->started_ns + lambda__deadline_ns(event->lambda)};
+                                         .deadline_ns = run->started_ns + timeout_ns};
     memset(&context->arena, 0, sizeof(context->arena));
     memset(&context->outbox, 0, sizeof(context->outbox));
     context->owned = NULL;
@@ -222,16 +223,17 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         begun = LAMBDA__SKIP;
     run->called = begun == LAMBDA__CALL;
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
-        (timed && !lambda__timed_end(context, event, timer)) || !lambda__values_seal(context))
+        (timed && !lambda__timed_end(context, event, timer)) ||
+        (context->outbox.first != NULL && !lambda__values_seal(context)))
         return false;
     if (context->read_count > 0)
         lambda__effects_match_reads(context);
     run->ended_ns = clock_monotonic_ns();
     uint64_t took = run->ended_ns - run->started_ns;
-    if (took <= lambda__deadline_ns(event->lambda))
+    if (took <= timeout_ns)
         return true;
     snprintf(context->error, sizeof(context->error), "it took %.3f s; the deadline is %.3f s",
-             (double)took / (double)NS_PER_S, (double)lambda__deadline_ns(event->lambda) / (double)NS_PER_S);
+             (double)took / (double)NS_PER_S, (double)timeout_ns / (double)NS_PER_S);
     return false;
 }
 
@@ -444,7 +446,7 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
 }
 
 /* Under the lock: the callbacks have returned. False: too late, the event was parked without them. */
-static bool run_end(struct lambda_host *host, struct lambda__run *run)
+static inline bool run_end(struct lambda_host *host, struct lambda__run *run)
 {
     struct lambda *lambda = run->event->lambda;
     run_unlist(host, run);
@@ -520,19 +522,21 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
         event->pause_ns = 0;
     }
     bool good = call(host, run, process, context);
-    lambda__resources_release(context, process);
+    if (context->resource_count > 0 || process != NULL)
+        lambda__resources_release(context, process);
     bool interrupted = process != NULL && process->interrupted;
     bool waited = context->no_room != SLUICE_OK && (process == NULL || process->late); /* not its own slowness */
     bool crashed = process != NULL && !lambda__process_rest(lambda, process) && !interrupted && !waited;
-    struct lambda__outbox outbox = {0};
+    struct lambda__arena effects = {0};
     if (good) {
-        outbox = context->outbox;
-        memset(&context->outbox, 0, sizeof(context->outbox));
+        effects = context->outbox.arena;
+        context->outbox.arena = (struct lambda__arena){0};
     }
     lambda__context_free(context);
     /* Under the lock, where the keeper decides too, and copies an event that it gives up. */
     pthread_mutex_lock(&host->lock);
-    event->outbox = outbox;
+    event->outbox = context->outbox;
+    event->outbox.arena = effects;
     if (good && run->overdue) {
         snprintf(context->error, sizeof(context->error), "it ran past its deadline");
         good = false;

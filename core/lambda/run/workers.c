@@ -94,7 +94,7 @@ static bool worker_sleep(struct lambda_host *self)
     return woken;
 }
 
-static bool runnable(const struct lambda_host *self)
+static inline bool runnable(const struct lambda_host *self)
 {
     for (struct lambda *lambda = self->turn_first; lambda != NULL; lambda = lambda->turn_next)
         if (lambda__slots_next(lambda) != NULL)
@@ -135,8 +135,10 @@ static void *worker(void *arg)
     pthread_mutex_lock(&self->lock);
     const bool near = lambda__near_take(self);
     while (woken || !has_extra_threads(self) || free_threads(self) == 1) {
-        lambda__intake_drain(self);
-        struct lambda__event *event = lambda__pick(self), *garbage = self->garbage;
+        if (atomic_load(&self->intake) != NULL)
+            lambda__intake_drain(self);
+        struct lambda__event *event = self->turn_first != NULL || self->routes != NULL ? lambda__pick(self) : NULL;
+        struct lambda__event *garbage = self->garbage;
         self->garbage = NULL;
         if (event != NULL) {
             lambda__run_begin(self, &run, event, now);

@@ -36,6 +36,18 @@ static inline uint64_t key_id_add(uint64_t hash, uint64_t word)
     return hash ^ hash >> 32;
 }
 
+/* Fewer than eight bytes as one word. The parts overlap, because a copy of variable size is slow. */
+static inline uint64_t key_id_short(const char *key, size_t size)
+{
+    const uint8_t *bytes = (const uint8_t *)key;
+    uint32_t head, tail;
+    if (size < sizeof(head))
+        return size == 0 ? 0 : bytes[0] | (uint64_t)bytes[size / 2] << 8 | (uint64_t)bytes[size - 1] << 16;
+    memcpy(&head, key, sizeof(head));
+    memcpy(&tail, key + size - sizeof(tail), sizeof(tail));
+    return (uint64_t)tail << 32 | head;
+}
+
 /* An odd hash, which leaves the even IDs to shards. */
 static inline uint64_t key_id(const char *key, size_t size)
 {
@@ -47,7 +59,7 @@ static inline uint64_t key_id(const char *key, size_t size)
     if (size >= sizeof(word))
         memcpy(&word, key + size - sizeof(word), sizeof(word));
     else
-        memcpy(&word, key, size);
+        word = key_id_short(key, size);
     return key_id_add(hash, word) << 1 | 1;
 }
 
