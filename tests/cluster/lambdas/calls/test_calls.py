@@ -371,3 +371,22 @@ def test_a_cluster_of_the_last_release_refuses_calls(released_5):
         with pytest.raises(sluice.Invalid, match="level 6"):
             client.call("in/k", b"", result="out/")
         assert not client.list("in/")
+
+
+COUNTS_FAULTS = """
+import resource
+from sluice_lambda import on_key
+
+@on_key("volatile/faults/in")
+def count(event, context):
+    before = resource.getrusage(resource.RUSAGE_THREAD).ru_minflt
+    values = [bytes([number]) * 100_000 for number in range(10)]
+    context.put("volatile/faults/out", str(resource.getrusage(resource.RUSAGE_THREAD).ru_minflt - before))
+"""
+
+
+def test_a_sandbox_keeps_its_free_heap_between_runs(client):
+    install(client, "faults", COUNTS_FAULTS, isolation="process")
+    faults = [int(client.call("volatile/faults/in", b"", result="volatile/faults/out").value) for _ in range(5)]
+    client.delete_lambda("faults")
+    assert min(faults) < 25, faults
