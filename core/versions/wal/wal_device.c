@@ -5,12 +5,14 @@
 #include <inttypes.h>
 #include <linux/fs.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "core/base/log/log.h"
@@ -23,6 +25,11 @@
 #define TEMPORARY      "segment.new"
 #define LOCK_NAME      "LOCK"
 #define OPEN_FILES_MAX 64u
+
+#define FILL_STEP_BYTES  (1u << 20)
+#define FILL_PAUSE_NS    25000000
+#define FILL_LEAD        8u /* preallocation stays this many times as fast as the log */
+#define FILL_IDLE_PAUSES 3u /* after so many without a write, the log is idle or waits for the segment */
 
 struct open_file {
     uint64_t number;
@@ -37,6 +44,7 @@ struct directory {
     pthread_mutex_t mutex; /* files: one thread writes while another one prepares segments */
     struct open_file files[OPEN_FILES_MAX];
     uint32_t file_count;
+    _Atomic uint64_t logged; /* bytes written to segments */
 };
 
 static void segment_name(uint64_t number, char out[NAME_BYTES])
@@ -150,11 +158,33 @@ static enum sluice_status device_size(void *context, uint64_t number, uint64_t *
     return SLUICE_OK;
 }
 
+struct fill_pace {
+    uint64_t first, last; /* `logged` at the start and at the last step */
+    unsigned pauses_left;
+};
+
+/* A whole segment at once would occupy the disk for a tenth of a second or more, and commits would wait behind it. */
+static bool pace_fill(struct directory *self, struct fill_pace *pace, int fd, uint64_t done)
+{
+    const uint64_t logged = atomic_load_explicit(&self->logged, memory_order_relaxed);
+    if (logged != pace->last)
+        pace->pauses_left = FILL_IDLE_PAUSES;
+    pace->last = logged;
+    if (pace->pauses_left == 0 || (logged - pace->first) * FILL_LEAD > done)
+        return true;
+    pace->pauses_left--;
+    if (sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 && errno != ENOSYS)
+        return false;
+    nanosleep(&(struct timespec){.tv_nsec = FILL_PAUSE_NS}, NULL);
+    return true;
+}
+
 /* Writes zeros once: blocks that were merely reserved would cost a commit of the file system's journal with each first
  * write. */
-static bool fill_zero(int fd, uint64_t bytes)
+static bool fill_zero(struct directory *self, int fd, uint64_t bytes)
 {
     static const uint8_t zeros[1u << 16];
+    struct fill_pace pace = {.first = atomic_load_explicit(&self->logged, memory_order_relaxed)};
     for (uint64_t done = 0; done < bytes;) {
         size_t size = bytes - done < sizeof(zeros) ? (size_t)(bytes - done) : sizeof(zeros);
         ssize_t written = pwrite(fd, zeros, size, (off_t)done);
@@ -163,6 +193,8 @@ static bool fill_zero(int fd, uint64_t bytes)
         if (written <= 0)
             return false;
         done += (uint64_t)written;
+        if (done % FILL_STEP_BYTES == 0 && done < bytes && !pace_fill(self, &pace, fd, done))
+            return false;
     }
     return fdatasync(fd) == 0;
 }
@@ -190,7 +222,7 @@ static enum sluice_status device_create(void *context, uint64_t number)
     int reserved = posix_fallocate(fd, 0, (off_t)self->segment_bytes);
     if (reserved != 0)
         errno = reserved;
-    bool filled = reserved == 0 && fill_zero(fd, self->segment_bytes);
+    bool filled = reserved == 0 && fill_zero(self, fd, self->segment_bytes);
     int error = errno;
     close(fd);
     errno = error;
@@ -258,6 +290,7 @@ static enum sluice_status device_write(void *context, uint64_t number, uint64_t 
     if (fd < 0)
         return failure("opening", number);
     ASSERT(offset % WAL_BLOCK_BYTES == 0 && size % WAL_BLOCK_BYTES == 0);
+    atomic_fetch_add_explicit(&self->logged, size, memory_order_relaxed);
     if (offset + size > self->segment_bytes) {
         int reserved = posix_fallocate(fd, (off_t)offset, size);
         if (reserved != 0) {
