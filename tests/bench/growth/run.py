@@ -17,7 +17,9 @@ import time
 from site import addsitedir
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+addsitedir(str(pathlib.Path(__file__).resolve().parents[1]))
 
+from disk_balance import fullest_against_mean
 from systems import WORKERS, Handler, Result, System, frame, start_dask, start_sluice
 
 CAMERAS = [f"cams/cam{number}" for number in range(1, 17)]
@@ -105,6 +107,8 @@ def measure(name: str, sizes: list[int], seconds: float) -> Figures:
                 figures |= slow_node(system, nodes, 1.5 * seconds)
         if "rate1" in figures:
             figures[f"growth{nodes}"] = figures[f"rate{nodes}"] / figures["rate1"]
+    if name == "sluice" and {3, 6} <= set(sizes):
+        figures["disks"] = fullest_against_mean()
     return figures
 
 
@@ -119,13 +123,14 @@ def show(systems: dict[str, Figures]) -> None:
         ("slow", "p99 age at 70% load, one of 6 nodes five times slower (ms)", None, 1000),
         ("alone", "p99 age of a 5 ms alarm alone, 3 nodes (ms)", None, None),
         ("beside", "The same beside overloaded detectors (ms)", None, 2 * ours["alone"] + 10 if "alone" in ours else None),
+        ("disks", "The fullest disk against the mean, after growing from 3 nodes to 6", None, 1.2),
     ]
     print(f"| Work | {' | '.join(name.title() for name in systems)} | Target |\n|---|{'---|' * len(systems)}---|")
     for key, title, least, most in rows:
-        if all(key in figures for figures in systems.values()):
-            target = f"at least {least:.1f}" if least else f"at most {most:.0f}" if most else ""
+        if any(key in figures for figures in systems.values()):
+            target = f"at least {least:.1f}" if least else f"at most {most:.1f}" if most else ""
             missed = key in ours and not (least or 0) <= ours[key] <= (most or math.inf)
-            print(f"| {title} | {' | '.join(f'{figures[key]:.2f}' for figures in systems.values())} | {target}{' MISSED' if missed else ''} |")
+            print(f"| {title} | {' | '.join(f'{figures[key]:.2f}' if key in figures else '' for figures in systems.values())} | {target}{' MISSED' if missed else ''} |")
 
 
 def main() -> None:
