@@ -219,12 +219,13 @@ json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name)
 json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
 {
     static const char *const kinds[][2] = {
-        {"excess", "waiting events beyond the limit of a backup"},
+        {"excess", "shards that were not searched beyond its first 100,000 waiting events"},
+        {"old", "shards where events may wait beyond the backlog limits, which need --history"},
         {"fan_in", "waiting inputs of a fan-in"},
         {"unsent", "runs whose unsent effects were too large or gone"},
         {"backfill", "shards with an unfinished background backfill"},
-        {"corrupt", "shards whose waiting events follow a corrupt log entry"},
-        {"old_parked", "parked events over a day old, whose replay may need a backup with --history"},
+        {"unread", "shards whose log was corrupt, or too slow to search with this --timeout"},
+        {"parked", "parked events, whose replay may need a backup with --history"},
     };
     json_t *phrases = cli_must(json_array()), *counts;
     const char *name;

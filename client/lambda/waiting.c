@@ -117,6 +117,9 @@ static bool find_shards(struct resume_job *self)
         const char *key = json_string_value(json_object_get(json_array_get(self->events, i), "key")), *why;
         if (key == NULL || query__check_key(key, strlen(key), false, &why) != SLUICE_OK)
             return false;
+        const struct map_pool *pool = map_pool_of(self->job.client->map, key, strlen(key));
+        if (pool != NULL && pool->kind == MAP_POOL_TRIGGER) /* a timer's run is named after its first effect */
+            key = RESUME_PREFIX;
         const struct route *route = route__of_key(self->job.client, key, strlen(key));
         if (route == NULL)
             return false;
@@ -150,11 +153,16 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
     if (self == NULL)
         return;
     self->page = json_loadb(page, size, 0, NULL);
-    if (json_unpack(self->page, "{s:s, s:I, s:I, s:o}", "lambda", &self->lambda, "at_ns", &self->at, "first",
-                    &self->first, "events", &self->events) != 0 ||
-        self->at <= 0 || !json_is_array(self->events) || json_array_size(self->events) > RESUME_EVENTS_MAX)
+    if (!call->admin)
+        job__refuse(&self->job, SLUICE_FORBIDDEN, "a restore needs admin");
+    else if (json_unpack(self->page, "{s:s, s:I, s:I, s:o}", "lambda", &self->lambda, "at_ns", &self->at, "first",
+                         &self->first, "events", &self->events) != 0 ||
+             self->at <= 0 || self->first < 0 || !json_is_array(self->events) ||
+             json_array_size(self->events) > RESUME_EVENTS_MAX)
         job__refuse(&self->job, SLUICE_INVALID, "expected JSON with lambda, at_ns, first and at most %u events",
                     RESUME_EVENTS_MAX);
+    else if (json_dumpb(self->events, NULL, 0, JSON_COMPACT) > WIRE_VALUE_BYTES_MAX)
+        job__refuse(&self->job, SLUICE_TOO_LARGE, "a page of waiting events has at most 64 MiB");
     else
         job__later(&self->job, resume_go);
 }

@@ -16,7 +16,9 @@
  *   ledger   `marks` for what the ledgers and outboxes hold now, the shard's `epoch`, and its `next` revision.
  *   cursors  By cursor name: `cursor`, `checkpoint`, and whether it `watches` the pool or has a `backfill` there.
  *   marks    `items`: the marks of the log from revision `from` of `epoch` to the time `to`. `next`: more follow.
+ *            Also the backlog limits: an `age`, and the time `floor` before which the history is too large.
  *   events   Likewise the events of `lambda` that `checkpoint` does not cover, each with its `number` and `skips`.
+ *            Unless `from` is `placed`, they start `after` a time, and `old` says whether that has skipped entries.
  *   outbox   The `outbox` of the revision `from`, unless it is gone, and the `key` of its first write.
  *
  * A mark is [client, sequence, flags, revision of an outbox, number of the run's effects]. With `waits`, a request that

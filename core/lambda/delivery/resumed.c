@@ -6,6 +6,7 @@
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/run/run__.h"
 #include "protocol/hex.h"
+#include "protocol/lambda/outbox.h"
 
 enum sluice_status lambda__resumed_pattern(const char *lambda, struct pattern **out)
 {
@@ -40,6 +41,20 @@ static void keep_unsent(struct lambda__outbox *outbox, json_int_t sent)
     }
 }
 
+/* It comes from a file, so nothing has checked the limits of a run. */
+static bool is_valid_outbox(const uint8_t *bytes, size_t size)
+{
+    struct lambda_write write;
+    size_t offset = 0, effects = 0;
+    int more;
+    while ((more = outbox_next(bytes, size, &offset, &write)) == 1)
+        if (write.key_size == 0 || write.key_size > WIRE_KEY_BYTES_MAX || write.source_size > WIRE_KEY_BYTES_MAX ||
+            write.content_type_size > WIRE_STORED_TYPE_BYTES_MAX ||
+            (!write.internal && (++effects > LAMBDA_EFFECTS_MAX || wire_key_internal(write.key, write.key_size))))
+            return false;
+    return more == 0;
+}
+
 enum sluice_status lambda__resumed_outbox(struct sluice_context *context, const struct lambda__event *event)
 {
     json_auto_t *record = json_loadb(event->value, event->value_size, 0, NULL);
@@ -50,7 +65,8 @@ enum sluice_status lambda__resumed_outbox(struct sluice_context *context, const 
     const size_t size = json_string_length(text) / 2;
     uint8_t *bytes = malloc(size + 1);
     enum sluice_status status = bytes == NULL ? SLUICE_MEMORY : SLUICE_CORRUPT;
-    if (bytes != NULL && hex_read(json_string_value(text), bytes, size) && lambda__env_enter(host)) {
+    if (bytes != NULL && hex_read(json_string_value(text), bytes, size) && is_valid_outbox(bytes, size) &&
+        lambda__env_enter(host)) {
         status = lambda__outbox_read(host, &context->call, (struct slice){bytes, size}, &context->outbox);
         lambda__env_leave(host);
     }

@@ -8,7 +8,9 @@
 #include "core/base/crc.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/replication/replication__.h"
 #include "core/shard/retention/missed.h"
+#include "core/shard/retention/samples.h"
 #include "core/shard/retention/unfinished.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/events.h"
@@ -143,6 +145,23 @@ static void tell_cursors(struct inquiry *self)
     }
 }
 
+static void tell_limits(struct inquiry *self)
+{
+    const struct replica *replica = self->replica;
+    const struct host_options *options = &replica->host->options;
+    const struct map_pool *pool = &self->map->pools[map_shard_find(self->map, replica->group)->pool];
+    const uint64_t age_ns = pool->backlog.age_ns != 0 ? pool->backlog.age_ns : options->retain_lambda_ns;
+    const uint64_t bytes =
+        pool->backlog.bytes != 0 ? pool->backlog.bytes / pool->shard_count : options->retain_lambda_bytes;
+    struct samples samples;
+    samples__init(&samples, replica, 0);
+    const uint64_t gap = pool->shared_count > 0 ? samples__cutoff(replica) : 0;
+    const uint64_t floor = samples__time_of(&samples, replica, bytes);
+    set(self, self->response, "age", json_integer((json_int_t)MIN(age_ns, INT64_MAX)));
+    if (!replica->memory_only) /* memory bounds a volatile pool's history */
+        set(self, self->response, "floor", json_integer((json_int_t)MAX(floor, gap)));
+}
+
 /* --- The log --- */
 
 /* The log also has commands that the shard refused. */
@@ -250,8 +269,10 @@ static void find_events(struct inquiry *self, const struct entry *entry, const s
             continue;
         json_t *event = lambda != NULL ? event_json(self, lambda, command, &version)
                                        : json_loadb(view.value, view.operation->value_size, 0, NULL);
-        if (event == NULL)
+        if (!json_is_object(event)) {
+            json_decref(event);
             continue;
+        }
         set(self, event, "number", json_integer((json_int_t)run_event(entry->index, i)));
         add(self, event);
     }
@@ -294,8 +315,10 @@ static void tell_log(struct inquiry *self, uint64_t after_ns, visitor visit)
     json_t *items = json_array();
     uint64_t first = 1;
     enum sluice_status status = SLUICE_OK;
-    if (after_ns != 0)
-        self->status = host_revision_after(host, self->replica->group, after_ns, &first);
+    /* Only once, because this search releases an entry that was fetched for the previous request. */
+    if (visit == find_events && asked(self, "placed") == 0)
+        self->status = host_revision_after(host, self->replica->group, MAX(after_ns, asked(self, "after")), &first);
+    set(self, self->response, "old", json_boolean(asked(self, "after") > after_ns && first > asked(self, "from")));
     if (asked(self, "epoch") != self->replica->epoch) /* the backup reports the loss of the pool's memory */
         status = SLUICE_NOT_FOUND;
     uint64_t revision = first = MAX(first, asked(self, "from"));
@@ -312,6 +335,12 @@ static void tell_log(struct inquiry *self, uint64_t after_ns, visitor visit)
         self->status = status;
 }
 
+static void tell_marks(struct inquiry *self)
+{
+    tell_log(self, 0, find_marks);
+    tell_limits(self);
+}
+
 static void set_outbox(struct inquiry *self, struct slice outbox)
 {
     struct lambda_write write;
@@ -319,6 +348,9 @@ static void set_outbox(struct inquiry *self, struct slice outbox)
     if (outbox.size == 0 || outbox.size > WAITING_OUTBOX_BYTES_MAX ||
         outbox_next(outbox.data, outbox.size, &offset, &write) != 1)
         return;
+    while (write.internal) /* a restore queues events only under the keys of users */
+        if (outbox_next(outbox.data, outbox.size, &offset, &write) != 1)
+            return;
     char *text = malloc(2 * outbox.size + 1);
     if (text != NULL)
         hex_write(outbox.data, outbox.size, text);
@@ -336,7 +368,7 @@ static void find_outbox(struct inquiry *self, const struct entry *entry, const s
 
 static void tell_outbox(struct inquiry *self)
 {
-    uint64_t revision = asked(self, "from");
+    uint64_t revision = MAX(asked(self, "from"), 1);
     const struct slice kept = machine_outbox(self->replica->machine, revision);
     if (kept.size > 0)
         set_outbox(self, kept);
@@ -351,7 +383,7 @@ static void tell(struct inquiry *self, const char *ask, const char *lambda)
     else if (strcmp(ask, "cursors") == 0)
         tell_cursors(self);
     else if (strcmp(ask, "marks") == 0)
-        tell_log(self, 0, find_marks);
+        tell_marks(self);
     else if (strcmp(ask, "outbox") == 0)
         tell_outbox(self);
     else if (strcmp(ask, "events") != 0)
@@ -375,13 +407,16 @@ void waiting__serve(struct replica *replica, void *link, const struct wire_heade
     if ((header->flags & WIRE_FLAG_ADMIN) == 0 ||
         json_unpack(request, "{s:s, s?s}", "ask", &ask, "lambda", &lambda) != 0)
         self.status = SLUICE_INVALID;
-    else if (map == NULL || map->epoch < header->map_epoch || map_shard_find(map, replica->group) == NULL)
-        self.status = SLUICE_AGAIN;
+    else if (map == NULL || map->epoch < header->map_epoch || map_shard_find(map, replica->group) == NULL ||
+             !replica__closed(replica, asked(&self, "to")))
+        self.status = SLUICE_AGAIN; /* a deposed leader may lack entries */
     else
         tell(&self, ask, lambda);
     release_patterns(&self);
     char *text = self.status == SLUICE_OK ? json_dumps(response, JSON_COMPACT) : NULL;
-    if (text != NULL)
+    if (text != NULL && strlen(text) > WIRE_VALUE_BYTES_MAX)
+        self.status = SLUICE_TOO_LARGE;
+    if (text != NULL && self.status == SLUICE_OK)
         host_reply(host, link, header, SLUICE_OK, 0, text, strlen(text));
     else
         serve__text(host, link, header, self.status != SLUICE_OK ? self.status : SLUICE_MEMORY,

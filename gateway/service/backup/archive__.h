@@ -25,7 +25,8 @@ struct site_plan {
     uint64_t holds_epoch, holds; /* the backup covers the holds that were made up to this map; their number */
     uint64_t windows_cut;        /* of the pools with open windows; 0: no lambda needs history */
     uint64_t window_pools;       /* a Bloom filter of those pools */
-    uint64_t waiting_cut;        /* of all pools, before the oldest waiting or parked event; 0: there is none */
+    uint64_t waiting_cut;        /* before the oldest waiting event; 0: there is none */
+    uint64_t waiting_pools;      /* a Bloom filter of the pools that their lambdas may read */
     /* Of the current pool: */
     uint64_t cut;
     uint64_t hold, listed; /* the time that is being listed, and the last one that was listed completely */
@@ -129,6 +130,11 @@ void archive__find_windows(struct archive_writer *self, const struct sluice_answ
 void archive__begin_site_pool(struct archive_writer *self);
 /* False: no memory. */
 bool archive__describe_site(const struct archive_writer *self, json_t *content);
+
+static inline uint64_t archive__pool_bit(uint32_t pool)
+{
+    return UINT64_C(1) << pool % 61;
+}
 
 static inline bool archive__pins_history(const struct plan *plan)
 {

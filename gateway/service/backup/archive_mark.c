@@ -46,7 +46,8 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
     const uint64_t *const site[] = SITE_NUMBERS(plan->site);
     size_t size = 0;
     if (plan->site.waiting_cut != 0)
-        size = (size_t)snprintf(out, MARK_BYTES_MAX, "q%llx.", (unsigned long long)plan->site.waiting_cut);
+        size = (size_t)snprintf(out, MARK_BYTES_MAX, "q%llx.%llx.", (unsigned long long)plan->site.waiting_cut,
+                                (unsigned long long)plan->site.waiting_pools);
     for (size_t i = 0; plan->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
         size += (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "%s%llx.", i == 0 ? "w" : "",
                                  (unsigned long long)*site[i]);
@@ -81,7 +82,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     char id[BACKUP_ID_TEXT_BYTES];
     uint64_t phase, ranges, pool;
     *out = (struct plan){0};
-    if (take_letter(&text, 'q') && !take_number(&text, &out->site.waiting_cut))
+    if (take_letter(&text, 'q') &&
+        !(take_number(&text, &out->site.waiting_cut) && take_number(&text, &out->site.waiting_pools)))
         return false;
     out->site.wanted = take_letter(&text, 'w');
     uint64_t *const site[] = SITE_NUMBERS(out->site);

@@ -1,8 +1,8 @@
 /* What a backup with site=true has beyond the latest versions: those that holds keep, and those of open windows.
  *
  * A history gets both from its ranges. In a cut, a pool begins with one listing for each hold. A pool with open windows
- * is cut before the earliest of them, and its history follows. Lambdas can read any pool, so all are cut before the
- * oldest waiting event. */
+ * is cut before the earliest of them, and its history follows. Likewise, the pools that waiting events may read are cut
+ * before the oldest of those. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -90,11 +90,6 @@ bool archive__has_windows(const struct archive_writer *self)
     return false;
 }
 
-static uint64_t bit_of(uint32_t pool)
-{
-    return UINT64_C(1) << pool % 61;
-}
-
 /* A store can read a window only if no missing version may have had an event time in it. Event times can lead commit
  * timestamps, and the store rounds that lead up to twice its size. A window that opened early has an unknown lead. */
 static uint64_t cut_before(const struct lambda__timer_head *window, uint64_t opened)
@@ -117,21 +112,35 @@ void archive__find_windows(struct archive_writer *self, const struct sluice_answ
         const struct map_pool *pool = map_pool_of(sluice__map(self->client), timer.key, timer.head.key_size);
         if (pool == NULL || pool->shard_count == 0)
             continue;
-        site->window_pools |= bit_of(pool->shards[0]);
+        site->window_pools |= archive__pool_bit(pool->shards[0]);
         site->windows_cut = MIN(site->windows_cut, cut_before(&timer.head, object->time_ns));
     }
+}
+
+/* NULL: it has been removed. */
+static const struct map_pool *current_pool(const struct archive_writer *self)
+{
+    const struct map *map = sluice__map(self->client);
+    const struct map_shard *shard = map_shard_find(map, self->plan.pool);
+    return shard != NULL ? &map->pools[shard->pool] : NULL;
+}
+
+static bool has_open_windows(const struct archive_writer *self, const struct map_pool *pool)
+{
+    return pool->lateness_ns != 0 && (self->plan.site.window_pools & archive__pool_bit(self->plan.pool)) != 0;
 }
 
 /* Where the current pool's history starts; UINT64_MAX: it needs none. */
 static uint64_t history_cut(const struct archive_writer *self)
 {
     const struct site_plan *site = &self->plan.site;
-    const struct map *map = sluice__map(self->client);
-    const struct map_shard *shard = map_shard_find(map, self->plan.pool);
-    const uint64_t lateness = shard != NULL ? map->pools[shard->pool].lateness_ns : 0;
-    const uint64_t margin = lateness != 0 ? lateness + WINDOW_MARGIN_NS : 0;
-    const uint64_t cut = site->waiting_cut != 0 ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
-    return lateness != 0 && (site->window_pools & bit_of(self->plan.pool)) != 0 ? MIN(cut, site->windows_cut) : cut;
+    const struct map_pool *pool = current_pool(self);
+    if (pool == NULL)
+        return UINT64_MAX;
+    const uint64_t margin = pool->lateness_ns != 0 ? pool->lateness_ns + WINDOW_MARGIN_NS : 0;
+    const bool is_read = (site->waiting_pools & archive__pool_bit(self->plan.pool)) != 0;
+    const uint64_t cut = is_read ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
+    return has_open_windows(self, pool) ? MIN(cut, site->windows_cut) : cut;
 }
 
 /* With 0, the pool comes with all that it retains. */
@@ -153,18 +162,25 @@ static void on_listed(void *arg, const struct sluice_answer *answer)
     if (!self->given_up && (answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST))
         begin_windows(self, 0);
     else if (!archive__over(self, answer))
-        begin_windows(self, history_cut(self));
+        begin_windows(self, self->plan.site.cut);
 }
 
 static void on_probed(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    const struct sluice_list list = {
-        .call = self->call, .prefix = "", .limit = 1, .at_ns = history_cut(self), .pool = self->plan.pool};
     if (archive__over(self, answer))
         return;
+    struct plan *plan = &self->plan;
+    const struct map_pool *pool = current_pool(self);
+    /* One prefix's retention does not bound the history of the keys that share its shards. */
+    const bool skips_gaps =
+        pool != NULL && pool->kind == MAP_POOL_PERSISTENT && pool->shared_count > 0 && !has_open_windows(self, pool);
+    for (size_t i = 0; skips_gaps && i < answer->gap_count; i++)
+        plan->site.cut = MAX(plan->site.cut, MIN(answer->gaps[i].until_ns, plan->at));
+    const struct sluice_list list = {
+        .call = self->call, .prefix = "", .limit = 1, .at_ns = plan->site.cut, .pool = plan->pool};
     self->asking = true;
-    if (answer->gap_count > 0 || list.at_ns == 1)
+    if ((answer->gap_count > 0 && !skips_gaps) || list.at_ns == 1)
         begin_windows(self, 0);
     else
         sluice_backup_list(self->client, &list, on_listed, self);
@@ -181,6 +197,7 @@ void archive__begin_site_pool(struct archive_writer *self)
                                        .gaps = true,
                                        .pool = plan->pool};
     if (range.time_from_ns != UINT64_MAX) {
+        plan->site.cut = range.time_from_ns;
         sluice_backup_range(self->client, &range, on_probed, self);
         return;
     }

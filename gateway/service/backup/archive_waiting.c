@@ -10,11 +10,13 @@
 #include "gateway/service/backup/archive__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/parked.h"
+#include "protocol/lambda/permissions.h"
 
 #define EVENTS_MAX       100000U /* of one lambda */
 #define OUTBOX_BYTES_MAX (128U << 20)
 #define BLOCK_BYTES      (1U << 20)
-#define PARKED_AGE_NS    (86400 * NS_PER_S)
+#define SEARCH_TIMEOUTS  12U /* for the events of all lambdas */
+#define SEARCH_NS_MAX    (240 * NS_PER_S)
 #define EAGER_REQUESTS   64U /* for an entry that is being read from disk */
 
 /* Each step but the last visits every shard. The backup takes its time after STEP_CURSORS. */
@@ -35,14 +37,20 @@ struct archive_waiting {
     size_t lambda; /* its index among the definitions */
     uint64_t from;
     uint32_t stalls;
-    json_t *shards; /* by ID: `epoch`, `next` and `cursors` */
+    json_t *shards; /* by ID: `epoch`, `next`, `age` and `cursors` */
     json_t *runs;   /* by client ID and event number: the bytes of a struct run */
     json_t *summary;
     struct emit lines;
     size_t lines_sent, outbox_bytes;
-    bool broken; /* memory ran out */
+    bool broken;                             /* memory ran out */
+    bool incomplete;                         /* marks are missing, so any event may have run */
+    uint64_t floor;                          /* earlier history exceeds a shard's backlog limit in bytes */
+    uint64_t search_ends_ns, lambda_ends_ns; /* monotonic */
 
     /* Of the current feed: */
+    uint64_t after;   /* the backup has no history for events up to this time */
+    uint64_t pools;   /* that its lambda may read */
+    bool placed, old; /* the shard has found the start; events were left out for their age */
     uint64_t feed, checkpoint, covered;
     bool ordered, fans_in, deterministic;
     json_t *keys;   /* by key: its waiting events */
@@ -158,13 +166,43 @@ static void review_runs(struct archive_waiting *self, uint64_t client)
 
 /* --- Events --- */
 
-static void keep_history(struct archive_writer *writer, const json_t *event)
+static uint64_t readable_pools(const struct map *map, const struct map_lambda *lambda)
+{
+    uint64_t pools = 0;
+    for (const struct map_pool *pool = map->pools; pool < map->pools + map->pool_count; pool++)
+        if (pool->shard_count > 0 && !run_is_internal_pool(pool->prefix) &&
+            permissions_reach_pool(lambda, pool->prefix))
+            pools |= archive__pool_bit(pool->shards[0]);
+    return pools;
+}
+
+/* The pools share one cut, so each that a lambda may read limits it. */
+static void take_limits(struct archive_writer *writer, const json_t *response)
+{
+    struct archive_waiting *self = writer->waiting;
+    const struct map *map = sluice__map(writer->client);
+    const struct map_shard *shard = map_shard_find(map, self->shard);
+    set(self, shard_facts(self), "age", json_integer((json_int_t)number_of(response, "age")));
+    for (size_t i = 0; shard != NULL && number_of(response, "floor") > self->floor && i < map->lambda_count; i++)
+        if ((readable_pools(map, &map->lambdas[i]) & archive__pool_bit(map->pools[shard->pool].shards[0])) != 0)
+            self->floor = number_of(response, "floor");
+}
+
+static uint64_t origin_time(const json_t *event)
 {
     const char *origin = json_string_value(json_object_get(event, "origin"));
-    const uint64_t time = origin != NULL ? strtoull(origin, NULL, 10) : number_of(event, "time_ns");
-    uint64_t *cut = &writer->plan.site.waiting_cut;
-    if (time > 1 && !writer->plan.ranges && (*cut == 0 || time <= *cut))
-        *cut = time - 1;
+    return origin != NULL ? strtoull(origin, NULL, 10) : number_of(event, "time_ns");
+}
+
+static void keep_history(struct archive_writer *writer, const json_t *event)
+{
+    const uint64_t time = origin_time(event);
+    struct site_plan *site = &writer->plan.site;
+    if (writer->plan.ranges || time <= MAX(writer->waiting->after, 1) || time > writer->plan.at)
+        return;
+    site->waiting_pools |= writer->waiting->pools;
+    if (site->waiting_cut == 0 || time <= site->waiting_cut)
+        site->waiting_cut = time - 1;
 }
 
 static void write_event(struct archive_writer *writer, json_t *event)
@@ -188,6 +226,8 @@ static void take_event(struct archive_writer *writer, json_t *event)
     const struct run run = run_of(self, number);
     const char *key = json_string_value(json_object_get(event, "key")), *lambda = lambda_name(writer);
     const bool began = (run.flags & WAITING_APPLIED) != 0 || number <= self->covered;
+    if (key == NULL)
+        return;
     /* Nothing records a run without effects, but a key's events finish in order. */
     if ((began && self->ordered) || json_is_true(json_object_get(event, "skips"))) {
         self->count -= json_array_size(json_object_get(self->keys, key));
@@ -201,8 +241,8 @@ static void take_event(struct archive_writer *writer, json_t *event)
         set(self, event, "sent", json_integer(run.sent));
     if (self->fans_in) {
         count(self, lambda, "fan_in");
-    } else if (self->count + number_of(json_object_get(self->summary, lambda), "events") >= EVENTS_MAX) {
-        count(self, lambda, "excess");
+    } else if (self->after != 0 && origin_time(event) <= self->after && json_object_get(event, "outbox") == NULL) {
+        self->old = true;
     } else {
         self->broken |= json_array_append(member(self, self->keys, key, json_array), event) != 0;
         self->count++;
@@ -242,7 +282,10 @@ static void begin_feed(struct archive_writer *writer)
     self->checkpoint = number_of(cursor, "checkpoint");
     self->ordered = strcmp(map_lambda_order(lambda), "free") != 0;
     self->deterministic = lambda->options.deterministic != 0;
-    self->covered = 0;
+    self->covered = self->stalls = 0;
+    self->pools = readable_pools(sluice__map(writer->client), lambda);
+    const uint64_t at = writer->plan.at, oldest = at - MIN(at, number_of(shard_facts(self), "age"));
+    self->after = writer->plan.ranges ? 0 : MIN(MAX(oldest, self->floor), at);
     self->fans_in = false;
     for (size_t i = 0; i < lambda->watch_count; i++)
         self->fans_in |= map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern);
@@ -261,14 +304,56 @@ static void end_feed(struct archive_writer *writer)
         for (size_t i = 0; i < json_array_size(json_object_iter_value(at)); i++)
             write_event(writer, json_array_get(json_object_iter_value(at), i));
     json_object_clear(self->keys);
+    if (self->old)
+        count(self, lambda_name(writer), "old");
     self->count = 0;
+    self->placed = self->old = false;
+}
+
+/* Keeps the events found so far, unless a later one may have superseded them. */
+static void abandon_search(struct archive_writer *writer, const char *reason)
+{
+    struct archive_waiting *self = writer->waiting;
+    for (void *at = json_object_iter(self->keys); at != NULL; at = json_object_iter_next(self->keys, at))
+        if (json_is_true(json_object_get(json_array_get(json_object_iter_value(at), 0), "skips")))
+            json_array_clear(json_object_iter_value(at));
+    count(self, lambda_name(writer), reason);
+    self->from = 0;
+}
+
+static void limit_search(struct archive_writer *writer)
+{
+    struct archive_waiting *self = writer->waiting;
+    if (self->step != STEP_EVENTS)
+        return;
+    const uint64_t now = clock_monotonic_ns();
+    const uint64_t found = self->count + number_of(json_object_get(self->summary, lambda_name(writer)), "events");
+    if (self->from != 0 && (self->incomplete || now >= self->lambda_ends_ns))
+        abandon_search(writer, "unread");
+    else if (self->from != 0 && found >= EVENTS_MAX)
+        abandon_search(writer, "excess");
+    if (!self->incomplete && now < self->search_ends_ns)
+        return;
+    for (size_t i = 0; i < json_object_size(self->unsent); i++)
+        count(self, lambda_name(writer), "unsent");
+    json_object_clear(self->unsent);
+}
+
+/* Each lambda gets half of the remaining time, so one backlog cannot use it up. */
+static void allot_time(struct archive_writer *writer)
+{
+    struct archive_waiting *self = writer->waiting;
+    const uint64_t now = clock_monotonic_ns();
+    if (self->lambda == 0)
+        self->search_ends_ns = now + MIN(writer->call.timeout_ms * NS_PER_MS * SEARCH_TIMEOUTS, SEARCH_NS_MAX);
+    self->lambda_ends_ns = (now + self->search_ends_ns) / 2;
 }
 
 /* --- Parked events --- */
 
 static void list_parked(struct archive_writer *writer, const char *cursor);
 
-/* One forgotten event must not turn every later backup into a history. */
+/* They are only counted: one forgotten event must not add history to every later backup. */
 static void on_parked(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *writer = arg;
@@ -281,12 +366,8 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
         (void)snprintf(name, sizeof(name), "%.*s", (int)(record->key_size - strlen(PARKED_PREFIX)),
                        record->key + strlen(PARKED_PREFIX));
         *strchrnul(name, '/') = '\0';
-        if (number_of(event, "version") == 0 || map_lambda_find(sluice__map(writer->client), name) == NULL)
-            continue;
-        if (number_of(event, "time_ns") + PARKED_AGE_NS >= writer->plan.at)
-            keep_history(writer, event);
-        else
-            count(writer->waiting, name, "old_parked");
+        if (number_of(event, "version") != 0 && map_lambda_find(sluice__map(writer->client), name) != NULL)
+            count(writer->waiting, name, "parked");
     }
     if (answer->cursor != NULL)
         list_parked(writer, answer->cursor);
@@ -313,14 +394,15 @@ static void on_response(void *arg, const struct sluice_answer *answer)
     static const struct sluice_answer nothing = {.status = SLUICE_OK};
     struct archive_writer *writer = arg;
     struct archive_waiting *self = writer->waiting;
-    /* Neither a corrupt log nor a pool that has just been removed prevents a backup. */
-    const bool corrupt = answer->status == SLUICE_CORRUPT && self->step == STEP_EVENTS;
-    if (corrupt || answer->status == SLUICE_STALE_MAP)
+    /* Only a shard that responds to nothing fails the backup, which could not read its objects either. */
+    const bool down =
+        self->step == STEP_LEDGER && (answer->status == SLUICE_UNAVAILABLE || answer->status == SLUICE_DEADLINE);
+    const bool failed = answer->status != SLUICE_OK && answer->status != SLUICE_STALE_MAP;
+    if (answer->status != SLUICE_OK && !down)
         answer = &nothing;
     if (archive__over(writer, answer))
         return;
-    if (corrupt)
-        count(self, lambda_name(writer), "corrupt");
+    self->incomplete |= failed && self->step != STEP_EVENTS;
     json_auto_t *response = answer->object_count == 0
                                 ? json_object()
                                 : json_loadb(answer->objects[0].data, answer->objects[0].data_size, 0, NULL);
@@ -335,14 +417,20 @@ static void on_response(void *arg, const struct sluice_answer *answer)
         set(self, shard_facts(self), "cursors", json_incref(response));
     } else if (self->step == STEP_MARKS) {
         take_marks(self, items);
+        take_limits(writer, response);
     } else if (self->from == 0) {
         take_outbox(writer, response);
+    } else if (failed) {
+        abandon_search(writer, "unread");
     } else {
+        self->placed = true;
+        self->old |= json_is_true(json_object_get(response, "old"));
         for (size_t i = 0; i < json_array_size(items); i++)
             take_event(writer, json_array_get(items, i));
     }
     self->stalls = next == self->from ? self->stalls + 1 : 0;
     self->from = next;
+    limit_search(writer);
     archive__find_waiting(writer);
 }
 
@@ -351,10 +439,11 @@ static void ask(struct archive_writer *writer, const char *what, uint32_t shard,
     struct archive_waiting *self = writer->waiting;
     writer->asking = true;
     sluice__waiting_ask(writer->client, &writer->call, shard,
-                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i}", "ask", what, "lambda", lambda_name(writer),
-                                  "from", (json_int_t)from, "to", (json_int_t)writer->plan.at, "epoch",
-                                  (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
-                                  (json_int_t)self->checkpoint, "waits", self->stalls >= EAGER_REQUESTS),
+                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i, s:I, s:i}", "ask", what, "lambda",
+                                  lambda_name(writer), "from", (json_int_t)from, "to", (json_int_t)writer->plan.at,
+                                  "epoch", (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
+                                  (json_int_t)self->checkpoint, "waits", self->stalls >= EAGER_REQUESTS, "after",
+                                  (json_int_t)self->after, "placed", self->placed),
                         on_response, writer);
 }
 
@@ -381,11 +470,14 @@ void archive__find_waiting(struct archive_writer *writer)
     struct archive_waiting *self = writer->waiting;
     while (self->step != STEP_PARKED && self->from == 0 && json_object_size(self->unsent) == 0) {
         end_feed(writer);
+        if (self->step == STEP_EVENTS && self->shard == 0)
+            allot_time(writer);
         if (next_shard(self, sluice__map(writer->client))) {
             if (self->step == STEP_EVENTS)
                 begin_feed(writer);
-            else
+            else if (!self->incomplete)
                 self->from = MAX(number_of(shard_facts(self), "next"), 1);
+            limit_search(writer);
         } else if (self->step == STEP_EVENTS) {
             self->lambda++;
             self->step = lambda_name(writer) != NULL ? STEP_EVENTS : STEP_PARKED;

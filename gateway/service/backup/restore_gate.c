@@ -116,7 +116,9 @@ static void on_versions(void *arg, const struct sluice_answer *answer)
     }
     for (size_t i = 0; i < answer->object_count; i++)
         if (!answer->objects[i].restored) {
-            refuse(self, "the store has data that is not from the backup, such as \"%.*s\"" ADVICE,
+            refuse(self,
+                   "the store has data that is not from the backup, such as \"%.*s\"" ADVICE
+                   ". Restored lambdas can write at once, so use --no-lambdas for a restore that you will continue",
                    (int)answer->objects[i].key_size, answer->objects[i].key);
             return;
         }

@@ -1,12 +1,17 @@
 """Events that wait for a lambda during a backup run after its restore: once, in order, and at their own cut."""
 
 import json
+import os
+import signal
+import struct
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from backup_tools import Store
+from backup_tools import Store, blocks, stream_of
 from harness import Empty
+from mirror_sites import Site
+from token_tools import secured
 
 COPY = """
 import os
@@ -126,7 +131,7 @@ def test_retrying_and_parked_events_keep_their_versions(store, target, tmp_path)
         store.put(key, value)
     await_value(store, "q/a", "good")
     await_value(store, "out/b", "good")
-    store.backup(tmp_path / "b")
+    store.backup("--history", tmp_path / "b")
     broken.unlink()
     said = restore(target, tmp_path / "b")
     assert "queued 2 waiting events for the lambda retries" in said and "perhaps" not in said
@@ -251,3 +256,145 @@ def test_an_overdue_window_gets_the_results_of_waiting_events(store, target, tmp
     broken.unlink()
     restore(target, tmp_path / "b")
     assert target.wait_for(lambda: values(target, "sum"), 60, "the window does not run") == ["3"]
+
+
+@pytest.mark.long
+def test_parked_events_and_unreadable_pools_add_no_history(store, target, tmp_path):
+    store.put_pool("cams", backlog={"bytes": 1000})
+    install(store, tmp_path, "parks", source="p", extra="assert False")
+    store.put("p/a", "")
+    store.wait_for(lambda: status(store, "parks")["parked_events"], 30, "nothing is parked")
+    store.put("cams/a", "old frame")
+    store.put("cams/a", "")
+    assert "--history: 1" in store.cli("backup", tmp_path / "parked").stderr
+    assert b"old frame" not in stream_of(tmp_path / "parked")
+    store.works("lambda", "rm", "parks")
+    install(store, tmp_path, "copy", "--read", "in/", "--write", "out/")
+    disable(store, "copy")
+    for key, value in ("in/a", "1"), ("in/a", "2"), ("cams/a", "old frame" * 1000), ("cams/a", ""):
+        store.put(key, value)
+    store.backup(tmp_path / "b")
+    assert b"old frame" not in stream_of(tmp_path / "b")
+    assert "queued 2 waiting events" in restore(target, tmp_path / "b")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("limit", [["in", "--backlog-age", "5s"], ["cams", "--backlog-bytes", "100000"]])
+def test_a_plain_backup_stays_within_the_backlog_limits(store, target, tmp_path, limit):
+    store.works("pool", "put", *limit)
+    install(store, tmp_path, "copy")
+    disable(store, "copy")
+    for key, value in ("in/a", "1"), ("cams/a", "old frame" * 20000), ("cams/a", ""):
+        store.put(key, value)
+    time.sleep(5)
+    for key, value in ("cams/a", ""), ("in/a", "2"), ("in/a", "3"):
+        store.put(key, value)
+    assert "need --history" in store.cli("backup", tmp_path / "b").stderr
+    assert b"old frame" not in stream_of(tmp_path / "b")
+    assert "need --history" in restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "copy")
+    await_value(target, "out/a", "3")
+    assert values(target, "out/a") == ["2", "3"]
+    assert "lacks" not in store.cli("backup", "--history", tmp_path / "all").stderr
+    assert stream_of(tmp_path / "all").count(b'"lambda":"copy"') == 3
+    store.backup("--since", tmp_path / "b", tmp_path / "b")
+    assert "--no-lambdas" in target.fails("restore", tmp_path / "b")
+
+
+@pytest.mark.long
+def test_a_gap_in_one_prefix_does_not_add_the_history_of_its_neighbors(target, tmp_path):
+    with Store(options=["--history-ms-min", "200"]) as store:
+        for key, value in ("cams/a", "old frame"), ("cams/a", ""), ("short/a", "1"):
+            store.put(key, value)
+        store.works("pool", "put", "/", "--backlog-age", "1s")
+        store.put_pool("in")
+        assert store.put_pool("short", retention={"count": 1}).status < 300
+        install(store, tmp_path, "copy")
+        disable(store, "copy")
+        store.put("in/a", "1")
+        store.put("short/a", "2")
+        store.wait_for(lambda: values(store, "short/a")[0] is None, 60, "retention keeps the version")
+        store.put("in/a", "2")
+        assert "need --history" in store.cli("backup", tmp_path / "b").stderr
+    assert b"old frame" not in stream_of(tmp_path / "b")
+    assert "queued 1 waiting event" in restore(target, tmp_path / "b")
+
+
+@pytest.mark.long
+def test_a_backlog_of_large_values_is_read_from_disk(store, tmp_path):
+    install(store, tmp_path, "copy")
+    disable(store, "copy")
+    for size in [20000, 300000, 5000000] * 4:
+        assert store.client.put("in/a", os.urandom(size)).status < 300
+    store.nodes[1].kill(signal.SIGTERM)
+    store.nodes[1].start()
+    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert stream_of(tmp_path / "b").count(b'"lambda":"copy"') == 12
+
+
+@pytest.mark.long
+def test_backups_find_the_backlog_while_its_leader_fails(tmp_path):
+    with Empty(nodes=3) as source, ThreadPoolExecutor() as threads:
+        install(source, tmp_path, "copy")
+        source.client = source.http()
+        disable(source, "copy")
+        assert all(source.client.put("in/a", b"").status < 300 for _ in range(200))
+        leader = source.nodes[source.leader_of("in/a")]
+        for index in range(6):
+            backup = threads.submit(source.cli, "backup", "--timeout", "30", tmp_path / str(index))
+            if index == 2:
+                time.sleep(0.05)
+                leader.kill()
+            assert "lacks" not in backup.result().stderr
+            assert stream_of(tmp_path / str(index)).count(b'"lambda":"copy"') == 200
+
+
+@pytest.mark.long
+def test_an_idle_lambda_has_no_old_backlog(store, tmp_path):
+    store.works("pool", "put", "/", "--backlog-age", "1s")
+    install(store, tmp_path, "copy")
+    install(store, tmp_path, "unused", "--for-graphs")
+    store.put("in/a", "1")
+    await_value(store, "out/a", "1")
+    for number in range(20):
+        store.put(f"cams/{number}", "")
+    time.sleep(3)
+    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+
+
+@pytest.mark.long
+def test_the_search_of_a_huge_backlog_stops(store, tmp_path):
+    store.put_pool("in", shards=1)
+    install(store, tmp_path, "copy")
+    disable(store, "copy")
+    batch = json.dumps({"operations": [{"op": "put", "key": f"in/{n}"} for n in range(1000)]})
+    assert all(store.client.call("POST", "/v1/batch", batch).status == 200 for _ in range(103))
+    assert "first 100,000" in store.cli("backup", "--timeout", "60", tmp_path / "b").stderr
+    assert stream_of(tmp_path / "b").count(b'"lambda":"copy"') == 100000
+
+
+def outbox_of(key, count=1):
+    item = struct.pack("<40xIH10x", 0, len(key)) + key + bytes(-len(key) % 8)
+    return (bytes(64) + item * count).hex()
+
+
+@pytest.mark.long
+def test_queued_events_need_an_admin_and_malformed_ones_are_parked(store, tmp_path):
+    store.put_pool("bell", kind="trigger")
+    install(store, tmp_path, "copy")
+    store.backup(tmp_path / "b")
+    at = int(json.loads(next(blocks(stream_of(tmp_path / "b")))[1][64:])["at_ns"])
+    bad = [outbox_of(b"out/a", 1025), outbox_of(b""), outbox_of(b"k" * 2000), outbox_of(b"_sluice/x"), "zz", 7]
+    events = [{"key": "in/a", "outbox": each} for each in bad] + [{"key": "bell/a", "outbox": outbox_of(b"out/b")}]
+    page = {"lambda": "copy", "at_ns": at, "first": 0, "events": events}
+    with Site() as target, secured(target) as gate:
+        target.cli("restore", tmp_path / "b")
+        target.client = target.http()
+        for caller in gate.root.create("write"), gate.root.create("admin:in/"):
+            assert caller.call("POST", "/v1/restore?waiting=true", page).status == 403
+            assert caller.put(f"_sluice/resumed/copy/{at}.0").status == 403
+        assert gate.root.call("POST", "/v1/restore?waiting=true", page).status == 200
+        target.wait_for(lambda: len(status(target, "copy")["parked_events"]) == len(bad), 30, "they are not parked")
+        target.wait_for(lambda: values(target, "out/b"), 30, "the valid effect is not sent")
+        assert gate.root.call("POST", "/v1/restore?waiting=true", page | {"first": -1}).status == 400
+        assert not values(target, "out/a")
