@@ -180,6 +180,17 @@ static uint64_t cost_us(uint64_t ahead, uint32_t slots, uint64_t run_us)
     return run_us * higher(share, RUN_LOAD_UNIT) / RUN_LOAD_UNIT;
 }
 
+/* Runs overlap now and then on any node. Unless `to` has half the load, a move needs a source that does not keep up,
+ * and must not just reverse the imbalance. */
+static bool is_about_even(const struct wire_run_load *from, const struct wire_run_load *to)
+{
+    if (from->runs / 2 >= from->slots)
+        return false;
+    const uint64_t share = from->mean / from->slots, slots = known_or(to->slots, 1);
+    return to->mean / slots > share / 2 &&
+           (share < RUN_LOAD_UNIT || ((uint64_t)to->mean + RUN_LOAD_UNIT) / slots > share);
+}
+
 /* How much sooner `to` would finish the event than the alternative in `terms`; 0: not, or not clearly. */
 static uint64_t gain_us(const struct wire_run_terms *terms, const struct wire_run_load *to)
 {
@@ -192,9 +203,7 @@ static uint64_t gain_us(const struct wire_run_terms *terms, const struct wire_ru
         to_us = from_us; /* noise, or the difference between their keys */
     if (moves && to->run_us == 0 && !is_free(to))
         return 0;
-    /* Runs overlap now and then on any node. If it keeps up, only one with half its load is better. */
-    if (moves && to_us >= from_us && from->runs / 2 < from->slots && from->mean / RUN_LOAD_UNIT < from->slots &&
-        to->mean / known_or(to->slots, 1) > from->mean / from->slots / 2)
+    if (moves && to_us >= from_us && is_about_even(from, to))
         return 0;
     /* A node that is between two runs must not attract a key. */
     const uint64_t ahead = higher((uint64_t)to->runs * RUN_LOAD_UNIT, moves ? to->mean : 0);

@@ -17,7 +17,7 @@ struct key_record {
     uint64_t process, stay, version;
     /* See lanes.c. */
     uint64_t placed_ns;        /* when it came to its lane; 0: it has none */
-    uint64_t run_ns;           /* of its last run */
+    uint64_t began_ns, run_ns; /* of its last run */
     uint64_t time;             /* the commit timestamp of that run's event */
     uint32_t busy_us, wait_us; /* in this period */
     uint8_t lane;

@@ -1,6 +1,7 @@
 /* An event waits for its key's lane, even beside a free one. A key moves in three cases:
  *
- * 1. Its event has waited too long, either behind a single run or beside a lane without work.
+ * 1. Its event has waited too long, either behind a single run or beside a lane without work. Or it waits for a
+ *    busy lane while another has stopped getting work.
  * 2. Another lane was clearly less busy than its own for two periods, or for one if its own was saturated.
  * 3. The lanes are overloaded, and the keys do not divide evenly among them. The keys then take turns in the fuller
  *    lanes. The turns get longer while the overload lasts, so that shares stay fair with ever fewer moves.
@@ -19,7 +20,7 @@
 #define PERIOD_NS        (1 * NS_PER_S)    /* a period lasts this long ... */
 #define PERIOD_RUNS      10U               /* ... or for this many runs */
 #define TURN_PERIODS_MAX 10U
-#define TURNS            10U /* a turn lasts this fraction of the overload so far */
+#define TURNS            7U /* a turn lasts this fraction of the overload so far */
 
 /* Shares of a period. */
 #define NEGLIGIBLE 0.1
@@ -85,12 +86,16 @@ int lanes_steal(const struct lanes *self, const struct key_record *key, uint64_t
 {
     if (key == NULL || waited_ns > patience_ns(self, key, 2 * PATIENCE_RUNS))
         return any_free(self);
-    if (waited_ns <= UNUSED_LANE_NS)
+    const bool overdue = waited_ns > UNUSED_LANE_NS, crowded = self->each[key->lane].load >= BUSY;
+    if (!overdue && !crowded)
         return LANE_NONE;
+    /* A lane that has been idle since before the key's last run is not just between two events. */
+    const uint64_t cycle_ns = MAX(UNUSED_LANE_NS, since(key->began_ns, now) + self->run_ns);
+    const uint64_t unused_ns = crowded ? MIN(cycle_ns, period_ns(self)) : period_ns(self);
     for (uint64_t rest = self->open & ~self->busy; rest != 0; rest &= rest - 1)
-        if (since(self->each[__builtin_ctzll(rest)].began_ns, now) > period_ns(self))
+        if (since(self->each[__builtin_ctzll(rest)].began_ns, now) > unused_ns)
             return __builtin_ctzll(rest);
-    return lane_to_open(self);
+    return overdue ? lane_to_open(self) : LANE_NONE;
 }
 
 static void place(struct lanes *self, struct key_record *key, int lane, uint64_t now)
@@ -115,8 +120,10 @@ void lanes_begin(struct lanes *self, int lane, struct key_record *key, uint64_t 
     if (self->period_start_ns == 0)
         self->period_start_ns = now;
     self->busy |= LANE_BIT(lane);
-    self->each[lane].began_ns = now;
+    self->each[lane].began_ns = key->began_ns = now;
     self->each[lane].background = key->background;
+    self->each[lane].shared = self->each[lane].key != key;
+    self->each[lane].key = key;
     place(self, key, lane, now);
     add_us(&key->wait_us, waited_ns);
     if (!key->background)
@@ -267,9 +274,16 @@ static bool take_turn(struct period *self, int from, int to)
         history->unfair_ns = self->end_ns;
     const uint64_t turn_ns = MIN(since(history->unfair_ns, self->end_ns) / TURNS, TURN_PERIODS_MAX * period_ns(lanes));
     if ((self->changed & (LANE_BIT(from) | LANE_BIT(to))) != 0 ||
-        (history->rotated_ns != self->end_ns && since(history->rotated_ns, self->end_ns) < turn_ns))
+        (history->rotated_ns != self->end_ns &&
+         since(history->rotated_ns, self->end_ns) < MIN(history->turn_ns, turn_ns)))
         return false;
+    /* A second key that has just arrived hardly shows in this period's means. The turn would add a third. */
+    if (lanes->each[to].shared && pressure(self, to) <= 1 && history->postponed_ns != lanes->period_start_ns) {
+        history->postponed_ns = self->end_ns;
+        return false;
+    }
     history->rotated_ns = self->end_ns;
+    history->turn_ns = turn_ns;
     return true;
 }
 
@@ -319,6 +333,10 @@ static void balance_keys(struct lanes *lanes, struct key_table *table, bool back
 void lanes_balance(struct lanes *self, struct key_table *keys, uint64_t now)
 {
     if (since(self->period_start_ns, now) < period_ns(self))
+        return;
+    /* The last period of a turn ends with it. In whole periods, a turn could be twice as long as the one before. */
+    const uint64_t left_ns = since(now, self->live.rotated_ns + self->live.turn_ns);
+    if (left_ns > 0 && left_ns < period_ns(self))
         return;
     bool has_background = false;
     for (int i = 0; i < LANES_MAX; i++) {

@@ -16,13 +16,17 @@ struct lane {
     uint64_t live_ns;    /* the same, without background runs */
     double load;         /* the share of the last period in which it was busy with live events */
     bool background;     /* its latest run */
+    bool shared;         /* its latest two runs were of different keys */
+
+    const struct key_record *key; /* of its latest run; only for comparison */
 };
 
 /* What balancing remembers between periods. */
 struct lanes_history {
-    uint64_t uneven;    /* a mask of the lanes that were clearly busier than another in the last period */
-    uint64_t unfair_ns; /* since when overloaded lanes have had unequal numbers of keys; 0: they do not */
-    uint64_t rotated_ns;
+    uint64_t uneven;              /* a mask of the lanes that were clearly busier than another in the last period */
+    uint64_t unfair_ns;           /* since when overloaded lanes have had unequal numbers of keys; 0: they do not */
+    uint64_t rotated_ns, turn_ns; /* the start and the length of the current turn */
+    uint64_t postponed_ns;        /* when a turn was last put off for a period */
 };
 
 struct lanes {

@@ -298,16 +298,17 @@ Test(balance, keys_leave_a_node_that_turns_slow_and_return_when_it_recovers)
         film(5);
         site.nodes[2].slowdown = 5;
         film(25);
+        cr_expect_leq(100 * site.seen.late, site.seen.results, "%u results took over a second", site.seen.late);
         late += site.seen.late;
         results += site.seen.results;
-        cr_expect_leq(20 * site.seen.moves, site.seen.results, "%u moves", site.seen.moves);
+        cr_expect_leq(30 * site.seen.moves, site.seen.results, "%u moves", site.seen.moves);
         site.nodes[2].slowdown = 1;
         site.period_ms = 50;
         film(16);
         film(5);
         cr_expect_geq(site.seen.results, 47 * 12);
     }
-    cr_expect_leq(100 * late, results, "%u of %u results took over a second", late, results);
+    cr_expect_leq(400 * late, results, "%u of %u results took over a second", late, results);
 }
 
 Test(balance, cameras_that_the_nodes_keep_up_with_settle)
