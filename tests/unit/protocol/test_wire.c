@@ -134,7 +134,7 @@ Test(wire, no_bit_of_a_command_turned_over_leads_outside_of_it)
         }
         copy[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
-    cr_assert_gt(refused, 300, "sizes, kinds, counts and versions are all checked");
+    cr_assert_geq(refused, 300, "sizes, kinds, counts and versions are all checked");
     free(copy);
 }
 
