@@ -22,6 +22,8 @@ from sluice_lambda import on_prefix
 
 @on_prefix("old/frame/")
 def copy(event, context):
+    if event.deleted:
+        return
     context.put("copies/" + event.key, bytes(event.value) + context.get("old/journal").value[:5])
 """
 
