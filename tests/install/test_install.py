@@ -117,7 +117,7 @@ def test_blocking_calls_after_a_long_pause_and_without_a_node(blocking):
     assert "no node answered within 5000 ms" in run(blocking, nodes, status=1)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_blocking_calls_misuse_no_memory(blocking):
     if shutil.which("valgrind") is None:
         pytest.skip("valgrind is not installed")

@@ -24,7 +24,7 @@ def test_importing_the_package_registers_it_in_either_order(imports):
     assert python("-c", imports + CHECK) == "SluiceFileSystem\n"
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_the_manual_works_with_only_the_entry_point(fs, tmp_path):
     shutil.copytree(ROOT / "python", tmp_path / "source", ignore=shutil.ignore_patterns("__pycache__", "build", "*.egg-info"))
     python("-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir", "--target", tmp_path / "site", tmp_path / "source", path="")

@@ -51,7 +51,7 @@ def test_a_task_carries_only_its_own_rows(store, key):
     assert task_bytes(camera[::SECOND / 100]) < 1.1 * task_bytes(camera[::SECOND])
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_cluster_of_processes_reads_on_one_cut(store, key, tmp_path):
     from distributed import Client
 

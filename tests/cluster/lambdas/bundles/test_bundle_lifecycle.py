@@ -111,6 +111,7 @@ def test_bundles_wait_for_the_cluster_level(released, tmp_path):
         assert ask(mixed, "app", VERSION) == "1"
 
 
+@pytest.mark.long
 def test_a_restore_does_not_hold_the_wheels_in_memory(tmp_path, monkeypatch):
     large = wheel("large", "1", {"large/weights": random.Random(1).randbytes(96 << 20)})
     with Empty(nodes=1) as store:

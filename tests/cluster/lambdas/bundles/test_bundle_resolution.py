@@ -41,7 +41,7 @@ def test_what_can_change_unseen_is_resolved_every_time(tmp_path, line):
     assert record(tmp_path, {"requirements.txt": line}) is None
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_unchanged_requirements_do_not_run_pip(cluster, tmp_path):
     def runs_pip(files, **variables):
         log = tmp_path / "pip.log"

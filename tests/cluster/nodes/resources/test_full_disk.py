@@ -107,7 +107,7 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
         assert_freed(cluster, disk, before, written)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, released):
     cluster = small_cluster(disk, tmp_path_factory)
     node = cluster.nodes[1]

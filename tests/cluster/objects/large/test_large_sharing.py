@@ -167,6 +167,7 @@ def test_a_backup_restores_versions_that_shared_an_upload(tmp_path):
         assert same(client.get("a").body, VALUE[:64 * MIB] + b"onetwothreefour")
 
 
+@pytest.mark.long
 def test_shared_chunks_stay_until_their_last_version_has_gone():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster:
         client, more = cluster.http(), content(2, 2 * CHUNK)

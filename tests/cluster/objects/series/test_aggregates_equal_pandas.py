@@ -112,7 +112,7 @@ def test_aggregates_equal_those_of_pandas(cluster, client, pool, rounds, queries
             client.tensor(keys[0], clock=clock)["t"][start:].resample(pandas.Timedelta("1h")).mean().numpy()
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_long_history_whose_older_half_came_later(cluster, client, pool):
     index = pandas.date_range("2024-01-01", periods=60_000, freq="7s", tz="UTC", name="time")
     frame = pandas.DataFrame({"t": numpy.random.default_rng(SEED).normal(20, 5, len(index)).round(2), "n": range(len(index))}, index)
