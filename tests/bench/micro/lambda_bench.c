@@ -260,7 +260,8 @@ static void offer_batches(struct bench *self, struct buf *value, uint64_t *revis
                                         .version = 1,
                                         .revision = ++*revision,
                                         .time = *revision};
-        ASSERT(lambda_feed_offer(self->feed, &version, &(struct run_origin){.time = version.time}));
+        while (!lambda_feed_offer(self->feed, &version, &(struct run_origin){.time = version.time}))
+            rest(self, NULL);
         if ((i + 1) % batch == 0)
             rest(self, NULL);
     }
