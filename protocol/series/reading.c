@@ -271,6 +271,42 @@ bool reading_each(struct json_text text, reading_visit visit, void *arg, struct 
     return scan_text(&(struct parser){text.data + text.size, &root, out, visit, arg}, text);
 }
 
+/* --- Lists of records --- */
+
+static const char *scan_record(const struct parser *self, const char *at, const struct reading_records *records)
+{
+    const char *end = self->end;
+    struct json_text members[READING_RECORD_MEMBERS] = {0};
+    if (at == end || *at != '{')
+        return NULL;
+    do {
+        struct json_text name;
+        struct reading_value value;
+        bool escaped = false;
+        at = scan_name(skip_space(at + 1, end), end, &name, &escaped);
+        at = at != NULL ? scan_value(self, at, 2, false, &value) : NULL;
+        if (at == NULL || at == end)
+            return NULL;
+        for (size_t i = 0; i < READING_RECORD_MEMBERS; i++)
+            if (is_named(name, escaped, records->names[i]))
+                members[i] = value.text;
+    } while (*at == ',');
+    return *at == '}' && records->visit(records->arg, members) ? skip_space(at + 1, end) : NULL;
+}
+
+bool reading_records(struct json_text text, const struct reading_records *records)
+{
+    const char *end = text.data + text.size, *at = skip_space(text.data, end);
+    const struct parser parser = {.end = end};
+    if (at == end || *at != '[')
+        return false;
+    at = skip_space(at + 1, end);
+    if (at < end && *at != ']')
+        while ((at = scan_record(&parser, at, records)) != NULL && at < end && *at == ',')
+            at = skip_space(at + 1, end);
+    return at != NULL && at < end && *at == ']' && skip_space(at + 1, end) == end;
+}
+
 /* --- Paths and types --- */
 
 static size_t index_of(struct json_text name)

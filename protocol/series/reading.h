@@ -42,6 +42,18 @@ bool reading_find(struct json_text text, const struct reading_path *path, struct
 /* Parses a whole text, and visits its members or elements if it has any. False: it is malformed, or was stopped. */
 bool reading_each(struct json_text text, reading_visit visit, void *arg, struct reading_value *out);
 
+#define READING_RECORD_MEMBERS 3U
+
+struct reading_records {
+    struct json_text names[READING_RECORD_MEMBERS];
+    /* Gets the values of the named members; a missing one is empty. False stops the parser. */
+    bool (*visit)(void *arg, const struct json_text members[READING_RECORD_MEMBERS]);
+    void *arg;
+};
+
+/* Visits an array of objects that are not empty, and converts no number. False: it is none, or was stopped. */
+bool reading_records(struct json_text text, const struct reading_records *records);
+
 /* Does the content type stand for uncompressed JSON or text? `defaults`: also accept those that tools send unasked. */
 bool reading_type_fits(const char *type, size_t size, bool defaults);
 

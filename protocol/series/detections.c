@@ -1,0 +1,123 @@
+#include "protocol/series/detections.h"
+
+#include <float.h>
+#include <math.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define PROBES_MAX   16U
+#define SCORE_DIGITS 14U /* more take the slow conversion */
+
+enum { BOX, LABEL, SCORE };
+
+struct box {
+    struct json_text label;
+    float score;
+};
+
+static const struct reading_path whole_value;
+
+static uint32_t hash_of(const char *label, size_t size)
+{
+    uint32_t hash = 2166136261U; /* FNV-1a */
+    for (size_t i = 0; i < size; i++)
+        hash = (hash ^ (uint8_t)label[i]) * 16777619U;
+    return hash;
+}
+
+enum sluice_status detections_add_event(struct detections *self, const struct detection_event *event, const char *label)
+{
+    const uint32_t hash = hash_of(label, event->label_size);
+    uint32_t *slot = NULL;
+    for (uint32_t probe = 0; probe < PROBES_MAX; probe++) {
+        struct detection_event known;
+        slot = &self->latest[(hash + probe) % DETECTIONS_SLOTS];
+        if (*slot == 0)
+            break;
+        uint8_t *known_label = self->events->data + *slot;
+        memcpy(&known, known_label - sizeof(known), sizeof(known));
+        if (known.label_size != event->label_size || memcmp(known_label, label, known.label_size) != 0)
+            continue;
+        if (event->first_ns > known.last_ns && event->first_ns - known.last_ns > self->pause_ns)
+            break;
+        known.last_ns = MAX(known.last_ns, event->last_ns);
+        if (event->score > known.score) {
+            known.score = event->score;
+            known.version = event->version;
+        }
+        memcpy(known_label - sizeof(known), &known, sizeof(known));
+        return SLUICE_OK;
+    }
+    const enum sluice_status status = bytes_reserve(self->events, sizeof(*event) + event->label_size);
+    if (status != SLUICE_OK)
+        return status;
+    *slot = (uint32_t)(self->events->size + sizeof(*event));
+    memcpy(self->events->data + self->events->size, event, sizeof(*event));
+    memcpy(self->events->data + *slot, label, event->label_size);
+    self->events->size = *slot + event->label_size;
+    return SLUICE_OK;
+}
+
+static float score_of(struct json_text text)
+{
+    struct reading_value value;
+    if (text.size > SCORE_DIGITS && text.data[1] == '.' && memchr(text.data, 'e', text.size) == NULL &&
+        memchr(text.data, 'E', text.size) == NULL)
+        text.size = SCORE_DIGITS;
+    if (text.size == 0 || !reading_find(text, &whole_value, &value) || !reading_is_number(value.kind))
+        return -INFINITY;
+    return (float)MAX(MIN(value.number, FLT_MAX), -FLT_MAX);
+}
+
+static bool add_box(void *arg, const struct json_text members[READING_RECORD_MEMBERS])
+{
+    struct detections *self = arg;
+    const bool named = members[LABEL].size > 0 && strchr("\"-0123456789", *members[LABEL].data) != NULL;
+    const struct box box = {named ? members[LABEL] : (struct json_text){"", 0}, score_of(members[SCORE])};
+    self->status = bytes_append(&self->boxes, &box, sizeof(box));
+    return self->status == SLUICE_OK && members[BOX].size > 0;
+}
+
+static bool read_boxes(struct detections *self, struct json_text value)
+{
+    static const struct reading_path member = {.count = 1, .names = {{"detections", 10}}, .indexes = {SIZE_MAX}};
+    const struct reading_records records = {
+        .names = {[BOX] = {"box", 3}, [LABEL] = {"label", 5}, [SCORE] = {"score", 5}}, .visit = add_box, .arg = self};
+    struct reading_value list;
+    self->boxes.size = 0;
+    if (value.size >= 3 && memcmp(value.data, "\xef\xbb\xbf", 3) == 0)
+        value = (struct json_text){value.data + 3, value.size - 3};
+    return reading_records(value, &records) ||
+           (reading_find(value, &member, &list) && list.kind == READING_ARRAY && reading_records(list.text, &records));
+}
+
+enum sluice_status detections_add_result(struct detections *self, uint64_t version, uint64_t time_ns,
+                                         struct json_text value)
+{
+    static const struct box unreadable = {{DETECTIONS_UNREADABLE, sizeof(DETECTIONS_UNREADABLE) - 1}, -INFINITY};
+    const bool readable = read_boxes(self, value);
+    const struct box *boxes = readable ? (const struct box *)self->boxes.data : &unreadable;
+    const size_t count = readable ? self->boxes.size / sizeof(*boxes) : 1;
+    for (size_t i = 0; i < count && self->status == SLUICE_OK; i++) {
+        const struct detection_event event = {time_ns, time_ns, version, boxes[i].score, (uint32_t)boxes[i].label.size};
+        self->status = detections_add_event(self, &event, boxes[i].label.data);
+    }
+    return self->status;
+}
+
+void detections_deinit(struct detections *self)
+{
+    bytes_free(&self->boxes);
+}
+
+const char *detections_next(struct json_text *rest, struct detection_event *out)
+{
+    if (rest->size < sizeof(*out))
+        return NULL;
+    memcpy(out, rest->data, sizeof(*out));
+    if (rest->size - sizeof(*out) < out->label_size)
+        return NULL;
+    const char *label = rest->data + sizeof(*out);
+    *rest = (struct json_text){label + out->label_size, rest->size - sizeof(*out) - out->label_size};
+    return label;
+}

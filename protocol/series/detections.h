@@ -1,0 +1,42 @@
+/* Merges a detector's results into events: spans of time in which a label was seen without a long pause. A result is
+ * [{"box": ..., "label": ..., "score": ...}, ...], or an object with that list as its member "detections". */
+#ifndef PROTOCOL_SERIES_DETECTIONS_H
+#define PROTOCOL_SERIES_DETECTIONS_H
+
+#include "core/base/memory/buf.h"
+#include "protocol/series/reading.h"
+
+#define DETECTIONS_LEVEL 6U
+#define DETECTIONS_SLOTS 512U
+/* The label of the values that are no results. It is not JSON, so no detector has it. */
+#define DETECTIONS_UNREADABLE "?"
+
+/* Its label follows, without padding: a JSON string or number as it was written, or nothing. Frozen. */
+struct detection_event {
+    uint64_t first_ns, last_ns;
+    uint64_t version; /* the first with the highest score */
+    float score;      /* -INFINITY: none */
+    uint32_t label_size;
+};
+_Static_assert(sizeof(struct detection_event) == 32, "frozen layout");
+
+/* Set the first two members, and zero the others. With hundreds of labels, an event can come out in several parts. */
+struct detections {
+    uint64_t pause_ns;    /* the longest within an event */
+    struct bytes *events; /* is appended to, in the order of their starts */
+    struct bytes boxes;   /* of the current result */
+    enum sluice_status status;
+    uint32_t latest[DETECTIONS_SLOTS]; /* a hash table: the offset of each label in its latest event, or 0 */
+};
+
+/* Both take their input in the order of time. */
+enum sluice_status detections_add_result(struct detections *self, uint64_t version, uint64_t time_ns,
+                                         struct json_text value);
+enum sluice_status detections_add_event(struct detections *self, const struct detection_event *event,
+                                        const char *label);
+void detections_deinit(struct detections *self);
+
+/* Takes the next event from `rest`, and returns its label. NULL: no whole event is left. */
+const char *detections_next(struct json_text *rest, struct detection_event *out);
+
+#endif
