@@ -118,6 +118,7 @@ def test_blocking_calls_after_a_long_pause_and_without_a_node(blocking):
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_blocking_calls_misuse_no_memory(blocking):
     if shutil.which("valgrind") is None:
         pytest.skip("valgrind is not installed")

@@ -41,7 +41,7 @@ def disabled(cluster, words):
     assert words in seen["crashed"] and "isolation" in seen["error"], seen
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_one_node_pays_for_a_crash_and_what_else_there_is_goes_on():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()

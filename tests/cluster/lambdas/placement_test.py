@@ -125,7 +125,7 @@ def halt_each_in_turn(cluster):
         time.sleep(1)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_events_are_spread_over_the_replicas_while_each_is_killed():
     spread_while(kill_each_in_turn)
 

@@ -199,7 +199,7 @@ def start_with_harmed(cluster, victims, begin=0.4, end=0.8, count=600):
     return http, values
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_what_a_damaged_store_cannot_find_others_answer_until_it_was_filled_anew():
     for writes in (False, True):
         with Cluster() as cluster:

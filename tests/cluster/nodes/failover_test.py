@@ -41,8 +41,8 @@ def test_killing_any_one_node_over_shm_loses_no_acknowledged_write_and_writes_go
     kill_each_under_load("shm")
 
 
-@pytest.mark.deep
 @pytest.mark.alone
+@pytest.mark.long
 def test_killing_any_one_node_over_tcp_loses_no_acknowledged_write_and_writes_go_on_within_two_seconds():
     kill_each_under_load("tcp")
 

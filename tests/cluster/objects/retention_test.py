@@ -130,7 +130,7 @@ def test_a_key_with_a_backdated_delete_is_read_by_event_time_until_retention_rem
         assert http.get("gates/north", f"?clock=object&at={written}").status == 410
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_volatile_pool_keeps_a_window_and_never_fills_up():
     limit = 64 << 20  # of all pools
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 2000, "--volatile-bytes", limit)) as cluster:

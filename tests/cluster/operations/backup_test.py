@@ -197,7 +197,7 @@ def test_what_is_damaged_or_missing_is_named_and_nothing_is_restored():
         assert target.http().get("farm/cow").body == b"2"
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_restore_that_was_killed_is_gone_on_with():
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=3) as source, Empty(nodes=3) as target:
         value = b"x" * 50000

@@ -140,6 +140,7 @@ def motion_demo(*options):
     return int(re.search(r"frames put: (\d+)", done.stdout)[1])
 
 
+@pytest.mark.long
 def test_the_motion_demo_takes_a_file_or_a_camera(tmp_path):
     video.encode(tmp_path / "gate.mp4", "h264", frames=100, size="320x240", rate=10, group=10)
     assert motion_demo("--video", tmp_path / "gate.mp4", "--fast", "--seconds", "2") == 20

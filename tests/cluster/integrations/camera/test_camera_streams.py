@@ -98,6 +98,7 @@ def test_a_wrong_codec_or_path_ends_one_camera_but_not_the_others_of_a_file(stor
 
 @pytest.mark.deep
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.long_variants("h264", "h264-b")
 def test_frames_and_clips_equal_the_source_while_nodes_camera_and_bridge_are_killed(key, footage, tmp_path, kind):
     source = footage(kind, **LONG)
     with Cluster(nodes=3) as cluster, Camera(source.path) as camera:

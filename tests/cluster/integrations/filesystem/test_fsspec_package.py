@@ -25,6 +25,7 @@ def test_importing_the_package_registers_it_in_either_order(imports):
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_the_manual_works_with_only_the_entry_point(fs, tmp_path):
     shutil.copytree(ROOT / "python", tmp_path / "source", ignore=shutil.ignore_patterns("__pycache__", "build", "*.egg-info"))
     python("-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir", "--target", tmp_path / "site", tmp_path / "source", path="")

@@ -13,6 +13,7 @@ FRAME = random.Random(1).randbytes(400_000)
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_two_full_sites_that_mirror_each_other_recover_and_report_the_gap(disk):
     for name in "ab":
         (disk / name).mkdir()

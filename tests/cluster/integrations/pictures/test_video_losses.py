@@ -55,6 +55,7 @@ def test_a_mirror_has_the_same_pictures_or_none(store, recorded, key, options, c
 
 
 @pytest.mark.parametrize("kind", video.KINDS)
+@pytest.mark.long_variants("h264", "h265")
 def test_pictures_equal_ffmpegs_while_camera_bridge_and_nodes_are_killed(kind, tmp_path):
     source, key = video.encode(tmp_path / "source.mp4", kind, 400, "96x64", group=15), "cams/gate"
     rows = {digest: row for row, digest in enumerate(digests(video.reference(source)))}

@@ -52,6 +52,7 @@ def test_a_task_carries_only_its_own_rows(store, key):
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_a_cluster_of_processes_reads_on_one_cut(store, key, tmp_path):
     from distributed import Client
 

@@ -49,6 +49,7 @@ def test_the_examples_of_the_manual_run(tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_a_wheel_brings_the_fixture_and_the_types(source, tmp_path):
     pip("wheel", "./python", "--wheel-dir", tmp_path, directory=source)
     pip("install", "--target", tmp_path / "site", f"sluice_store-{sluice.__version__}-py3-none-any.whl", directory=tmp_path)

@@ -131,7 +131,7 @@ def test_requirements_that_cannot_be_met_are_refused(cluster, tmp_path, offline,
     assert cause in refused(cluster, "lambda", "put", folder(tmp_path / "bad", {**lambda_files("bad"), **INDEX, **files}))
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_wheel_larger_than_a_value(cluster, tmp_path):
     weights = random.Random(1).randbytes(70 << 20)
     works(cluster, "lambda", "put", folder(tmp_path / "large", {**lambda_files("large"), **wheel("large", "1", {"large/weights": weights})}))

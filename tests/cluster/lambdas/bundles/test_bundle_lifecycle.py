@@ -24,6 +24,7 @@ def chunk(version):
     return f"_sluice/wheels/{hashlib.sha256(content).hexdigest()}/0"
 
 
+@pytest.mark.long
 def test_signatures_canaries_rollbacks_and_backups_cover_the_wheels(tmp_path):
     first, second = release(tmp_path, "1", max_hops=7), release(tmp_path, "2")
     key = first / "release.key"
@@ -111,6 +112,7 @@ def test_bundles_wait_for_the_cluster_level(released, tmp_path):
         assert ask(mixed, "app", VERSION) == "1"
 
 
+@pytest.mark.long
 @pytest.mark.long
 def test_a_restore_does_not_hold_the_wheels_in_memory(tmp_path, monkeypatch):
     large = wheel("large", "1", {"large/weights": random.Random(1).randbytes(96 << 20)})

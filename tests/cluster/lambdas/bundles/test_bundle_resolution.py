@@ -42,6 +42,7 @@ def test_what_can_change_unseen_is_resolved_every_time(tmp_path, line):
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_unchanged_requirements_do_not_run_pip(cluster, tmp_path):
     def runs_pip(files, **variables):
         log = tmp_path / "pip.log"

@@ -71,6 +71,7 @@ def start(cluster, environment, isolation, *options):
 
 
 @pytest.mark.parametrize("isolation", ["inprocess", "process"])
+@pytest.mark.long_variants("inprocess")
 def test_outputs_equal_those_of_a_direct_run_across_a_swap(environment, tmp_path, isolation):
     inputs = numpy.random.default_rng(0).normal(size=(20, FEATURES)).astype(numpy.float32)
     expected = {}

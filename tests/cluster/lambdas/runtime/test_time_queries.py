@@ -205,6 +205,7 @@ def test_bad_queries_are_refused_with_their_cause(cluster):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("isolation", ISOLATIONS)
+@pytest.mark.long_variants("inprocess")
 def test_history_has_all_30_frames_while_nodes_are_killed(cluster, isolation):
     name, client = probe(cluster, isolation=isolation), cluster.http()
     for frame in range(30):

@@ -13,6 +13,7 @@ SEED = int(os.environ.get("SLUICE_SEED", "1"))
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_five_nodes_lose_two_while_a_third_rots_and_every_version_ends_on_three_healthy_replicas():
     draw = random.Random(SEED)
     frames = [draw.randbytes(100_000) for _ in range(40)]

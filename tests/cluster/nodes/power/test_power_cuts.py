@@ -152,6 +152,7 @@ def powered(nodes, directory, library):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.long_variants("3")
 def test_a_few_power_cuts_lose_nothing(tmp_path, library, nodes):
     with powered(nodes, tmp_path, library) as (cluster, load):
         cluster.survive(load, int(os.environ.get("SLUICE_CUTS", 5 if nodes == 1 else 3)))

@@ -71,6 +71,7 @@ VALUE_FILES = {"key_bytes": 16, "value_bytes": 50_000, "count": 1}
 
 @pytest.mark.deep
 @pytest.mark.parametrize("shape", [TABLES, BLOBS, VALUE_FILES], ids=["tables", "blobs", "value-files"])
+@pytest.mark.long_variants("blobs")
 def test_removing_a_pool_frees_a_full_disk(disk, tmp_path_factory, shape):
     with small_cluster(disk, tmp_path_factory) as cluster:
         client = cluster.http()
@@ -107,6 +108,7 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
         assert_freed(cluster, disk, before, written)
 
 
+@pytest.mark.long
 @pytest.mark.long
 def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, released):
     cluster = small_cluster(disk, tmp_path_factory)

@@ -183,6 +183,7 @@ def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
         assert "differ" not in logs
 
 
+@pytest.mark.long
 def test_a_replica_that_the_first_release_let_diverge_is_rebuilt(released):
     with Mixed(released, released, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 100)) as cluster:
         client = cluster.http()

@@ -14,7 +14,7 @@ from storage_load import NODE_OPTIONS, StorageLoad
     (True, "shm", True),
     pytest.param(False, "tcp", False, marks=pytest.mark.deep),
 ], ids=["nodes-first", "gateway-first"])
-@pytest.mark.long_variants("a977242-gateway-first", "67483e2b-gateway-first", "502ddcb5-gateway-first")
+@pytest.mark.long_variants("a977242-nodes-first", "67483e2b-nodes-first", "a977242-gateway-first", "67483e2b-gateway-first", "502ddcb5-gateway-first")
 def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release, map_leader_first, fabric, released_gateway):
     with Mixed(release.build, release.build if released_gateway else BUILD, fabric=fabric) as cluster:
         cluster.wait_level(release.level)

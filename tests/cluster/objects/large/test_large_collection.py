@@ -85,6 +85,7 @@ def test_a_running_read_renews_a_version_that_retention_has_removed():
 
 
 @pytest.mark.parametrize("nodes", [1, pytest.param(3, id="one of three disks is full", marks=pytest.mark.long)])
+@pytest.mark.long
 def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read(nodes, tmp_path):
     if nodes == 3 and (usage := shutil.disk_usage(tmp_path)).free > 0.89 * usage.total:
         pytest.skip("the disk is too empty for --free-percent to call it full")

@@ -168,6 +168,7 @@ def test_a_backup_restores_versions_that_shared_an_upload(tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_shared_chunks_stay_until_their_last_version_has_gone():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 100)) as cluster:
         client, more = cluster.http(), content(2, 2 * CHUNK)

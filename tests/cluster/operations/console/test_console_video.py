@@ -101,7 +101,7 @@ def test_playback_keeps_step_and_a_pause_shows_the_exact_frame(page, lan, footag
         assert 0 <= each["sensor"] - each["number"] <= (4 if each["sensor"] < FRAMES - GROUP else 14)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_playback_does_not_decode_from_the_key_frame_for_each_picture(page, lan, footage):
     source = footage("h264")
     page.open(lan.http_port, "cluster", LAN_HOST).run("""
@@ -113,7 +113,7 @@ def test_playback_does_not_decode_from_the_key_frame_for_each_picture(page, lan,
     assert 1 <= page.run("return seeks") <= 10
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_moving_video_is_drawn_at_the_size_at_which_it_is_shown(page, lan, footage):
     source = footage("h264")
     page.resize(1360, 107)  # a picture then has 45 of its 90 rows
