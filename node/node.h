@@ -12,6 +12,8 @@
 #include "protocol/lambda/lambda_limits.h"
 #include "protocol/map/labels.h"
 
+#define NODE_FOUNDERS_MAX 7 /* initial members of a cluster; further nodes join them */
+
 struct node;
 
 /* What a node with an empty data directory does, unless it is told to join. */

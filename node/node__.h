@@ -23,7 +23,6 @@
 #include "node/scrub_file.h"
 
 #define NODE_MEMBERS_MAX   63 /* nodes of a cluster */
-#define NODE_FOUNDERS_MAX  7  /* of them, those that the first start may name: they begin the map group */
 #define NODE_ADDRESSES_MAX 4
 
 #define NODE_REACH_WORDS 64u

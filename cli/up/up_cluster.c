@@ -21,7 +21,6 @@
 #define TAIL_POLL_NS   (250 * NS_PER_MS)
 #define STOP_WAIT_NS   (30 * NS_PER_S) /* beyond the drain timeout */
 #define LOG_BYTES_MAX  (16 << 20)      /* a longer log is put aside at the next start */
-#define INITIAL_MAX    7u              /* initial members; further nodes join them */
 #define LAST_WORDS     2000
 #define EXIT_NOT_FOUND 127 /* the program could not be executed */
 
@@ -244,7 +243,7 @@ static void prepare_node(const struct up *up, struct process *process, unsigned 
     add_option(process, "--cluster-name", up->cluster);
     add_option(process, "--listen", address);
     add_option(process, "--bootstrap", founded(up) ? "never" : "auto");
-    for (unsigned other = 1; other <= up->nodes && other <= INITIAL_MAX; other++) {
+    for (unsigned other = 1; other <= up->nodes && other <= NODE_FOUNDERS_MAX; other++) {
         up_address(up, other, address);
         snprintf(peer, sizeof(peer), "%u=%s", other, address);
         add_option(process, "--peer", peer);

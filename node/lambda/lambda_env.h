@@ -47,6 +47,11 @@ struct node__feed {
     } search;          /* see lambda_latest.c */
 };
 
+/* lambda_feeds.c */
+void lambda_feeds__sync(struct node__lambdas *self);
+/* lambda_requests.c: ends the log subscriptions of a link (NULL: all) with this request ID (0: all). */
+void lambda_requests__drop_tails(struct node__lambdas *self, const struct fabric_link *link, uint64_t request_id);
+
 /* lambda_latest.c: has the version's key a newer event? False: not known yet; ask again in the next round. */
 bool lambda_latest__superseded(struct node__feed *feed, const struct version *version, bool *out) SLUICE_MUST_CHECK;
 
