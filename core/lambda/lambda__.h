@@ -106,6 +106,8 @@ struct lambda {
     char error[LAMBDA__ERROR_BYTES];
     struct lambda__event *ready_first, *ready_last; /* heads that may be worked on */
     unsigned ready;                                 /* so many */
+    struct lambda__event *ready_live_last;          /* only background events follow it; NULL: all are such */
+    unsigned ready_background, calling_background;  /* their part of `ready` and `calling` */
     struct lambda *turn_next;                       /* lambdas with such events take turns */
     bool in_turn;
     unsigned running;              /* events in workers' hands */

@@ -74,18 +74,6 @@ bool lambda__unsent_withhold(struct lambda__event *event);
 void lambda__unsent_release(struct lambda_feed *feed);
 
 /* backfill.c */
-/* Inserts a live event before the background events at the end of a list. False: it belongs at the end. */
-static inline bool lambda__overtake_background(struct lambda__event **link, const struct lambda__event *last,
-                                               struct lambda__event *event)
-{
-    if (!lambda__in_background(last) || last->sending || lambda__in_background(event))
-        return false;
-    while ((*link)->sending || !lambda__in_background(*link))
-        link = &(*link)->list_next;
-    event->list_next = *link;
-    *link = event;
-    return true;
-}
 /* Adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */
 void lambda__backfill_show(const struct lambda_feed *feed, struct json_t *entry);
 

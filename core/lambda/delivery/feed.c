@@ -371,6 +371,38 @@ static bool waits_for_older(const struct lambda__event *event)
     return event->stalled_ns != 0 && event->older != NULL && event->item.feed->oldest->state == LAMBDA__READY;
 }
 
+static void ready_link(struct lambda__event *before, struct lambda__event *event, bool overtaken)
+{
+    struct lambda *lambda = event->lambda;
+    struct lambda__event **link = before != NULL ? &before->list_next : &lambda->ready_first;
+    event->list_next = *link;
+    *link = event;
+    if (lambda->ready_last == before)
+        lambda->ready_last = event;
+    if (lambda->ready_live_last == before && !overtaken)
+        lambda->ready_live_last = event;
+    event->overtaken = overtaken;
+    lambda->ready_background += overtaken;
+    lambda->ready++;
+}
+
+static void ready_unlink_next(struct lambda *lambda, struct lambda__event *before)
+{
+    struct lambda__event **link = before != NULL ? &before->list_next : &lambda->ready_first, *event = *link;
+    *link = event->list_next;
+    if (lambda->ready_last == event)
+        lambda->ready_last = before;
+    if (lambda->ready_live_last == event)
+        lambda->ready_live_last = before;
+    lambda->ready_background -= event->overtaken;
+    lambda->ready--;
+}
+
+void lambda__ready_insert(struct lambda__event *before, struct lambda__event *event)
+{
+    ready_link(before, event, false);
+}
+
 void lambda__event_ready(struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
@@ -391,16 +423,12 @@ void lambda__event_ready(struct lambda__event *event)
         event->listed_ns = clock_monotonic_ns();
     if (lambda__routed(lambda) && !event->sending && lambda__route(event))
         return;
-    lambda->ready++;
-    if (lambda->ready_last == NULL) {
-        lambda->ready_first = lambda->ready_last = event;
-    } else if (event->sending && !waits_for_older(event)) { /* first: it may go on where no further run is allowed */
-        event->list_next = lambda->ready_first;
-        lambda->ready_first = event;
-    } else if (!lambda__overtake_background(&lambda->ready_first, lambda->ready_last, event)) {
-        lambda->ready_last->list_next = event;
-        lambda->ready_last = event;
-    }
+    if (event->sending && !waits_for_older(event)) /* first: it may go on where no further run is allowed */
+        ready_link(NULL, event, false);
+    else if (lambda__in_background(event))
+        ready_link(lambda->ready_last, event, true);
+    else
+        ready_link(lambda->ready_live_last, event, false);
     if (!lambda->in_turn) {
         struct lambda_host *host = feed->host;
         lambda->in_turn = true;
@@ -505,13 +533,10 @@ static struct lambda__event *before_run(struct lambda__event *event)
 
 static void ready_unlink(struct lambda *lambda, const struct lambda__event *event)
 {
-    struct lambda__event *before = NULL, **link = &lambda->ready_first;
-    for (; *link != event; link = &before->list_next)
-        before = *link;
-    *link = event->list_next;
-    if (lambda->ready_last == event)
-        lambda->ready_last = before;
-    lambda->ready--;
+    struct lambda__event *before = NULL;
+    for (struct lambda__event *each = lambda->ready_first; each != event; each = each->list_next)
+        before = each;
+    ready_unlink_next(lambda, before);
 }
 
 /* Takes an event for another node, or else a ready event of the first lambda that may run. */
@@ -577,17 +602,12 @@ struct lambda__event *lambda__pick(struct lambda_host *self)
 /* Takes a feed's events out of the list. */
 static void ready_forget(struct lambda *lambda, const struct lambda_feed *feed)
 {
-    struct lambda__event *kept_last = NULL, **link = &lambda->ready_first;
-    while (*link != NULL) {
-        if ((*link)->item.feed == feed) {
-            *link = (*link)->list_next;
-            lambda->ready--;
-        } else {
-            kept_last = *link;
-            link = &(*link)->list_next;
-        }
+    for (struct lambda__event *event = lambda->ready_first, *kept = NULL; event != NULL; event = event->list_next) {
+        if (event->item.feed == feed)
+            ready_unlink_next(lambda, kept);
+        else
+            kept = event;
     }
-    lambda->ready_last = kept_last;
 }
 
 /* Whoever has nothing left to do leaves the turn. */
@@ -624,8 +644,8 @@ void lambda__turn_forget(struct lambda_feed *feed)
 void lambda__retire(struct lambda *former)
 {
     struct lambda__event *event = former->ready_first, *next;
-    former->ready_first = former->ready_last = NULL;
-    former->ready = 0;
+    former->ready_first = former->ready_last = former->ready_live_last = NULL;
+    former->ready = former->ready_background = 0;
     turns_clear(former->host);
     for (; event != NULL; event = next) {
         next = event->list_next;

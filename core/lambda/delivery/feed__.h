@@ -118,6 +118,7 @@ struct lambda__event {
     uint64_t ticket;  /* by which the answer finds it */
     bool sending;     /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
     bool blocked;     /* its last attempt found no room in the store, see unsent.c */
+    bool overtaken;   /* READY behind its lambda's ready_live_last */
     bool reread;      /* it was deferred */
     bool pooled;      /* its memory goes back to the host's, see event.c */
     enum lambda__event_state state;
@@ -297,6 +298,8 @@ void lambda__event_ready(struct lambda__event *event);
 /* Is it for the version that it was given to, whatever comes of it there? That one is in service, or the next one does
  * not watch the key. Another node's event is for the version that was asked for. */
 bool lambda__event_stays(const struct lambda__event *event);
+/* Puts a live or `sending` event into its lambda's ready list, behind another such event or (NULL) at the front. */
+void lambda__ready_insert(struct lambda__event *before, struct lambda__event *event);
 /* Takes it out of its lambda's ready list. */
 void lambda__ready_remove(const struct lambda__event *event);
 /* Takes a feed's events out of the lists of those that are ready; they may be with several versions. */

@@ -14,32 +14,18 @@ static uint64_t bit(uint16_t node)
     return UINT64_C(1) << node;
 }
 
-/* Background events are the last in the ready list. */
-static unsigned live_runs(const struct lambda *lambda)
-{
-    unsigned calling = lambda->calling, ready = 0;
-    for (const struct lambda__run *run = lambda->host->runs; run != NULL; run = run->next)
-        calling -= run->has_slot && run->event->lambda == lambda && lambda__in_background(run->event);
-    if (lambda->ready_last == NULL || !lambda__in_background(lambda->ready_last))
-        return calling + lambda->ready;
-    for (const struct lambda__event *each = lambda->ready_first;
-         each != NULL && (each->sending || !lambda__in_background(each)); each = each->list_next)
-        ready += !each->sending;
-    return calling + ready;
-}
-
 struct balance *lambda__balance(const struct lambda__event *event, uint64_t now)
 {
     const struct lambda *lambda = event->lambda;
     const struct lambda_host *host = lambda->host;
     struct balance *self = &lambda__routes_of(event)->balance;
-    const bool overtakes = lambda__routes_count(lambda) > 1 && !lambda__in_background(event);
+    const unsigned overtaken = lambda__in_background(event) ? 0 : lambda->calling_background + lambda->ready_background;
     const uint32_t processes = lambda->isolated ? lambda->options.limits.processes : 0;
     self->node = host->options.node;
     self->prefers_local = lambda->placement == LAMBDA_AUTO;
     self->has_reports = atomic_load(&host->level) >= RUN_LOAD_LEVEL;
     self->default_slots = processes != 0 ? processes : host->options.workers;
-    balance_observe(self, lambda__slots(lambda), overtakes ? live_runs(lambda) : lambda->calling + lambda->ready, now);
+    balance_observe(self, lambda__slots(lambda), lambda->calling + lambda->ready - overtaken, now);
     return self;
 }
 
@@ -88,30 +74,28 @@ static struct balance_event describe(const struct lambda__event *event, uint64_t
 
 /* --- Queues --- */
 
-/* Inserts it before the events that have waited less. False: it belongs at the end. */
-static bool insert_by_age(struct lambda__event **link, const struct lambda__event *last, struct lambda__event *event)
+/* The event behind which it belongs, so that it precedes those that have waited less. NULL: at the front. */
+static struct lambda__event *place_by_age(struct lambda__event *first, struct lambda__event *last,
+                                          const struct lambda__event *event)
 {
-    if (last != NULL && (lambda__in_background(last) || lambda__in_background(event)))
-        return lambda__overtake_background(link, last, event);
-    if (last == NULL || last->routed_ns <= event->routed_ns)
-        return false;
-    for (unsigned steps = 0; *link != NULL && steps < INSERT_STEPS; steps++, link = &(*link)->list_next) {
-        if ((*link)->sending || (*link)->routed_ns <= event->routed_ns)
-            continue;
-        event->list_next = *link;
-        *link = event;
-        return true;
-    }
-    return false;
+    if (last == NULL || last->routed_ns <= event->routed_ns || lambda__in_background(event))
+        return last;
+    struct lambda__event *before = NULL, *next = first;
+    for (unsigned steps = 0; before != last && steps < INSERT_STEPS; steps++, before = next, next = next->list_next)
+        if (!next->sending && next->routed_ns > event->routed_ns)
+            return before;
+    return last;
 }
 
 static void enqueue(struct lambda__routes *self, struct lambda__event *event, uint16_t node)
 {
     struct lambda__route *queue = &self->queues[node];
-    if (!insert_by_age(&queue->first, queue->last, event)) {
-        *(queue->last != NULL ? &queue->last->list_next : &queue->first) = event;
+    struct lambda__event *before = place_by_age(queue->first, queue->last, event);
+    struct lambda__event **link = before != NULL ? &before->list_next : &queue->first;
+    event->list_next = *link;
+    *link = event;
+    if (queue->last == before)
         queue->last = event;
-    }
     if (self->queued == 0) {
         self->next = event->lambda->host->routes;
         event->lambda->host->routes = self;
@@ -167,9 +151,12 @@ bool lambda__route(struct lambda__event *event)
                                  : balance->load.runs > 0 || (described.nodes & bit(balance->node)) == 0;
     if (may_wait && host->keeper_until_ns > now + REVIEW_NS)
         lambda__keeper_wake(host);
-    if (leaves || !insert_by_age(&lambda->ready_first, lambda->ready_last, event))
-        return leaves;
-    lambda->ready++;
+    if (leaves)
+        return true;
+    struct lambda__event *before = place_by_age(lambda->ready_first, lambda->ready_live_last, event);
+    if (before == lambda->ready_live_last)
+        return false;
+    lambda__ready_insert(before, event);
     return true;
 }
 

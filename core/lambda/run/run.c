@@ -75,6 +75,8 @@ void lambda__run_begin(struct lambda_host *host, struct lambda__run *run, struct
     run->has_slot = true;
     run->lane = LANE_NONE;
     event->lambda->calling++;
+    run->background = lambda__in_background(event);
+    event->lambda->calling_background += run->background;
     if (event->lambda->isolated)
         lambda__lane_take(run);
     else
@@ -88,6 +90,7 @@ static inline void slot_release(struct lambda__run *run)
         return;
     run->has_slot = false;
     run->event->lambda->calling--;
+    run->event->lambda->calling_background -= run->background;
     if (run->lane != LANE_NONE)
         lambda__lane_release(run);
 }

@@ -17,7 +17,7 @@ struct lambda__run {
     uint64_t unit;               /* the ID of the key or shard for which it holds its lane */
     int lane;                    /* of a sandboxed lambda, while it has a slot */
     bool listed;                 /* in host->runs: its callbacks are running */
-    bool has_slot;
+    bool has_slot, background;
     bool arrived; /* as in struct sluice_event */
     bool called;  /* its handler */
     bool overdue;
