@@ -1,8 +1,11 @@
-/* sluice export. CSV goes through JSON Lines in a temporary file, because its header needs the members of all rows. */
+/* sluice export. The rows go through JSON Lines in a temporary file, because a header needs the members of all rows,
+ * and pandas needs the same decimals in all times. Only JSON Lines for a pipe or a terminal are written at once. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 
 #include "cli/common/http.h"
 #include "cli/common/output.h"
@@ -26,6 +29,7 @@ struct exporter {
     struct bytes pending, value, row, scratch;
     uint64_t versions, deletes;
     json_t *numbers; /* by key, its last version, negated if that is backdated; NULL while no pool has lost any */
+    bool spools;     /* `lines` is the temporary file */
     bool stopped;    /* by take_line */
 };
 
@@ -62,6 +66,27 @@ static bool is_prefix(const struct exporter *self)
     return self->source[strlen(self->source) - 1] == '/';
 }
 
+static void refuse_other_formats(const struct argp_state *state, const char *extension)
+{
+    static const char *const tables[] = {
+        ".parquet", ".parq",    ".pq",  ".arrow", ".arrows", ".feather", ".ipc",  ".orc", ".avro", ".duckdb", ".db",
+        ".sqlite",  ".sqlite3", ".h5",  ".hdf5",  ".hdf",    ".nc",      ".zarr", ".npy", ".npz",  ".mat",    ".pkl",
+        ".pickle",  ".rds",     ".dta", ".sav",   ".xml",    ".html",    ".yaml", ".yml", NULL};
+    static const char *const sheets[] = {".xlsx", ".xls", ".xlsb", ".xlsm", ".ods", NULL};
+    static const char *const archives[] = {".gz",     ".gzip", ".bz2", ".xz", ".zst", ".zstd", ".lz4",
+                                           ".snappy", ".br",   ".zip", ".7z", ".tar", ".tgz",  NULL};
+    const char *advice = NULL;
+    if (cell_is_one_of(extension, tables))
+        advice = "in Python, pass a tensor or a history to Polars, DuckDB or PyArrow, as in "
+                 "polars.DataFrame(client.history(KEY)).write_parquet(FILE)";
+    else if (cell_is_one_of(extension, sheets))
+        advice = "a spreadsheet opens a .csv file";
+    else if (cell_is_one_of(extension, archives))
+        advice = "compress it in a pipe, as in sluice export KEY | gzip >FILE";
+    if (advice != NULL)
+        argp_error(state, "an export is CSV or JSON Lines, not %s; %s", extension, advice);
+}
+
 static void complete_options(struct exporter *self, const struct argp_state *state)
 {
     static const char *const lines[] = {".jsonl", ".ndjson", ".json", NULL}, *const tabs[] = {".tsv", NULL};
@@ -70,6 +95,7 @@ static void complete_options(struct exporter *self, const struct argp_state *sta
         argp_error(state, "expected a KEY, or a PREFIX that ends with a slash");
     else if (self->key_column == NULL && is_prefix(self))
         self->key_column = "key";
+    refuse_other_formats(state, extension);
     if (self->format == TABLE_DETECT)
         self->format = self->common.json || cell_is_one_of(extension, lines) ? TABLE_LINES : TABLE_CSV;
     if (self->style.delimiter == '\0' && cell_is_one_of(extension, tabs))
@@ -163,7 +189,7 @@ static void append_name(struct bytes *row, const char *name)
 }
 
 /* With 0, 3, 6 or 9 decimals. */
-static void append_time(struct bytes *row, uint64_t time_ns)
+static void append_time(struct exporter *self, uint64_t time_ns)
 {
     char text[CLOCK_TEXT_BYTES];
     clock_format_rfc3339(time_ns, text);
@@ -172,7 +198,8 @@ static void append_time(struct bytes *row, uint64_t time_ns)
         size -= 3;
     size -= text[size - 1] == '.';
     text[size] = 'Z';
-    append_quoted(row, text, size + 1);
+    append_quoted(&self->row, text, size + 1);
+    self->style.time_size = MAX(self->style.time_size, size);
 }
 
 static bool append_members(struct exporter *self, const struct version_line *version, struct json_text object)
@@ -277,7 +304,7 @@ static bool take_line(struct exporter *self, struct json_text line)
     }
     self->row.size = 0;
     append_name(&self->row, self->time_column);
-    append_time(&self->row, time_ns);
+    append_time(self, time_ns);
     if (self->key_column != NULL) {
         append_name(&self->row, self->key_column);
         append_json(&self->row, version.key);
@@ -286,7 +313,7 @@ static bool take_line(struct exporter *self, struct json_text line)
         return false;
     append_text(&self->row, "}\n");
     return fwrite(self->row.data, self->row.size, 1, self->lines) == 1 ||
-           (self->format == TABLE_CSV ? scratch_failed(&self->common) : write_failed(self));
+           (self->spools ? scratch_failed(&self->common) : write_failed(self));
 }
 
 /* --- The transfer --- */
@@ -337,19 +364,45 @@ static int write_lines(struct exporter *self, FILE *out)
     return code;
 }
 
-static int write_csv(struct exporter *self, FILE *out)
+static bool copy_as_csv(struct exporter *self, FILE *out)
 {
-    struct table table = {
-        .common = &self->common, .path = self->source, .file = scratch_create(&self->common), .format = TABLE_LINES};
-    if (table.file == NULL)
-        return CLI_ERROR;
-    int code = write_lines(self, table.file);
-    if (code == CLI_OK && !((fflush(table.file) == 0 || scratch_failed(&self->common)) && table_open(&table) &&
-                            table__column(&table, self->time_column) != NULL &&
-                            table_write_csv(&table, self->style, out) && (!ferror(out) || write_failed(self))))
-        code = CLI_ERROR;
+    struct table table = {.common = &self->common, .path = self->source, .file = self->lines, .format = TABLE_LINES};
+    const bool good = table_open(&table) && table__column(&table, self->time_column) != NULL &&
+                      table_write_csv(&table, self->style, out);
     table_deinit(&table);
-    (void)fclose(table.file);
+    return good;
+}
+
+static bool copy_as_lines(struct exporter *self, FILE *out)
+{
+    char *line = NULL;
+    size_t capacity = 0;
+    self->row.size = 0;
+    append_name(&self->row, self->time_column);
+    const size_t before_time = self->row.size + 1;
+    while (getline(&line, &capacity, self->lines) > (ssize_t)before_time) {
+        (void)fwrite(line, 1, before_time, out);
+        (void)fputs(table_write_time(line + before_time, self->style.time_size, out), out);
+    }
+    free(line);
+    return feof(self->lines) || scratch_failed(&self->common);
+}
+
+static int write_rows(struct exporter *self, FILE *out)
+{
+    struct stat target;
+    self->spools = self->format == TABLE_CSV || (fstat(fileno(out), &target) == 0 && S_ISREG(target.st_mode));
+    if (!self->spools)
+        return write_lines(self, out);
+    FILE *spool = scratch_create(&self->common);
+    if (spool == NULL)
+        return CLI_ERROR;
+    int code = write_lines(self, spool);
+    if (code == CLI_OK &&
+        !((fseek(spool, 0, SEEK_SET) == 0 || scratch_failed(&self->common)) &&
+          (self->format == TABLE_CSV ? copy_as_csv : copy_as_lines)(self, out) && (!ferror(out) || write_failed(self))))
+        code = CLI_ERROR;
+    (void)fclose(spool);
     return code;
 }
 
@@ -358,7 +411,7 @@ static int run(struct exporter *self)
     struct output output = {.common = &self->common, .path = self->path, .file = self->path == NULL ? stdout : NULL};
     int code = CLI_ERROR;
     if (self->path == NULL || output_open(&output))
-        code = self->format == TABLE_CSV ? write_csv(self, output.file) : write_lines(self, output.file);
+        code = write_rows(self, output.file);
     if (self->path != NULL && !output_end(&output, code == CLI_OK) && code == CLI_OK)
         code = CLI_ERROR;
     if (code == CLI_OK && self->deletes > 0)

@@ -36,6 +36,15 @@ static void write_value(struct writer *self, const char *json)
             (void)putc_unlocked(*json == '.' ? self->style.decimal_mark : *json, self->out);
 }
 
+const char *table_write_time(const char *time, size_t size, FILE *out)
+{
+    const size_t given = strcspn(time, "Z");
+    (void)fwrite(time, 1, given, out);
+    for (size_t i = given; i < size; i++)
+        (void)putc_unlocked(i == strlen("1970-01-01T00:00:00") ? '.' : '0', out);
+    return time + given;
+}
+
 static void end_cell(const struct writer *self, size_t index)
 {
     (void)putc_unlocked(index + 1 < self->table->column_count ? self->style.delimiter : '\n', self->out);
@@ -45,8 +54,11 @@ static bool write_row(void *arg)
 {
     struct writer *self = arg;
     for (size_t i = 0; i < self->table->column_count; i++) {
-        if (self->table->columns[i]->cell != NULL)
-            write_value(self, self->table->columns[i]->cell);
+        const char *cell = self->table->columns[i]->cell;
+        if (i == 0)
+            (void)putc_unlocked(*table_write_time(cell + 1, self->style.time_size, self->out), self->out);
+        else if (cell != NULL)
+            write_value(self, cell);
         end_cell(self, i);
     }
     return true;
