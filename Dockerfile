@@ -27,6 +27,7 @@ RUN apt-get update \
         gcc \
         ibverbs-providers \
         jq \
+        libabsl20220623 \
         libavcodec59 \
         libavformat59 \
         libavutil57 \
@@ -58,6 +59,7 @@ RUN apt-get update \
         python3 \
         python3-av \
         python3-numpy \
+        tzdata \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 sluice \
     && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/sluice --shell /usr/sbin/nologin sluice \

@@ -581,6 +581,8 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Step"
         - $ref: "#/components/parameters/StepOrigin"
+        - $ref: "#/components/parameters/StepZone"
+        - $ref: "#/components/parameters/StepIncrease"
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/StepLimit"
         - $ref: "#/components/parameters/Member"
@@ -598,7 +600,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Aggregates"}
             application/octet-stream:
-              schema: {description: "Framed like a page of columns. The data is an array of `struct sluice_step` (api/sluice_series.h). Not with `gaps`.", type: string}
+              schema: {description: "Framed like a page of columns. The data is an array of `struct sluice_step` (api/sluice_series.h), each followed by a double with `increase`. Not with `gaps`.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -619,6 +621,8 @@ paths:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
         - $ref: "#/components/parameters/Step"
         - $ref: "#/components/parameters/StepOrigin"
+        - $ref: "#/components/parameters/StepZone"
+        - $ref: "#/components/parameters/StepIncrease"
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/StepLimit"
         - $ref: "#/components/parameters/Member"
@@ -2802,8 +2806,10 @@ components:
     SeriesFrom: {name: from, in: query, description: Inclusive start time. The default is all that is retained., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesTo: {name: to, in: query, description: Inclusive end time., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesAt: {name: at, in: query, description: "Ignore versions that were committed after this time, whatever the clock. The default is now. A cursor keeps it.", schema: {$ref: "#/components/schemas/TimeText"}}
-    Step: {name: step, in: query, required: true, description: "The length of a step, with one of the units `ns`, `us`, `ms`, `s`, `m`, `h` and `d`.", schema: {type: string}, example: 1h}
-    StepOrigin: {name: origin, in: query, description: "A time at which a step starts. The default is the start of 1970 in UTC.", schema: {$ref: "#/components/schemas/TimeText"}}
+    Step: {name: step, in: query, required: true, description: "The length of a step, with one of the units `ns`, `us`, `ms`, `s`, `m`, `h` and `d`. From cluster level 6, also whole weeks (`w`, from Monday), months (`mo`) or years (`y`).", schema: {type: string}, example: 1h}
+    StepOrigin: {name: origin, in: query, description: "A time at which a step starts. The default is the start of 1970 in the time zone.", schema: {$ref: "#/components/schemas/TimeText"}}
+    StepZone: {name: time_zone, in: query, description: "The steps follow the clocks of this zone: a name of tzdata, or an offset such as `+05:30`. The default is UTC. Needs cluster level 6.", schema: {type: string}, example: Europe/Berlin}
+    StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter. Needs cluster level 6.", schema: {type: boolean, default: false}}
     StepGaps: {name: gaps, in: query, description: "If versions after `from` have been removed, mark the series as `incomplete`, instead of 410.", schema: {type: boolean, default: false}}
     StepLimit: {name: limit, in: query, description: Maximum number of steps in a page., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
     MirrorPrefix: {name: prefix, in: query, required: true, description: The mirror's folder in this cluster., schema: {type: string}, example: sites/north/}
@@ -3238,6 +3244,8 @@ components:
         mean: {type: [number, "null"]}
         first: {type: [number, "null"]}
         last: {type: [number, "null"]}
+        increase: {description: "If requested: the rise since the last number before this step, within the range. A fall is a reset to 0. It is 0 without a number.", type: [number, "null"]}
+        local_start: {description: "With `time_zone`: the start with that zone's offset.", type: string}
     Cause:
       type: object
       description: The members from `lambda` on are present only for a lambda's write.

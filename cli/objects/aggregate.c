@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/common/http.h"
+#include "protocol/series/steps.h"
 
 enum {
     OPTION_STEP = 0x200,
@@ -12,6 +13,8 @@ enum {
     OPTION_PREFIX,
     OPTION_CLOCK,
     OPTION_GAPS,
+    OPTION_ZONE,
+    OPTION_INCREASE,
     OPTION_FROM, /* these four are in the order of time_names */
     OPTION_TO,
     OPTION_ORIGIN,
@@ -23,10 +26,12 @@ static const char *const time_names[TIMES] = {"from", "to", "origin", "at"};
 
 struct aggregate {
     struct cli_common common;
-    const char *key, *prefix, *step, *member, *clock;
+    const char *key, *prefix, *step, *member, *clock, *zone;
     char times[TIMES][CLI_TIME_BYTES]; /* empty: not given */
-    bool gaps;
-    uint64_t step_ns;
+    bool gaps, increase;
+    struct step_length length;
+    json_t *first; /* step, with its key */
+    size_t first_key_steps;
     json_int_t count, skipped; /* of all steps so far */
     json_t *incomplete;        /* the last key that was reported as such */
 };
@@ -36,8 +41,8 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
     struct aggregate *self = state->input;
     switch (key) {
     case OPTION_STEP:
-        if (!duration_parse(arg, DURATION_NEEDS_UNIT, &self->step_ns) || self->step_ns == 0)
-            argp_error(state, "--step: expected " DURATION_EXPECTED ", but got %s", arg);
+        if (!step_length_parse(arg, &self->length))
+            argp_error(state, "--step: expected " STEP_EXPECTED ", but got %s", arg);
         self->step = arg;
         return 0;
     case OPTION_MEMBER:
@@ -48,6 +53,12 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_CLOCK:
         self->clock = cli_clock(state, arg);
+        return 0;
+    case OPTION_ZONE:
+        self->zone = arg;
+        return 0;
+    case OPTION_INCREASE:
+        self->increase = true;
         return 0;
     case OPTION_GAPS:
         self->gaps = true;
@@ -73,18 +84,20 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
 
 static void print_row(const struct aggregate *self, const json_t *key, const json_t *step)
 {
-    static const char *const names[] = {"min", "max", "mean", "sum", "first", "last"};
+    static const char *const names[] = {"min", "max", "mean", "sum", "first", "last", "increase"};
     char scratch[CLI_NUMBER_BYTES];
-    const char *start = cli_member(step, "start", scratch);
-    const char *zeros = self->step_ns % 1000000000 == 0 ? strstr(start, ".000000000Z") : NULL;
+    const char *start = cli_member(step, self->zone != NULL ? "local_start" : "start", scratch);
+    const char *suffix = self->zone != NULL ? "" : "Z";
+    const char *zeros = self->length.ns % 1000000000 == 0 ? strstr(start, ".000000000Z") : NULL;
     const size_t size = zeros != NULL ? (size_t)(zeros - start) : strcspn(start, "Z");
     if (self->count + self->skipped == 0)
-        printf("%-*s %8s %8s %12s %12s %12s %12s %12s %12s%s\n", (int)size + 1, "START", "COUNT", "SKIPPED", "MIN",
-               "MAX", "MEAN", "SUM", "FIRST", "LAST", self->prefix != NULL ? "  KEY" : "");
+        printf("%-*s %8s %8s %12s %12s %12s %12s %12s %12s%s%s\n", (int)(size + strlen(suffix)), "START", "COUNT",
+               "SKIPPED", "MIN", "MAX", "MEAN", "SUM", "FIRST", "LAST", self->increase ? "     INCREASE" : "",
+               self->prefix != NULL ? "  KEY" : "");
     cli_print_text(stdout, start, size);
-    printf("Z %8lld %8lld", json_integer_value(json_object_get(step, "count")),
+    printf("%s %8lld %8lld", suffix, json_integer_value(json_object_get(step, "count")),
            json_integer_value(json_object_get(step, "skipped")));
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) - !self->increase; i++) {
         const json_t *number = json_object_get(step, names[i]);
         if (json_is_number(number))
             printf(" %12.10g", json_number_value(number));
@@ -123,6 +136,9 @@ static void show_series(struct aggregate *self, const json_t *series)
     for (size_t i = 0; i < json_array_size(steps); i++) {
         json_t *step = json_array_get(steps, i);
         json_object_set(step, "key", key);
+        if (self->first == NULL)
+            self->first = json_incref(step);
+        self->first_key_steps += json_equal(key, json_object_get(self->first, "key")) != 0;
         if (self->common.json)
             print_exactly(step);
         else
@@ -141,6 +157,8 @@ static int fetch_page(const struct aggregate *self, json_t **page)
     cli_query(&path, "step", self->step);
     cli_query(&path, "member", self->member);
     cli_query(&path, "clock", self->clock);
+    cli_query(&path, "time_zone", self->zone);
+    cli_query(&path, "increase", self->increase ? "true" : NULL);
     cli_query(&path, "gaps", self->gaps ? "true" : NULL);
     for (size_t i = 0; i < TIMES; i++)
         cli_query(&path, time_names[i], self->times[i][0] != '\0' ? self->times[i] : NULL);
@@ -152,16 +170,51 @@ static int fetch_page(const struct aggregate *self, json_t **page)
     return code;
 }
 
+static uint64_t time_of(const json_t *object, const char *name)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    return strtoull(cli_member(object, name, scratch), NULL, 10);
+}
+
+static void ignore(const char *message)
+{
+    (void)message;
+}
+
+/* Was the first key's oldest reading committed within its steps, but taken before them? An import can cross the border
+ * of two steps. */
+static bool looks_imported(const struct aggregate *self)
+{
+    if (self->first == NULL || self->first_key_steps > 2)
+        return false;
+    const char *key = json_string_value(json_object_get(self->first, "key"));
+    struct cli_common quiet = self->common;
+    struct bytes path = {0};
+    json_auto_t *page = NULL;
+    quiet.divert = ignore;
+    cli_key_path(&path, "/v1/history/", key != NULL ? key : "");
+    cli_query(&path, "clock", "object");
+    cli_query(&path, "limit", "1");
+    const int code = http_get_json(&quiet, cli_text(&path), key, &page);
+    bytes_free(&path);
+    const json_t *oldest = json_array_get(json_object_get(page, "versions"), 0);
+    const uint64_t start_ns = time_of(self->first, "start_ns");
+    return code == CLI_OK && time_of(oldest, "object_time_ns") < start_ns && time_of(oldest, "time_ns") >= start_ns;
+}
+
 int cli_aggregate(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"step", OPTION_STEP, "DURATION", 0, "The length of a step, such as 10s, 1h or 7d (required)", 0},
+        {"step", OPTION_STEP, "DURATION", 0, "The length of a step, such as 10s, 1h, 1d, 1w, 3mo or 1y (required)", 0},
+        {"time-zone", OPTION_ZONE, "ZONE", 0, "Follow the clocks of this zone, such as Europe/Berlin (default: UTC)",
+         0},
+        {"increase", OPTION_INCREASE, NULL, 0, "Also show the increase of a counter; a fall is a reset to 0", 0},
         {"member", OPTION_MEMBER, "NAME", 0, "Use this member of JSON objects; a nested one is /outer/inner", 0},
         {"prefix", OPTION_PREFIX, "PREFIX", 0, "Aggregate each key under this prefix", 0},
         {"clock", OPTION_CLOCK, "CLOCK", 0, "platform (commit timestamp, the default) or object (event time)", 0},
         {"from", OPTION_FROM, "TIME", 0, "Start at this time", 0},
         {"to", OPTION_TO, "TIME", 0, "End at this time, inclusive", 0},
-        {"origin", OPTION_ORIGIN, "TIME", 0, "A time at which a step starts (default: 1970-01-01T00:00Z)", 0},
+        {"origin", OPTION_ORIGIN, "TIME", 0, "A time at which a step starts (default: midnight, Monday, January 1)", 0},
         {"at", OPTION_AT, "TIME", 0, "Ignore versions that were committed after this time", 0},
         {"gaps", OPTION_GAPS, NULL, 0, "If retention has passed --from, use the remaining versions", 0},
         {0},
@@ -177,7 +230,8 @@ int cli_aggregate(int argc, char **argv)
                "digits; --json prints one exact line for each step.\n"
                "Examples:\n"
                "  sluice aggregate barn/north --member celsius --step 1h --clock object\n"
-               "  sluice aggregate --prefix meters/ --step 1d --from -7d\n" CLI_TIME_DOC CLI_EXIT_DOC};
+               "  sluice aggregate --prefix meters/ --step 1mo --time-zone Europe/Berlin --increase\n" CLI_TIME_DOC
+                   CLI_EXIT_DOC};
     struct aggregate self = {0};
     json_t *page = NULL;
     int code;
@@ -198,6 +252,10 @@ int cli_aggregate(int argc, char **argv)
     if (code == CLI_OK && self.count + self.skipped == 0)
         cli_complain(&self.common,
                      "no readings in this range; imported ones need --clock object, by which late ones do not count");
+    if (code == CLI_OK && self.clock == NULL && looks_imported(&self))
+        cli_complain(&self.common,
+                     "these steps show when the readings were stored; for when they were taken, give --clock object");
+    json_decref(self.first);
     json_decref(page);
     json_decref(self.incomplete);
     return code;

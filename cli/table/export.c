@@ -78,7 +78,7 @@ static void refuse_other_formats(const struct argp_state *state, const char *ext
     const char *advice = NULL;
     if (cell_is_one_of(extension, tables))
         advice = "in Python, pass a tensor or a history to Polars, DuckDB or PyArrow, as in "
-                 "polars.DataFrame(client.history(KEY)).write_parquet(FILE)";
+                 "polars.DataFrame(client.tensor(KEY, clock='event')).write_parquet(FILE)";
     else if (cell_is_one_of(extension, sheets))
         advice = "a spreadsheet opens a .csv file";
     else if (cell_is_one_of(extension, archives))

@@ -1,11 +1,13 @@
 /* A page of aggregates or columns: the slices that the shards scan, key after key. */
 #include "client/objects/series.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "client/objects/objects__.h"
+#include "client/objects/steps.h"
 #include "core/base/crc.h"
 #include "protocol/series/series.h"
 #include "protocol/series/table.h"
@@ -15,8 +17,9 @@
 #define PAGE_KEYS     256U
 #define RESTARTS_MAX  3U
 
-/* The cursor. Only that of a prefix includes the key. */
+/* The cursor. Only that of a prefix includes the key, and only that of a request with options the tail. */
 struct progress {
+    struct series_tail tail;
     struct series_position position;
     struct history_stamp history;
     uint64_t at, epoch;
@@ -26,7 +29,7 @@ struct progress {
     uint8_t incomplete; /* its start has been removed */
     char key[WIRE_KEY_BYTES_MAX];
 };
-_Static_assert(offsetof(struct progress, key) == 144, "users keep it");
+_Static_assert(offsetof(struct progress, key) == sizeof(struct series_tail) + 144, "users keep it");
 
 struct series_job {
     struct job job;
@@ -36,6 +39,8 @@ struct series_job {
     struct wire_query *query;
     struct sluice_series wanted; /* its key is the job's name, and its other pointers are stale */
     struct series_request request;
+    struct step_options options;
+    size_t tail_size;    /* 0 without options */
     struct read_cut cut; /* a lambda's; otherwise it hides nothing */
     struct progress progress;
     struct bytes keys; /* of the listing, each with a NUL */
@@ -66,11 +71,21 @@ static void no_memory(struct series_job *self)
     job__refuse(&self->job, SLUICE_MEMORY, "no memory for the response");
 }
 
+static char *cursor_start(struct series_job *self)
+{
+    return (char *)&self->progress + sizeof(struct series_tail) - self->tail_size;
+}
+
+static size_t cursor_size(const struct series_job *self, size_t key_size)
+{
+    return offsetof(struct progress, key) - sizeof(struct series_tail) + self->tail_size +
+           (self->wanted.prefix ? key_size : 0);
+}
+
 static void answer(struct series_job *self, bool more)
 {
     char cursor[TOKEN_TEXT_BYTES(sizeof(self->progress))];
-    const size_t key_size = self->wanted.prefix ? self->progress.key_size : 0;
-    token__encode(TOKEN_SERIES, &self->progress, offsetof(struct progress, key) + key_size, cursor);
+    token__encode(TOKEN_SERIES, cursor_start(self), cursor_size(self, self->progress.key_size), cursor);
     job__answer(&self->job, &(struct sluice_answer){.status = SLUICE_OK,
                                                     .detail = sluice_status_text(SLUICE_OK),
                                                     .objects = self->results.objects,
@@ -82,6 +97,23 @@ static void answer(struct series_job *self, bool more)
 }
 
 /* --- One key --- */
+
+static void append_request(struct series_job *self)
+{
+    struct {
+        struct series_request request;
+        struct series_tail tail;
+    } after = {self->request, self->progress.tail};
+    after.request.position = self->progress.position;
+    after.tail.reports_increase = self->options.increase;
+    after.tail.until_ns = UINT64_MAX;
+    if (self->options.find_run != NULL) {
+        const struct step_run run = self->options.find_run(&self->options.calendar, MIN(after.tail.run_ns, INT64_MAX));
+        after.request.step_ns = run.step_ns;
+        after.request.origin_ns = after.tail.until_ns = run.until_ns;
+    }
+    self->ask.body_size = query__set_after(self->query, (const char *)&after, sizeof(after.request) + self->tail_size);
+}
 
 static void ask_slice(struct series_job *self)
 {
@@ -97,10 +129,9 @@ static void ask_slice(struct series_job *self)
         .at = MIN(progress->at, self->cut.until),
         .offset = MIN(progress->at, self->cut.time),
         .epoch = self->cut.origin};
-    self->request.position = progress->position;
     self->ask.key = memcpy(self->query + 1, progress->key, progress->key_size);
     self->ask.key_size = progress->key_size;
-    self->ask.body_size = query__set_after(self->query, (const char *)&self->request, sizeof(self->request));
+    append_request(self);
     ask__start(&self->ask);
 }
 
@@ -113,6 +144,7 @@ static void set_key(struct progress *progress, const char *key)
 static void scan_from_start(struct series_job *self)
 {
     self->progress.position = (struct series_position){.eager = self->progress.position.eager};
+    self->progress.tail = (struct series_tail){.run_ns = self->wanted.time_from_ns, .previous = NAN};
     self->data.size = 0;
     self->taken = 0;
     ask_slice(self);
@@ -169,15 +201,17 @@ static bool keep_result(struct series_job *self)
 static enum sluice_status take_slice(struct series_job *self, const struct reply *reply)
 {
     struct table_head head = {0};
-    if (reply->body_size < sizeof(struct series_position))
+    const size_t state_size = sizeof(struct series_position) + self->tail_size;
+    if (reply->body_size < state_size)
         return SLUICE_INTERNAL;
-    const uint8_t *data = reply->body + sizeof(struct series_position);
-    const size_t size = reply->body_size - sizeof(struct series_position);
+    const uint8_t *data = reply->body + state_size;
+    const size_t size = reply->body_size - state_size;
     memcpy(&head, data, MIN(size, sizeof(head)));
-    const size_t count = self->wanted.step_ns != 0 ? size / sizeof(struct sluice_step) : head.rows;
+    const size_t count = self->wanted.step_ns != 0 ? size / series_step_size(self->options.increase) : head.rows;
     if (count > self->left - self->taken)
         return SLUICE_INTERNAL;
     memcpy(&self->progress.position, reply->body, sizeof(struct series_position));
+    memcpy(&self->progress.tail, reply->body + sizeof(struct series_position), self->tail_size);
     self->taken += (uint32_t)count;
     self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
     return bytes_append(&self->data, data, size);
@@ -312,6 +346,9 @@ static void go(struct job *job)
         self->progress.history = history__stamp(map);
     if (map->level < SERIES_LEVEL)
         job__refuse(job, SLUICE_INVALID, "aggregates and columns need cluster level 5; finish upgrading the nodes");
+    else if (self->tail_size != 0 && map->level < SERIES_TAIL_LEVEL)
+        job__refuse(job, SLUICE_INVALID,
+                    "calendar steps and increases need cluster level 6; finish upgrading the nodes");
     else if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (self->progress.scanning != 0)
@@ -329,7 +366,8 @@ static uint32_t request_crc(const struct series_job *self)
     const struct sluice_series *wanted = &self->wanted;
     const uint64_t parts[] = {crc32c(&self->request, sizeof(self->request)), crc32c(wanted->key, wanted->key_size),
                               wanted->time_to_ns, wanted->by_object_time, wanted->prefix};
-    return crc32c(parts, sizeof(parts));
+    const uint32_t options = crc32c(&self->options.calendar, sizeof(self->options.calendar)) + self->options.increase;
+    return crc32c(parts, sizeof(parts)) ^ (self->tail_size != 0 ? options : 0);
 }
 
 /* The caller was authorized for the request's key or prefix, so the cursor must not lead elsewhere. */
@@ -340,9 +378,9 @@ static bool read_cursor(struct series_job *self, const char *cursor)
     const char *why;
     size_t size;
     self->resumes = true;
-    if (!token__read(TOKEN_SERIES, cursor, progress, sizeof(*progress), &size) ||
-        size != offsetof(struct progress, key) + (wanted->prefix ? progress->key_size : 0) ||
-        progress->request_crc != request_crc(self) || progress->at == 0)
+    if (!token__read(TOKEN_SERIES, cursor, cursor_start(self), cursor_size(self, sizeof(progress->key)), &size) ||
+        size != cursor_size(self, progress->key_size) || progress->request_crc != request_crc(self) ||
+        progress->at == 0)
         return false;
     if (!wanted->prefix)
         set_key(progress, wanted->key);
@@ -370,7 +408,7 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
     const bool columns = request->step_ns == 0;
     self->wanted = *request;
     self->wanted.key = self->job.name = text__dup(request->key, request->key_size);
-    self->query = malloc(sizeof(*self->query) + WIRE_KEY_BYTES_MAX + sizeof(self->request));
+    self->query = malloc(sizeof(*self->query) + WIRE_KEY_BYTES_MAX + sizeof(self->request) + self->tail_size);
     if (self->query == NULL || self->job.name == NULL)
         return false;
     self->request = (struct series_request){.step_ns = request->step_ns,
@@ -393,13 +431,17 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
     return true;
 }
 
-void sluice__series_in(struct sluice_client *client, const struct sluice_series *request, const struct read_cut *cut,
-                       sluice_done done, void *arg)
+static void start(struct sluice_client *client, const struct sluice_series *request, const struct step_options *options,
+                  const struct read_cut *cut, sluice_done done, void *arg)
 {
     const char *why;
     struct series_job *self = job__create(client, sizeof(*self), &request->call, done, arg, series_deinit);
     if (self == NULL)
         return;
+    if (options != NULL && (options->find_run != NULL || options->increase)) {
+        self->options = *options;
+        self->tail_size = sizeof(struct series_tail);
+    }
     const enum sluice_status status = check(request, &why);
     if (status != SLUICE_OK)
         job__refuse(&self->job, status, "%s", why);
@@ -411,7 +453,19 @@ void sluice__series_in(struct sluice_client *client, const struct sluice_series 
         job__when_mapped(&self->job, NULL, go);
 }
 
+void sluice__series_in(struct sluice_client *client, const struct sluice_series *request, const struct read_cut *cut,
+                       sluice_done done, void *arg)
+{
+    start(client, request, NULL, cut, done, arg);
+}
+
+void sluice__series_with(struct sluice_client *client, const struct sluice_series *request,
+                         const struct step_options *options, sluice_done done, void *arg)
+{
+    start(client, request, options, NULL, done, arg);
+}
+
 void sluice_series(struct sluice_client *client, const struct sluice_series *request, sluice_done done, void *arg)
 {
-    sluice__series_in(client, request, NULL, done, arg);
+    start(client, request, NULL, NULL, done, arg);
 }

@@ -6,12 +6,14 @@
 #include "api/proto/sluice.pb-c.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/series.h"
+#include "gateway/text/calendar.h"
+#include "protocol/series/series.h"
 
 #define FIELD_SERIES 1U /* of the response */
 #define FIELD_KEY    1U /* of a series */
 #define FIELD_STEPS  2U
 
-static enum sluice_status pack_step(const struct sluice_step *step, struct bytes *out)
+static enum sluice_status pack_step(const struct sluice_step *step, bool increase, struct bytes *out)
 {
     Sluice__V1__AggregateResponse__Step message = SLUICE__V1__AGGREGATE_RESPONSE__STEP__INIT;
     message.start_ns = step->start_ns;
@@ -23,20 +25,21 @@ static enum sluice_status pack_step(const struct sluice_step *step, struct bytes
     message.mean = step->mean;
     message.first = step->first;
     message.last = step->last;
+    message.increase = increase ? series_step_increase(step) : 0;
     const enum sluice_status status =
         protowire_append_head(out, FIELD_STEPS, protobuf_c_message_get_packed_size(&message.base));
     return status == SLUICE_OK ? protowire_append(out, &message.base) : status;
 }
 
-static enum sluice_status pack_series(const struct sluice_object *series, struct bytes *out)
+static enum sluice_status pack_series(const struct sluice_object *series, bool increase, struct bytes *out)
 {
     Sluice__V1__AggregateResponse__Series message = SLUICE__V1__AGGREGATE_RESPONSE__SERIES__INIT;
-    const struct sluice_step *steps = series->data;
+    const size_t size = series_step_size(increase);
     struct bytes packed = {0};
     message.incomplete = series->lost;
     enum sluice_status status = protowire_append_field(&packed, FIELD_KEY, series->key, series->key_size);
-    for (size_t i = 0; status == SLUICE_OK && i < series->data_size / sizeof(*steps); i++)
-        status = pack_step(&steps[i], &packed);
+    for (size_t i = 0; status == SLUICE_OK && i < series->data_size / size; i++)
+        status = pack_step((const void *)((const char *)series->data + i * size), increase, &packed);
     if (status == SLUICE_OK)
         status = protowire_append(&packed, &message.base);
     if (status == SLUICE_OK)
@@ -48,6 +51,8 @@ static enum sluice_status pack_series(const struct sluice_object *series, struct
 static void done(void *arg, const struct sluice_answer *answer)
 {
     Sluice__V1__AggregateResponse response = SLUICE__V1__AGGREGATE_RESPONSE__INIT;
+    const struct rpc *self = arg;
+    const bool increase = ((const Sluice__V1__AggregateRequest *)self->request)->increase;
     struct rpc_message message = {0};
     if (answer->status != SLUICE_OK) {
         rpc_fail_answer(arg, answer);
@@ -58,7 +63,7 @@ static void done(void *arg, const struct sluice_answer *answer)
     response.closed = answer->fixed;
     enum sluice_status status = protowire_append(&message.head, &response.base);
     for (size_t i = 0; status == SLUICE_OK && i < answer->object_count; i++)
-        status = pack_series(&answer->objects[i], &message.head);
+        status = pack_series(&answer->objects[i], increase, &message.head);
     if (status == SLUICE_OK) {
         rpc_succeed(arg, &message);
     } else {
@@ -67,12 +72,17 @@ static void done(void *arg, const struct sluice_answer *answer)
     }
 }
 
-static const char *request_error(const Sluice__V1__AggregateRequest *request, bool prefix)
+static const char *request_error(const Sluice__V1__AggregateRequest *request, bool prefix, struct step_length *step)
 {
     if ((prefix ? request->key : request->prefix)[0] != '\0')
         return "Aggregate takes a key, and AggregatePrefix a prefix";
-    if (request->step_ns == 0)
+    *step = (struct step_length){.ns = request->step_ns};
+    if (request->step[0] == '\0' && request->step_ns == 0)
         return "step_ns is missing";
+    if (request->step[0] != '\0' && request->step_ns != 0)
+        return "give either step or step_ns";
+    if (request->step_ns == 0 && !step_length_parse(request->step, step))
+        return "step must be " STEP_EXPECTED;
     if (request->clock != SLUICE__V1__CLOCK__PLATFORM && request->clock != SLUICE__V1__CLOCK__OBJECT)
         return "clock must be platform or object";
     if (request->time_from_ns < 0 || request->time_to_ns < 0 || request->origin_ns < 0 || request->at_ns < 0)
@@ -80,12 +90,25 @@ static const char *request_error(const Sluice__V1__AggregateRequest *request, bo
     return request->limit > SLUICE_STEPS_MAX ? "limit must be a number from 1 to 10000" : NULL;
 }
 
+static void aggregate(struct rpc *self, struct sluice_series *series, struct step_length step)
+{
+    const Sluice__V1__AggregateRequest *request = (const Sluice__V1__AggregateRequest *)self->request;
+    struct step_options options = {.increase = request->increase};
+    const char *zone = request->time_zone[0] != '\0' ? request->time_zone : NULL;
+    const char *error = calendar_choose(step, zone, series->origin_ns, &options);
+    if (error != NULL)
+        rpc_fail(self, SLUICE_INVALID, error);
+    else
+        service_series(rpc_call(self), series, &options, done, self);
+}
+
 static void start(struct rpc *self)
 {
     const Sluice__V1__AggregateRequest *request = (const Sluice__V1__AggregateRequest *)self->request;
     const bool prefix = self->call.operation->parameters[0].type == PARAMETER_PREFIX;
     const bool by_event = request->clock == SLUICE__V1__CLOCK__OBJECT;
-    const char *key = prefix ? request->prefix : request->key, *error = request_error(request, prefix);
+    struct step_length step = {0};
+    const char *key = prefix ? request->prefix : request->key, *error = request_error(request, prefix, &step);
     key += key[0] == '/';
     struct sluice_series series = {.key = key,
                                    .key_size = strlen(key),
@@ -94,7 +117,7 @@ static void start(struct rpc *self)
                                    .time_from_ns = (uint64_t)request->time_from_ns,
                                    .time_to_ns = (uint64_t)request->time_to_ns,
                                    .at_ns = (uint64_t)request->at_ns,
-                                   .step_ns = request->step_ns,
+                                   .step_ns = step.ns,
                                    .origin_ns = (uint64_t)request->origin_ns,
                                    .cursor = request->cursor[0] != '\0' ? request->cursor : NULL,
                                    .limit = request->limit,
@@ -106,7 +129,7 @@ static void start(struct rpc *self)
              rpc_time(self, "time_to_ns", by_event, key, series.key_size, &series.time_to_ns) &&
              rpc_time(self, "origin_ns", by_event, key, series.key_size, &series.origin_ns) &&
              rpc_time(self, "at_ns", false, NULL, 0, &series.at_ns))
-        service_series(rpc_call(self), &series, done, self);
+        aggregate(self, &series, step);
 }
 
 const struct rpc_method rpc_series_methods[RPC_SERIES_METHODS] = {

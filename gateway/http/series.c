@@ -8,7 +8,8 @@
 
 #include "gateway/service/series.h"
 #include "gateway/service/times.h"
-#include "protocol/duration.h"
+#include "gateway/text/calendar.h"
+#include "protocol/series/series.h"
 
 #define BINARY_TYPE "application/octet-stream"
 
@@ -43,15 +44,31 @@ static void emit_step(struct emit *out, const struct sluice_step *step)
     emit_number(out, ",\"last\":", step->last);
 }
 
-static void emit_series(struct emit *out, const struct sluice_object *series)
+static void emit_local_start(struct emit *out, const struct calendar *calendar, const struct sluice_step *step)
 {
-    const struct sluice_step *steps = series->data;
+    char text[CALENDAR_TEXT_BYTES];
+    calendar_format(calendar, step->start_ns, text);
+    emit_text(out, ",\"local_start\":");
+    emit_string(out, text, strlen(text));
+}
+
+static void emit_series(struct emit *out, const struct service_call *call, const struct sluice_object *series)
+{
+    struct calendar calendar;
+    const char *zone = service_text(call, "time_zone");
+    const bool local = zone != NULL && calendar_init(&calendar, zone), increase = service_flag(call, "increase");
+    const size_t size = series_step_size(increase);
     emit_text(out, "{\"key\":");
     emit_string(out, series->key, series->key_size);
     emit_text(out, series->lost ? ",\"incomplete\":true,\"steps\":[" : ",\"steps\":[");
-    for (size_t i = 0; i < series->data_size / sizeof(*steps); i++) {
+    for (size_t i = 0; i < series->data_size / size; i++) {
+        const struct sluice_step *step = (const void *)((const char *)series->data + i * size);
         emit_text(out, i > 0 ? ",{" : "{");
-        emit_step(out, &steps[i]);
+        emit_step(out, step);
+        if (increase)
+            emit_number(out, ",\"increase\":", series_step_increase(step));
+        if (local)
+            emit_local_start(out, &calendar, step);
         emit_char(out, '}');
     }
     emit_text(out, "]}");
@@ -75,7 +92,7 @@ static void reply_json(void *arg, const struct sluice_answer *answer)
     emit_text(&json, "{\"series\":[");
     for (size_t i = 0; i < answer->object_count; i++) {
         emit_text(&json, i > 0 ? "," : "");
-        emit_series(&json, &answer->objects[i]);
+        emit_series(&json, &request->call, &answer->objects[i]);
     }
     emit_text(&json, "],");
     emit_times(&json, "at", answer->at_ns);
@@ -121,7 +138,7 @@ static bool read_time(struct service_call *call, const char *name, const struct 
     return times_convert(call, name, time, series->by_object_time, series->key, series->key_size, out);
 }
 
-static void run(struct request *request, uint64_t step_ns, sluice_done reply)
+static void run(struct request *request, struct step_length step, sluice_done reply)
 {
     struct service_call *call = &request->call;
     const char *prefix = service_text(call, "prefix");
@@ -129,7 +146,7 @@ static void run(struct request *request, uint64_t step_ns, sluice_done reply)
                                    .key_size = request->key_size,
                                    .prefix = request->key_size == 0,
                                    .member = service_text(call, "member"),
-                                   .step_ns = step_ns,
+                                   .step_ns = step.ns,
                                    .cursor = service_text(call, "cursor"),
                                    .limit = (uint32_t)service_number(call, "limit"),
                                    .by_object_time = request->object_clock,
@@ -139,11 +156,17 @@ static void run(struct request *request, uint64_t step_ns, sluice_done reply)
         series.key = prefix != NULL ? prefix : "";
         series.key_size = strlen(series.key);
     }
-    if (request__passed(request, read_time(call, "from", &series, &series.time_from_ns) &&
-                                     read_time(call, "to", &series, &series.time_to_ns) &&
-                                     read_time(call, "origin", &series, &series.origin_ns) &&
-                                     times_commit(call, "at", times_at(call), &series.at_ns)))
-        service_series(call, &series, reply, request);
+    if (!request__passed(request, read_time(call, "from", &series, &series.time_from_ns) &&
+                                      read_time(call, "to", &series, &series.time_to_ns) &&
+                                      read_time(call, "origin", &series, &series.origin_ns) &&
+                                      times_commit(call, "at", times_at(call), &series.at_ns)))
+        return;
+    struct step_options options = {.increase = service_flag(call, "increase")};
+    const char *error = calendar_choose(step, service_text(call, "time_zone"), series.origin_ns, &options);
+    if (error != NULL)
+        reply__problem(request, SLUICE_INVALID, "%s", error);
+    else
+        service_series(call, &series, &options, reply, request);
 }
 
 void series__aggregate(struct request *request)
@@ -151,14 +174,14 @@ void series__aggregate(struct request *request)
     const char *step = service_text(&request->call, "step");
     const bool binary = request->key_size > 0 && parse_accepts(request->headers.accept, BINARY_TYPE) &&
                         !service_flag(&request->call, "gaps");
-    uint64_t step_ns = 0;
-    if (step == NULL || !duration_parse(step, DURATION_NEEDS_UNIT, &step_ns) || step_ns == 0)
-        reply__problem(request, SLUICE_INVALID, "step must be " DURATION_EXPECTED ", with a unit and above 0");
+    struct step_length length;
+    if (step == NULL || !step_length_parse(step, &length))
+        reply__problem(request, SLUICE_INVALID, "step must be " STEP_EXPECTED);
     else
-        run(request, step_ns, binary ? reply_binary : reply_json);
+        run(request, length, binary ? reply_binary : reply_json);
 }
 
 void series__columns(struct request *request)
 {
-    run(request, 0, reply_binary);
+    run(request, (struct step_length){0}, reply_binary);
 }

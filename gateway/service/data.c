@@ -1,6 +1,7 @@
 #include "gateway/service/data.h"
 
 #include "api/sluice_large.h"
+#include "client/objects/steps.h"
 #include "core/base/text.h"
 #include "gateway/service/admin/mirrors.h"
 #include "gateway/service/admin/quotas.h"
@@ -149,11 +150,12 @@ void service_range(struct service_call *call, struct sluice_range *range, sluice
         sluice_range(call->service->client, range, done, arg);
 }
 
-void service_series(struct service_call *call, struct sluice_series *series, sluice_done done, void *arg)
+void service_series(struct service_call *call, struct sluice_series *series, const struct step_options *options,
+                    sluice_done done, void *arg)
 {
     const bool allowed = (series->prefix ? allow_prefix : service_allow_key)(call, series->key, series->key_size);
     if (proceed(call, allowed, &series->call, done, arg))
-        sluice_series(call->service->client, series, done, arg);
+        sluice__series_with(call->service->client, series, options, done, arg);
 }
 
 static bool allow_snapshot(struct service_call *call, const struct sluice_snapshot *snapshot)

@@ -48,7 +48,8 @@
 #define SERIES     {QUERY("member", TEXT)}, CLOCK, {QUERY("from", TEXT), .field = "time_from_ns"}, \
                    {QUERY("to", TEXT), .field = "time_to_ns"}, AT, CURSOR
 #define STEPS      {QUERY("step", TEXT), .required = true, .hint = "a duration such as 1h", .field = "step_ns"}, \
-                   {QUERY("origin", TEXT), .field = "origin_ns"}, {QUERY("gaps", FLAG)}, LIMIT
+                   {QUERY("origin", TEXT), .field = "origin_ns"}, {QUERY("gaps", FLAG)}, LIMIT, \
+                   {QUERY("time_zone", TEXT)}, {QUERY("increase", FLAG)}
 #define ADDRESSES  {MEMBER("addresses", TEXTS)}
 
 /* REST tries the paths in this order, so one with a suffix comes before the same one without. */

@@ -4,7 +4,9 @@
 
 #include "api/sluice_series.h"
 #include "gateway/service/call.h"
+#include "protocol/series/steps.h"
 
-void service_series(struct service_call *call, struct sluice_series *series, sluice_done done, void *arg);
+void service_series(struct service_call *call, struct sluice_series *series, const struct step_options *options,
+                    sluice_done done, void *arg);
 
 #endif

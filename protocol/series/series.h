@@ -31,4 +31,28 @@ struct series_request {
 };
 _Static_assert(sizeof(struct series_request) == 392, "frozen layout");
 
+#define SERIES_TAIL_LEVEL 6U
+
+/* It may follow the request of an aggregate, and then also follows the position in the reply. Nodes know no calendars:
+ * the client names a run of equal steps, and the slice ends at the first reading beyond it. */
+struct series_tail {
+    uint64_t until_ns;         /* the end of the run */
+    uint64_t run_ns;           /* the time of that reading, from which the client finds the next run */
+    double previous;           /* the last number, also of an earlier step; NaN: none */
+    double increase;           /* of the unfinished step */
+    uint64_t reports_increase; /* not 0: after each step */
+};
+_Static_assert(sizeof(struct series_tail) == 40, "frozen layout");
+
+static inline size_t series_step_size(bool increase)
+{
+    return sizeof(struct sluice_step) + (increase ? sizeof(double) : 0);
+}
+
+/* Of a step in a result with increases. */
+static inline double series_step_increase(const struct sluice_step *step)
+{
+    return *(const double *)(step + 1);
+}
+
 #endif

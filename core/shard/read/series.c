@@ -20,6 +20,8 @@ struct scan {
     const struct wire_query *query;
     struct series_slice *slice;
     struct series_request request;
+    struct series_tail tail;
+    size_t tail_size; /* 0: the request has none */
     struct reading_path path;
     struct table *table; /* NULL: it aggregates */
     enum sluice_status status;
@@ -64,6 +66,14 @@ static void add_number(struct series_position *position, double number)
     step->last = number;
 }
 
+/* A counter that falls has started again at 0. */
+static void add_increase(struct series_tail *tail, double number)
+{
+    if (!isnan(tail->previous))
+        tail->increase += number >= tail->previous ? number - tail->previous : number;
+    tail->previous = number;
+}
+
 static enum sluice_status close_step(struct scan *self)
 {
     struct series_position *position = &self->request.position;
@@ -72,7 +82,11 @@ static enum sluice_status close_step(struct scan *self)
     step.mean = step.count == 0 ? NAN : step.sum / (double)step.count;
     position->open = (struct sluice_step){0};
     self->left--;
-    return bytes_append(&self->slice->body, &step, sizeof(step));
+    enum sluice_status status = bytes_append(&self->slice->body, &step, sizeof(step));
+    if (status == SLUICE_OK && self->tail.reports_increase != 0)
+        status = bytes_append(&self->slice->body, &self->tail.increase, sizeof(self->tail.increase));
+    self->tail.increase = 0;
+    return status;
 }
 
 /* These two take an empty text for a value that is not readable. False: the slice ends before this version. */
@@ -85,12 +99,20 @@ static bool add_to_step(struct scan *self, uint64_t time, struct json_text text)
         if (self->status != SLUICE_OK || self->left == 0)
             return false;
     }
-    if (!has_open_step(position))
+    if (!has_open_step(position)) {
+        if (time >= self->tail.until_ns) {
+            self->tail.run_ns = time;
+            return false;
+        }
         open_step(&self->request, time);
-    if (reading_find(text, &self->path, &value) && reading_is_number(value.kind))
+    }
+    if (reading_find(text, &self->path, &value) && reading_is_number(value.kind)) {
         add_number(position, value.number);
-    else
+        if (self->tail.reports_increase != 0)
+            add_increase(&self->tail, value.number);
+    } else {
         position->open.skipped++;
+    }
     return true;
 }
 
@@ -258,6 +280,7 @@ static enum sluice_status finish_body(struct scan *self)
 {
     struct bytes *body = &self->slice->body;
     memcpy(body->data, &self->request.position, sizeof(self->request.position));
+    memcpy(body->data + sizeof(self->request.position), &self->tail, self->tail_size);
     if (self->table == NULL)
         return SLUICE_OK;
     const enum sluice_status status = bytes_reserve(body, table_size(self->table));
@@ -288,13 +311,15 @@ enum sluice_status series__scan(struct replica *replica, const struct wire_query
     struct scan self = {.replica = replica,
                         .query = query,
                         .slice = out,
-
-                        .left = MIN(query->limit, WIRE_PAGE_BYTES / sizeof(struct sluice_step)),
+                        .tail.until_ns = UINT64_MAX,
+                        .tail_size = query->after_size > sizeof(self.request) ? sizeof(self.tail) : 0,
+                        .left = MIN(query->limit, WIRE_PAGE_BYTES / (uint32_t)series_step_size(true)),
                         .by_event_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0};
-    if (query->after_size != sizeof(self.request) || query->limit == 0 ||
+    if (query->after_size != sizeof(self.request) + self.tail_size || query->limit == 0 ||
         (query->flags & ~WIRE_QUERY_OBJECT_CLOCK) != (WIRE_QUERY_AT | WIRE_QUERY_CUT))
         return SLUICE_INVALID;
     memcpy(&self.request, wire_query_after(query), sizeof(self.request));
+    memcpy(&self.tail, wire_query_after(query) + sizeof(self.request), self.tail_size);
     self.until_ns = host__turn(replica->host) + choose_slice_ns(replica->host, &self.request.position);
     const bool columns = self.request.step_ns == 0;
     if (reading_path_init(&self.path, self.request.member) != NULL ||
@@ -304,6 +329,8 @@ enum sluice_status series__scan(struct replica *replica, const struct wire_query
     if (columns && self.table == NULL)
         return SLUICE_MEMORY;
     enum sluice_status status = bytes_append(&out->body, &self.request.position, sizeof(self.request.position));
+    if (status == SLUICE_OK)
+        status = bytes_append(&out->body, &self.tail, self.tail_size);
     if (status == SLUICE_OK)
         status = run(&self);
     if (status != SLUICE_OK && (status != SLUICE_AGAIN || self.visited == 0))

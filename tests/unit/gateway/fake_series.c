@@ -5,8 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/sluice_series.h"
+#include "client/objects/steps.h"
 #include "core/base/panic.h"
+#include "protocol/series/series.h"
 #include "tests/unit/gateway/fake_sluice.h"
 
 struct page {
@@ -32,11 +33,17 @@ static void respond(void *arg, const struct sluice_answer *queued)
     free(self);
 }
 
-void sluice_series(struct sluice_client *client, const struct sluice_series *request, sluice_done done, void *arg)
+void sluice__series_with(struct sluice_client *client, const struct sluice_series *request,
+                         const struct step_options *options, sluice_done done, void *arg)
 {
     struct page *self = calloc(1, sizeof(*self) + request->key_size + 1);
     ASSERT(self != NULL);
     memcpy(self->key, request->key, request->key_size);
+    if (options->find_run != NULL) {
+        const uint64_t time_ns = request->time_from_ns & INT64_MAX;
+        const struct step_run run = options->find_run(&options->calendar, time_ns);
+        ASSERT(run.step_ns > 0 && run.until_ns > time_ns);
+    }
     self->done = done;
     self->arg = arg;
     self->steps[0] = (struct sluice_step){.start_ns = (int64_t)(request->origin_ns - request->step_ns),
@@ -48,11 +55,12 @@ void sluice_series(struct sluice_client *client, const struct sluice_series *req
                                           .first = number_of(~request->step_ns),
                                           .last = request->limit};
     self->steps[1] = (struct sluice_step){.start_ns = (int64_t)request->origin_ns, .skipped = 1, .mean = NAN};
-    self->objects[0] = self->objects[1] = (struct sluice_object){.key = self->key,
-                                                                 .key_size = request->key_size,
-                                                                 .data = self->steps,
-                                                                 .data_size = sizeof(self->steps),
-                                                                 .lost = request->gaps};
+    self->objects[0] = self->objects[1] =
+        (struct sluice_object){.key = self->key,
+                               .key_size = request->key_size,
+                               .data = self->steps,
+                               .data_size = options->increase ? series_step_size(true) : sizeof(self->steps),
+                               .lost = request->gaps};
     self->answer = (struct sluice_answer){.detail = "",
                                           .objects = self->objects,
                                           .object_count = self->key[0] == 'e' ? 0 : 1U + request->prefix,

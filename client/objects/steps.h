@@ -1,0 +1,12 @@
+/* Aggregates by a calendar, and of counters. The caller supplies the calendar, so libsluice needs no time zones. */
+#ifndef CLIENT_OBJECTS_STEPS_H
+#define CLIENT_OBJECTS_STEPS_H
+
+#include "api/sluice_series.h"
+#include "protocol/series/steps.h"
+
+/* sluice_series with options, which are copied. Any of them needs cluster level 6. */
+void sluice__series_with(struct sluice_client *client, const struct sluice_series *request,
+                         const struct step_options *options, sluice_done done, void *arg);
+
+#endif

@@ -1,0 +1,148 @@
+// The C library has one time zone for the whole process, so this file uses those of Abseil, which gRPC loads anyway.
+//
+// A step starts whenever the local clocks show the origin plus a multiple of its length. If they skip that time, it
+// starts when they jump. If they show it twice, a step below a day starts both times, and any other only the first.
+#include "gateway/text/calendar.h"
+
+#include <absl/time/civil_time.h>
+#include <absl/time/time.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <cstring>
+#include <string>
+
+extern "C" {
+#include "core/base/timestamp.h"
+}
+
+namespace
+{
+
+constexpr int64_t SECOND = 1000000000, DAY = STEP_DAY_S;
+constexpr int64_t OFFSET_UNIT = 900; // of all zones since 1980
+constexpr int64_t SHIFT_MAX = 10800; // by which clocks are put back
+constexpr absl::CivilSecond EPOCH(1970, 1, 1);
+
+std::string path_of(const char *zone)
+{
+    return std::string("/usr/share/zoneinfo/") + zone;
+}
+
+bool load(const calendar &self, absl::TimeZone *out)
+{
+    if (self.zone[0] != '\0')
+        return absl::LoadTimeZone(path_of(self.zone), out);
+    *out = absl::FixedTimeZone(static_cast<int>(self.offset_s));
+    return true;
+}
+
+absl::TimeZone zone_of(const calendar &self)
+{
+    absl::TimeZone zone;
+    (void)load(self, &zone); // Abseil has kept it since calendar_init
+    return zone;
+}
+
+// Abseil remembers every name that it is given, so it gets only those of files, each in one spelling.
+bool is_zone_name(const char *name)
+{
+    struct stat file = {};
+    for (const char *at = name; *at != '\0'; at++)
+        if ((at == name || at[-1] == '/') && (*at < 'A' || *at > 'Z'))
+            return false;
+    return stat(path_of(name).c_str(), &file) == 0 && S_ISREG(file.st_mode);
+}
+
+absl::CivilSecond local_start(const calendar &self, int64_t index)
+{
+    const absl::CivilSecond origin = EPOCH + self.origin_s;
+    return absl::CivilSecond(origin.year(), origin.month() + index * self.months, origin.day(), origin.hour(),
+                             origin.minute(), origin.second() + index * self.seconds);
+}
+
+step_run find_run(const calendar *self, uint64_t time_ns)
+{
+    const absl::TimeZone zone = zone_of(*self);
+    const int64_t time = static_cast<int64_t>(time_ns) / SECOND;
+    const absl::CivilSecond local = zone.At(absl::FromUnixSeconds(time)).cs, origin = EPOCH + self->origin_s;
+    const bool within_day = self->months == 0 && self->seconds < DAY;
+    const int64_t near = self->months != 0 ? (absl::CivilMonth(local) - absl::CivilMonth(origin)) / self->months
+                                           : (local - origin) / self->seconds;
+    const int64_t margin = 2 + (within_day ? SHIFT_MAX / self->seconds : 0);
+    int64_t start = INT64_MIN, end = INT64_MAX;
+    const auto consider = [&](absl::Time instant) {
+        const int64_t border = absl::ToUnixSeconds(instant);
+        if (border <= time)
+            start = std::max(start, border);
+        else
+            end = std::min(end, border);
+    };
+    for (int64_t index = near - margin; index <= near + margin; index++) {
+        const absl::TimeZone::TimeInfo found = zone.At(local_start(*self, index));
+        consider(found.kind == found.SKIPPED ? found.trans : found.pre);
+        if (found.kind == found.REPEATED && within_day)
+            consider(found.post);
+    }
+    const int64_t length = end - start;
+    if (length == self->seconds) { // and so are the next steps, until the offset changes
+        absl::TimeZone::CivilTransition change;
+        int64_t last = start + 366 * DAY;
+        if (zone.NextTransition(absl::FromUnixSeconds(start), &change))
+            last = std::min(last, change.from - zone.At(absl::FromUnixSeconds(start)).cs + start - 1);
+        end = std::max(end, last - (last - start) % length);
+    }
+    return {static_cast<uint64_t>(length) * SECOND, static_cast<uint64_t>(end) * SECOND};
+}
+
+} // namespace
+
+bool calendar_init(calendar *self, const char *zone)
+{
+    *self = {};
+    if (strlen(zone) >= sizeof(self->zone))
+        return false;
+    const std::string second_day = std::string("1970-01-02T00:00:00") + zone;
+    timestamp parsed = {};
+    if (strpbrk(zone, ".,") == nullptr && timestamp_parse(second_day.data(), second_day.size(), &parsed) == nullptr) {
+        self->offset_s = DAY - static_cast<int64_t>(parsed.ns) / SECOND;
+        return true;
+    }
+    absl::TimeZone loaded;
+    (void)snprintf(self->zone, sizeof(self->zone), "%s", zone);
+    return is_zone_name(zone) && load(*self, &loaded);
+}
+
+const char *calendar_choose(step_length length, const char *zone, uint64_t origin_ns, step_options *out)
+{
+    calendar &self = out->calendar;
+    if (zone == nullptr && length.months == 0 && !length.weeks)
+        return nullptr;
+    if (!calendar_init(&self, zone != nullptr ? zone : "UTC"))
+        return "the time zone must be an offset such as +01:00, or a name such as Europe/Berlin from the gateway's "
+               "package tzdata";
+    if (OFFSET_UNIT * SECOND % length.ns == 0 && self.offset_s % OFFSET_UNIT == 0)
+        return nullptr;
+    if (length.months > 1200 || length.ns > 36525 * DAY * SECOND)
+        return "a step of a calendar must be at most 100 years";
+    if (length.ns % (DAY * SECOND) != 0 && (DAY * SECOND % length.ns != 0 || length.ns % (60 * SECOND) != 0))
+        return "with a time zone, a step must be whole days, or whole minutes that divide a day";
+    self.months = length.months;
+    self.seconds = length.months != 0 ? 0 : static_cast<int64_t>(length.ns / SECOND);
+    self.origin_s = length.weeks ? 4 * DAY : 0;
+    if (origin_ns != 0)
+        self.origin_s = zone_of(self).At(absl::FromUnixSeconds(static_cast<int64_t>(origin_ns / SECOND))).cs - EPOCH;
+    if (origin_ns % SECOND != 0)
+        return "the origin of a calendar's steps must be a whole second";
+    if (self.months != 0 && (EPOCH + self.origin_s).day() > 28)
+        return "the origin of months must be on one of the days 1 to 28, in the time zone of the steps";
+    out->find_run = find_run;
+    return nullptr;
+}
+
+void calendar_format(const calendar *self, int64_t time_ns, char out[CALENDAR_TEXT_BYTES])
+{
+    const std::string text = absl::FormatTime(absl::RFC3339_full, absl::FromUnixNanos(time_ns), zone_of(*self));
+    (void)snprintf(out, CALENDAR_TEXT_BYTES, "%s", text.c_str());
+}

@@ -1,0 +1,42 @@
+/* How an aggregate divides time, as users write it. */
+#ifndef PROTOCOL_SERIES_STEPS_H
+#define PROTOCOL_SERIES_STEPS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define STEP_EXPECTED                                                                                                  \
+    "a duration such as 10s or 1h, with a unit and above 0, or whole days, weeks, months or years, such as 1d, 1w, "   \
+    "3mo or 1y"
+#define STEP_DAY_S 86400
+
+struct step_length {
+    uint64_t ns; /* with days of 24 hours, and months of 30 days */
+    uint32_t months;
+    bool weeks; /* so it starts on a Monday */
+};
+
+bool step_length_parse(const char *text, struct step_length *out);
+
+/* Steps that follow the clocks of a time zone. It has no padding, because cursors carry its checksum. */
+struct calendar {
+    char zone[64];           /* empty: the zone is `offset_s` */
+    int64_t offset_s;        /* east of UTC */
+    int64_t months, seconds; /* the length of a step; one of them is 0 */
+    int64_t origin_s;        /* a local time at which a step starts, read as UTC */
+};
+
+/* Consecutive steps of one length, the last of which ends at `until_ns`. */
+struct step_run {
+    uint64_t step_ns, until_ns;
+};
+
+/* What an aggregate can have beyond a struct sluice_series. */
+struct step_options {
+    /* The run that starts with the step of this time, which is at most INT64_MAX. NULL: the steps are fixed. */
+    struct step_run (*find_run)(const struct calendar *calendar, uint64_t time_ns);
+    struct calendar calendar;
+    bool increase; /* each struct sluice_step is followed by a double */
+};
+
+#endif
