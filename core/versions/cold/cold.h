@@ -16,8 +16,8 @@
 /* One column family holds all, so that one memtable flush is one consistent prefix of everything that was written (its
  * C interface flushes column families one by one, which atomic_flush does not join). */
 /* clang-format off */
-/* Keys begin with their kind, then, but for 'N' and 'V', the group as BE32. Big-endian numbers sort as they count;
- * the complement puts a key's newest version first.
+/* Keys begin with their kind, then, but for 'N', 'V' and 'Y', the group as BE32. Big-endian numbers sort as they
+ * count; the complement puts a key's newest version first.
  *
  *  'E' revision BE64                            → the entry: header and body, as in the log; or (from
  *                                                 format 5) the header and a shorter block of one: packed/block.h
@@ -31,6 +31,7 @@
  *                                                 header alone then (from format 4; see values/values.h)
  *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type; or (from format 5) a page of this
  *                                                 version and the next ones: packed/page.h
+ *  'A' key, 0x00, ~version BE64, part U8        → values of the page that ends there: packed/copy.h (from format 6)
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
  *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00)
  *  'O' key, 0xfe, the same                      → U8: the versions from this one to so many after it have no such
@@ -54,6 +55,7 @@
  *  'R'                                          → the same: up to where compaction or a snapshot may have left
  *                                                 revisions out
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
+ *  'Y'                                          → how far older pages have got copies: packed/convert.c (from format 6)
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 
@@ -126,8 +128,10 @@ struct cold_record {
 };
 _Static_assert(sizeof(struct cold_record) == 56 && offsetof(struct cold_record, operation) == 32, "frozen layout");
 
-#define COLD_RECORD_PIECES 2u /* the entry's body was written in pieces */
-#define COLD_RECORD_INLINE 3u /* its page has a copy of the value */
+#define COLD_RECORD_PIECES  2u /* the entry's body was written in pieces */
+#define COLD_RECORD_INLINE  3u /* its page has a copy of the value */
+#define COLD_RECORD_COPIED  4u /* the same, but outside the page: packed/copy.h (from format 6) */
+#define COLD_RECORD_PENDING 5u /* it gets such a copy once the key has enough versions (from format 6) */
 
 struct cursor;
 struct fetches;
@@ -184,7 +188,7 @@ bool cold__is_corruption(const char *error);
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);
 
 /* The kinds of keys that belong to a group. */
-#define COLD_KINDS 19
+#define COLD_KINDS 20
 extern const char cold_kinds[COLD_KINDS];
 /* Where the iterator stands: a key of this kind, and of which group. */
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group);
@@ -301,6 +305,9 @@ bool cold__is_long(const struct cold_record *record);
 /* Adds the value to a version, out of its entry. */
 enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, struct slice key,
                                        const struct cold_record *record, struct version *out) SLUICE_MUST_CHECK;
+/* Points the version's key, type and value into the entry. False: it does not match the record. */
+bool cold__version_in(const struct entry *entry, struct slice key, const struct cold_record *record,
+                      struct version *out);
 /* The same without the rest of the entry where it can, and of a long value only the part that is wanted. */
 enum sluice_status cold__add_value(const struct cold *self, uint32_t group, struct slice key, uint64_t number,
                                    const struct cold_record *record, const char *type,
@@ -365,7 +372,7 @@ enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, stru
 /* False: at the end. */
 bool cold_clock_current(const struct cold_clock *self, uint64_t *object_time, uint64_t *version);
 /* That version, if the page at hand has all that is asked for; else NOT_FOUND. */
-enum sluice_status cold_clock_version(const struct cold_clock *self, uint64_t version, bool with_value,
+enum sluice_status cold_clock_version(struct cold_clock *self, uint64_t version, bool with_value,
                                       struct version *out) SLUICE_MUST_CHECK;
 /* The next one in the direction in which it was opened. */
 void cold_clock_next(struct cold_clock *self);

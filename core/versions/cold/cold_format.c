@@ -31,8 +31,8 @@ static uint32_t get32(const void *in)
     return __builtin_bswap32(value);
 }
 
-const char cold_kinds[COLD_KINDS] = {'B', 'C', 'D', 'E', 'F', 'G', 'H', 'I', 'K', 'L',
-                                     'M', 'O', 'P', 'R', 'S', 'T', 'U', 'W', 'X'};
+const char cold_kinds[COLD_KINDS] = {'A', 'B', 'C', 'D', 'E', 'F', 'G', 'H', 'I', 'K',
+                                     'L', 'M', 'O', 'P', 'R', 'S', 'T', 'U', 'W', 'X'};
 
 bool cold__group_at(const rocksdb_iterator_t *iterator, char kind, uint32_t *group)
 {

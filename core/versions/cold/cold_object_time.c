@@ -162,12 +162,12 @@ static const struct page_row *row_at_hand(const struct cold_clock *self, const s
     return &cursor->page.rows[version - cursor->page.first];
 }
 
-enum sluice_status cold_clock_version(const struct cold_clock *self, uint64_t version, bool with_value,
-                                      struct version *out)
+enum sluice_status cold_clock_version(struct cold_clock *self, uint64_t version, bool with_value, struct version *out)
 {
-    const struct page_row *row = row_at_hand(self, &self->cursor, version);
-    if (row == NULL)
-        row = row_at_hand(self, self->late, version);
+    struct cursor *cursor = row_at_hand(self, &self->cursor, version) != NULL ? &self->cursor : self->late;
+    const struct page_row *row = row_at_hand(self, cursor, version);
+    if (row != NULL && with_value && !cursor_load_row(cursor, row))
+        return SLUICE_AGAIN;
     if (row == NULL || self->status != SLUICE_OK || (with_value && row->value == NULL))
         return SLUICE_NOT_FOUND;
     return cold__copied_version(self->key, version, &row->record, row->type, with_value ? row->value : NULL, out);
@@ -217,7 +217,7 @@ bool cold_clock_visit_run(struct cold_clock *self, const struct versions_span *s
     while (run_is_next(self) && self->in_run.time < before && self->in_run.number >= span->version_from &&
            self->in_run.number <= span->version_to) {
         const struct page_row *row = cursor_row(&self->cursor);
-        if (span->values && row->value == NULL)
+        if (span->values && (!cursor_load_row(&self->cursor, row) || row->value == NULL))
             break;
         version.content_type = row->type;
         version.content_type_size = row->record.type_size;

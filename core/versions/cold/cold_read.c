@@ -294,6 +294,22 @@ static enum sluice_status read_body(void *arg, uint64_t from, uint32_t size, voi
     return SLUICE_OK;
 }
 
+bool cold__version_in(const struct entry *entry, struct slice key, const struct cold_record *record,
+                      struct version *out)
+{
+    struct buf *body = entry->body;
+    struct cold_record moved = *record;
+    if (body == NULL || cold__relocate(&moved, key, read_body, body) != SLUICE_OK || !value_fits(&moved, body) ||
+        moved.key_offset + key.size > body->size || (uint64_t)moved.type_offset + moved.type_size > body->size ||
+        !version_time_fits(moved.flags, moved.time, entry->time) ||
+        memcmp(body->data + moved.key_offset, key.data, key.size) != 0)
+        return false;
+    out->key = (const char *)body->data + moved.key_offset;
+    out->content_type = (const char *)body->data + moved.type_offset;
+    out->value = body->data + moved.value_offset;
+    return true;
+}
+
 enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, struct slice key,
                                        const struct cold_record *record, struct version *out)
 {
@@ -303,20 +319,11 @@ enum sluice_status cold__whole_version(const struct cold *self, uint32_t group, 
                                     : cold_entry(self, group, record->revision, &entry);
     if (status != SLUICE_OK)
         return entry_expected(status, group, record->revision);
-    uint64_t size = entry.body == NULL ? 0 : entry.body->size;
-    struct cold_record moved = *record;
-    record = &moved;
-    if (cold__relocate(&moved, key, read_body, entry.body) != SLUICE_OK || !value_fits(record, entry.body) ||
-        record->key_offset + key.size > size || (uint64_t)record->type_offset + record->type_size > size ||
-        !version_time_fits(record->flags, record->time, entry.time) ||
-        memcmp(entry.body->data + record->key_offset, key.data, key.size) != 0) {
+    if (!cold__version_in(&entry, key, record, out)) {
         buf_unref(entry.body);
         return damaged(group, "the index does not match its entry: revision", record->revision);
     }
     out->owner = entry.body;
-    out->key = (const char *)entry.body->data + record->key_offset;
-    out->content_type = (const char *)entry.body->data + record->type_offset;
-    out->value = entry.body->data + record->value_offset;
     return SLUICE_OK;
 }
 
@@ -351,6 +358,15 @@ enum sluice_status cold__copied_version(struct slice key, uint64_t number, const
     return SLUICE_OK;
 }
 
+/* The record may be from the cache, and older than the page's copy. For a value in a batch, that is worth a look. */
+static bool may_be_in_page(const struct cold *self, const struct cold_record *record)
+{
+    if (record->format == COLD_RECORD_INLINE || record->format == COLD_RECORD_COPIED)
+        return true;
+    return (record->format == 0 && cold__packs(self) && page_inlines(record)) ||
+           (record->operation > 0 && record->value_size <= PAGE_COPY_BYTES_MAX && cold__trims(self));
+}
+
 /* Without the value from the record alone, with it from the page or the entry. */
 enum sluice_status cold__version_by(struct cursor *cursor, struct slice key, uint64_t number,
                                     const struct cold_record *record, const char *type, bool with_value,
@@ -360,9 +376,10 @@ enum sluice_status cold__version_by(struct cursor *cursor, struct slice key, uin
     /* Retention can delete a tombstone's entry at any time, and the record says all that there is to say. */
     if (!with_value || ((record->flags & VERSION_TOMBSTONE) != 0 && record->value_size == 0))
         return cold__copied_version(key, number, record, type, with_value ? "" : NULL, out);
-    const bool in_page =
-        record->format == 0 ? cold__packs(self) && page_inlines(record) : record->format == COLD_RECORD_INLINE;
+    const bool in_page = may_be_in_page(self, record);
     const struct page_row *row = in_page && cursor_find(cursor, key, number) == SLUICE_OK ? cursor_row(cursor) : NULL;
+    if (row != NULL && !cursor_load_row(cursor, row))
+        return SLUICE_AGAIN;
     if (row != NULL && row->value != NULL)
         return cold__copied_version(key, number, &row->record, row->type, row->value, out);
     describe(key, number, record, out);

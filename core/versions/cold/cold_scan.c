@@ -168,8 +168,8 @@ static enum sluice_status narrow(const struct cold *self, uint32_t group, struct
 }
 
 /* Visits the version at which the cursor stands; *more turns false where the walk ends. */
-static enum sluice_status history_step(const struct cursor *cursor, const struct versions_span *span,
-                                       versions_visit visit, void *arg, bool *in_span, bool *more)
+static enum sluice_status history_step(struct cursor *cursor, const struct versions_span *span, versions_visit visit,
+                                       void *arg, bool *in_span, bool *more)
 {
     if (cursor_row(cursor) == NULL || !seen_here(cursor))
         return cursor->page_status;
@@ -177,6 +177,8 @@ static enum sluice_status history_step(const struct cursor *cursor, const struct
     *in_span = span->descending ? time >= span->time_from : time <= span->time_to;
     if (!*in_span || time < span->time_from || time > span->time_to)
         return SLUICE_OK;
+    if (span->values && !cursor_load_row(cursor, cursor_row(cursor)))
+        return SLUICE_AGAIN;
     struct version version;
     enum sluice_status status = cursor_version(cursor, span->values, &version);
     if (status != SLUICE_OK)

@@ -19,6 +19,7 @@ void cursor_deinit(struct cursor *self)
         rocksdb_iter_destroy(self->iterator);
     if (self->bounded != NULL)
         rocksdb_readoptions_destroy(self->bounded);
+    copy_reader_deinit(&self->copies);
     self->iterator = NULL;
     self->bounded = NULL;
     self->valid = false;
@@ -53,6 +54,7 @@ static void enter(struct cursor *self, bool newest)
     if (!self->valid)
         return;
     stored.data = rocksdb_iter_value(self->iterator, &stored.size);
+    self->loaded = false;
     self->page_status = page_decode(name, stored, &self->page);
     if (self->key.size > KEY_BYTES_MAX) {
         self->key.size = KEY_BYTES_MAX;
@@ -152,6 +154,16 @@ void cursor_prev(struct cursor *self)
         return;
     rocksdb_iter_prev(self->iterator);
     enter(self, false);
+}
+
+enum sluice_status cursor_load(struct cursor *self)
+{
+    if (self->page_status != SLUICE_OK || self->page.copy.size == 0)
+        return self->page_status;
+    if (!self->loaded)
+        self->copy_status = copy_load(&self->copies, self->cold, self->group, self->key, &self->page);
+    self->loaded = true;
+    return self->copy_status;
 }
 
 enum sluice_status cursor_copy(const struct cursor *self, struct cold_found *out)

@@ -3,7 +3,7 @@
 #ifndef VERSIONS_COLD_CURSOR_H
 #define VERSIONS_COLD_CURSOR_H
 
-#include "core/versions/packed/page.h"
+#include "core/versions/packed/copy.h"
 
 struct cursor {
     /* Where it stands, if `valid`. Everything is borrowed until it moves. */
@@ -17,6 +17,9 @@ struct cursor {
     const rocksdb_readoptions_t *options;
     rocksdb_iterator_t *iterator;   /* NULL before the first seek */
     rocksdb_readoptions_t *bounded; /* cursor_find's */
+    struct copy_reader copies;
+    bool loaded; /* the page's copy has been read, with this result: */
+    enum sluice_status copy_status;
     cold_key bound;
     struct page page;
 };
@@ -53,6 +56,15 @@ bool cursor_in(const struct cursor *self, struct slice key);
 static inline const struct page_row *cursor_row(const struct cursor *self)
 {
     return self->page_status == SLUICE_OK ? &self->page.rows[self->number - self->page.first] : NULL;
+}
+
+/* Gives the page's rows the values that its copy has. Walks that do not call this read none of them. */
+enum sluice_status cursor_load(struct cursor *self) SLUICE_MUST_CHECK;
+
+/* The same if this row of the page needs it. False: the read is deferred. After other errors, use the row's entry. */
+static inline bool cursor_load_row(struct cursor *self, const struct page_row *row)
+{
+    return row->value != NULL || row->record.format != COLD_RECORD_COPIED || cursor_load(self) != SLUICE_AGAIN;
 }
 
 /* Copies the version's record. */

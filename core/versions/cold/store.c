@@ -182,6 +182,7 @@ void store_close(struct store *self)
     pthread_mutex_destroy(&self->space_mutex);
     pthread_mutex_destroy(&self->mutex);
     blocks_deinit(self->packer);
+    convert_forget(self->packer);
     merge_deinit(self->packer);
     tidy_deinit(self->packer);
     free(self->packer);

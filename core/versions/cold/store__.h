@@ -262,7 +262,7 @@ void store__unlink_group(struct store_group **list, const struct store_group *gr
 void store__item_encode(struct store *self, const struct store_item *item);
 void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made);
 void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made);
-uint16_t store__record_format(struct store *self, const struct store_item *item, const struct cold_record *record);
+uint16_t store__record_format(struct store *self, const struct store_item *item, const struct item_made *made);
 void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);
@@ -313,28 +313,29 @@ struct store_version {
     uint32_t value_size;
     uint16_t flags;
     bool packed, backdated;
-    uint8_t row, rows; /* of its page */
+    uint8_t row, rows, copy_parts; /* of its page */
 };
 struct store_drop {
     struct store *store;
     uint32_t group;
     enum sluice_status status; /* not OK: no further version is dropped */
     uint64_t count, bytes;
+    bool purge;    /* the removed bytes must go without delay */
     bool deferred; /* an entry stays until it is readable */
     struct bytes entries;
     /* The page that is losing versions. */
     uint64_t first;
-    uint32_t rows, removed_count;
+    uint32_t rows, copy_parts, removed_count;
     bool removed[PAGE_ROWS_MAX];
     struct store_version run; /* the first removed version that is in the page's run */
     struct hot_place key;
     struct cursor cursor;
 };
-void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group);
+void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group, bool purge);
 /* A key's versions must come together and in order. */
 void store__drop_version(struct store_drop *self, struct slice key, const struct store_version *version);
-/* Completes the batch, which must not be written before. `purge`: the blocks are rewritten without delay. */
-void store__drop_end(struct store_drop *self, bool purge);
+/* Completes the batch, which must not be written before. */
+void store__drop_end(struct store_drop *self);
 /* Removes some of the entries that were unreadable when they lost their versions. Writes the batch. */
 void store__drop_deferred(struct store *self);
 /* store_records.c, likewise. The item was written: the record cache, the key filter and the schedule take its

@@ -50,13 +50,16 @@ static void write_pages(struct store *self, const struct store_sorted *version)
     const struct slice key = {version->name, version->name_size};
     const uint32_t group = version->item->group->group;
     size_t count = 0, total = 0;
+    bool copies = false;
     while (version != NULL) {
         const struct item_made *made = &version->item->made[version->which];
         const struct cold_record *record = &made->record;
         const uint8_t *body = version->item->entry.body->data;
         rows[count++] = (struct page_row){*record, (const char *)body + record->type_offset,
-                                          record->format == COLD_RECORD_INLINE ? body + record->value_offset : NULL};
+                                          record->format >= COLD_RECORD_INLINE ? body + record->value_offset : NULL};
         total++;
+        copies = copies || (rows[count - 1].value != NULL &&
+                            copy_suits((struct slice){rows[count - 1].value, record->value_size}));
         if (!page_in_run(record->flags))
             store__clock_encode(self, version->item, made);
         version = next_of(self, version);
@@ -67,7 +70,7 @@ static void write_pages(struct store *self, const struct store_sorted *version)
         count -= done;
         memmove(rows, rows + done, count * sizeof(*rows));
         if (version == NULL)
-            merge_note(self, group, key, made->version, record, total);
+            merge_note(self, group, key, made->version, record, total, copies);
     }
 }
 
@@ -91,7 +94,7 @@ static void encode_versions(struct store *self, const struct store_group *group)
             struct item_made *made = &item->made[i];
             if (made->stored)
                 continue;
-            made->record.format = store__record_format(self, item, &made->record);
+            made->record.format = store__record_format(self, item, made);
             self->sorted[count] = (struct store_sorted){.name = store__made_key(item, made).data,
                                                         .name_size = (uint16_t)made->key_size,
                                                         .item = item,

@@ -27,11 +27,12 @@ struct deferred {
 };
 _Static_assert(sizeof(struct deferred) == 24, "frozen layout");
 
-void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group)
+void store__drop_begin(struct store_drop *self, struct store *store, uint32_t group, bool purge)
 {
     memset(self, 0, offsetof(struct store_drop, cursor));
     self->store = store;
     self->group = group;
+    self->purge = purge;
     cursor_init(&self->cursor, &store->cold, group, store->cold.point);
 }
 
@@ -49,7 +50,7 @@ static void trim_page(struct store_drop *self, struct slice key)
     struct cursor *cursor = &self->cursor;
     cursor_seek(cursor, key, self->first);
     if (cursor_in(cursor, key) && cursor->page.first == self->first && cursor_row(cursor) != NULL) {
-        pages_trim(self->store, cursor, self->removed);
+        pages_trim(self->store, cursor, self->removed, self->purge);
         return;
     }
     const enum sluice_status status = cursor_status(cursor);
@@ -68,6 +69,7 @@ static void end_page(struct store_drop *self)
     } else {
         rocksdb_writebatch_delete(self->store->batch, (const char *)name,
                                   cold__index_key(name, self->group, key, self->first));
+        pages_delete_copy(self->store, self->group, key, self->first + self->rows - 1, self->copy_parts);
         if (self->run.number != 0)
             delete_place(self, COLD_CLOCK_RUNS, &self->run);
     }
@@ -84,6 +86,7 @@ void store__drop_version(struct store_drop *self, struct slice key, const struct
         end_page(self);
         self->first = version->number - version->row;
         self->rows = version->rows;
+        self->copy_parts = version->copy_parts;
         self->key.size = key.size;
         memcpy(self->key.key, key.data, key.size);
     }
@@ -300,7 +303,7 @@ static void deduct_extents(struct store_drop *self, size_t from)
         self->bytes -= MIN(freed, self->bytes - least);
 }
 
-void store__drop_end(struct store_drop *self, bool purge)
+void store__drop_end(struct store_drop *self)
 {
     struct dropped *versions = (struct dropped *)(void *)self->entries.data;
     const size_t extents_from = self->store->values.dropped.size;
@@ -311,11 +314,11 @@ void store__drop_end(struct store_drop *self, bool purge)
     for (size_t from = 0, to = 0; from < self->count; from = to) {
         while (to < self->count && versions[to].revision / SPAN_SLOTS == versions[from].revision / SPAN_SLOTS)
             to++;
-        drop_in_span(self, versions + from, to - from, purge);
+        drop_in_span(self, versions + from, to - from, self->purge);
     }
     deduct_extents(self, extents_from);
     bytes_free(&self->entries);
-    struct store_group *group = purge ? group_of(self) : NULL;
+    struct store_group *group = self->purge ? group_of(self) : NULL;
     if (group != NULL)
         trim_purged(group);
 }

@@ -116,6 +116,8 @@ static void tidy_all(struct store *self, struct store_group *group)
     for (int lap = 0; lap < 2; lap++) /* one may be under way */
         while (tidy_step(self, true))
             continue;
+    while (convert_step(self))
+        continue;
     while (merge_due_ns(self->packer) != UINT64_MAX)
         merge_step(self);
 }
@@ -126,6 +128,7 @@ static void erase_group(struct store *self, uint32_t group)
 {
     records_forget_group(self->cold.records, group);
     store__forget_sweep_marks(self);
+    convert_forget(self->packer);
     for (size_t i = 0; i < COLD_KINDS; i++)
         store__delete_kind(self, cold_kinds[i], group);
     if (!store__write_now(self, "erasing a group"))
@@ -250,7 +253,8 @@ static uint64_t due_ns(struct store *self)
     const uint64_t window_ns = self->touched != NULL ? self->window_ends_ns : UINT64_MAX;
     if (store__failed(self) || !cold__packs(&self->cold))
         return window_ns;
-    const uint64_t merge_ns = atomic_load(&self->damaged) ? UINT64_MAX : merge_due_ns(self->packer);
+    const uint64_t merge_ns =
+        atomic_load(&self->damaged) ? UINT64_MAX : MIN(merge_due_ns(self->packer), convert_due_ns(self));
     return MIN(MIN(window_ns, self->deferred_ns), MIN(MIN(self->packer->tidy_ns, merge_ns), trim_due_ns(self)));
 }
 
@@ -267,6 +271,8 @@ static void do_due_work(struct store *self)
         (void)tidy_step(self, false);
     else if (now >= trim_due_ns(self))
         trim_step(self);
+    else if (now >= convert_due_ns(self))
+        (void)convert_step(self);
     else
         merge_step(self);
     yield_if_due();

@@ -105,11 +105,17 @@ static bool in_pieces(struct store *self, const struct store_item *item)
            item->entry.body->size >= COLD_LONG_BYTES && atomic_load(&self->format) >= COLD_FORMAT_PIECES;
 }
 
-uint16_t store__record_format(struct store *self, const struct store_item *item, const struct cold_record *record)
+uint16_t store__record_format(struct store *self, const struct store_item *item, const struct item_made *made)
 {
-    if (self->packs && !item->entry.lost && page_inlines(record))
+    struct cold_record record = made->record;
+    record.format = in_pieces(self, item) ? COLD_RECORD_PIECES : 1;
+    if (!self->packs || item->entry.lost)
+        return record.format;
+    if (page_inlines(&record))
         return COLD_RECORD_INLINE;
-    return in_pieces(self, item) ? COLD_RECORD_PIECES : 1;
+    if (!cold__trims(&self->cold))
+        return record.format;
+    return copy_format(made->version, &record, item->entry.body->data + record.value_offset, item->made_count > 1);
 }
 
 void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made)

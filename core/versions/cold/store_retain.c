@@ -104,7 +104,7 @@ struct sweep {
     struct store_drop drop;
 };
 
-static void sweep_begin(struct sweep *self, struct store *store, uint32_t group)
+static void sweep_begin(struct sweep *self, struct store *store, uint32_t group, bool purge)
 {
     memset(self, 0, offsetof(struct sweep, cursor));
     self->store = store;
@@ -112,13 +112,13 @@ static void sweep_begin(struct sweep *self, struct store *store, uint32_t group)
     self->cold = store->cold;
     self->cold.aside = true;
     cursor_init(&self->cursor, &self->cold, group, self->cold.walk);
-    store__drop_begin(&self->drop, store, group);
+    store__drop_begin(&self->drop, store, group, purge);
 }
 
-static void sweep_end(struct sweep *self, bool purge)
+static void sweep_end(struct sweep *self)
 {
     cursor_deinit(&self->cursor);
-    store__drop_end(&self->drop, purge);
+    store__drop_end(&self->drop);
 }
 
 /* What cannot be read stays. */
@@ -156,7 +156,8 @@ static void meet(struct sweep *self, struct slice key, struct store_version *out
                                   .packed = self->cursor.page.packed,
                                   .backdated = is_backdated(row),
                                   .row = (uint8_t)(self->cursor.number - self->cursor.page.first),
-                                  .rows = (uint8_t)self->cursor.page.count};
+                                  .rows = (uint8_t)self->cursor.page.count,
+                                  .copy_parts = copy_parts(self->cursor.page.copy)};
 }
 
 /* What a delta builds on stays with it, back to a whole value. 0: that can't be told. */
@@ -552,7 +553,7 @@ static bool run_piece(struct store *self, const struct store_item *item, uint64_
     struct item_sweep asked;
     memcpy(&asked, item->made, sizeof(asked));
     struct sweep sweep;
-    sweep_begin(&sweep, self, group->group);
+    sweep_begin(&sweep, self, group->group, asked.floor != 0);
     sweep.upto = item->upto;
     sweep.retention = &asked.retention;
     const struct slice key = {asked.key.key, asked.key.size};
@@ -561,7 +562,7 @@ static bool run_piece(struct store *self, const struct store_item *item, uint64_
         asked.floor != 0 ? &group->schedule : schedule_select(&group->schedule, &rules, &group->swept.size);
     bool more = asked.floor != 0 ? !sweep_floor(&sweep, key, asked.floor, SWEEP_VERSIONS) && !has_failed(&sweep)
                                  : schedule == NULL || sweep_piece(&sweep, group, schedule);
-    sweep_end(&sweep, asked.floor != 0);
+    sweep_end(&sweep);
     if (schedule != NULL && has_failed(&sweep))
         schedule_rescan(schedule);
     if (sweep.drop.count > 0) /* the same batch says that something may be missing */
@@ -604,7 +605,7 @@ bool store__stale_encode(struct store *self, const struct store_item *item)
 {
     struct sweep sweep;
     enum sluice_status status = SLUICE_OK;
-    sweep_begin(&sweep, self, item->group->group);
+    sweep_begin(&sweep, self, item->group->group, true);
     for (size_t at = 0; status == SLUICE_OK && at < item->stale.size;) {
         struct stale_head head;
         const uint8_t *data = (const uint8_t *)item->stale.data + at;
@@ -613,7 +614,7 @@ bool store__stale_encode(struct store *self, const struct store_item *item)
         status = has_failed(&sweep) ? sweep.drop.status : cursor_status(&sweep.cursor);
         at += sizeof(head) + head.key_size;
     }
-    sweep_end(&sweep, true);
+    sweep_end(&sweep);
     status = status != SLUICE_OK ? status : sweep.drop.status;
     self->dropped_bytes += sweep.drop.bytes;
     if (status != SLUICE_OK) {
@@ -648,13 +649,13 @@ enum sluice_status store__versions_discard(struct store *self, const struct stor
     struct sweep sweep;
     char name[KEY_BYTES_MAX];
     struct slice key = {"", 0};
-    sweep_begin(&sweep, self, group->group);
+    sweep_begin(&sweep, self, group->group, true);
     for (cursor_seek_past(&sweep.cursor, key); sweep.cursor.valid; cursor_seek_past(&sweep.cursor, key)) {
         key = (struct slice){memcpy(name, sweep.cursor.key.data, sweep.cursor.key.size), sweep.cursor.key.size};
         discard_beyond(&sweep, key, group->written);
     }
     const enum sluice_status status = sweep.unsure ? SLUICE_IO : cursor_status(&sweep.cursor);
-    sweep_end(&sweep, true);
+    sweep_end(&sweep);
     self->dropped_bytes += sweep.drop.bytes;
     if (sweep.drop.deferred) /* the log is about to use these revisions for other entries */
         return SLUICE_CORRUPT;

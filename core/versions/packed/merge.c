@@ -2,7 +2,8 @@
  *
  * A key is merged at every MERGE_EVERY-th version, however busy the store is. While the store is calm, a walk over a
  * shard's keys merges the rest. Each short page pays for two of its steps, so it costs in proportion to what was
- * written. A merge changes no version, and one that a restart forgets is made up for by the key's next one. */
+ * written. A merge changes no version, and one that a restart forgets is made up for by the key's next one.
+ * Pages with copies are left to repack.c. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -59,10 +60,15 @@ static struct unmerged *unmerged_of(struct packer *self, uint32_t group)
 }
 
 void merge_note(struct store *store, uint32_t group, struct slice key, uint64_t number,
-                const struct cold_record *record, size_t count)
+                const struct cold_record *record, size_t count, bool copies)
 {
     struct packer *self = store->packer;
     const struct due_key due = {group, (uint32_t)key.size};
+    if (copies && cold__trims(&store->cold) && number % MERGE_EVERY < count) {
+        if (number > count)
+            repack_request(self, group, key, number - MIN(number, count + MERGE_EVERY), number);
+        return;
+    }
     if (count >= SHORT_ROWS || number == count || !worth_merging(record))
         return;
     if (number % MERGE_EVERY < count && bytes_reserve(&self->due_keys, sizeof(due) + key.size) == SLUICE_OK) {
@@ -92,6 +98,11 @@ static uint8_t *copy_rows(const struct page *page, struct page_row *rows, uint8_
 }
 _Static_assert((size_t)PACKER_ROWS *WIRE_STORED_TYPE_BYTES_MAX <= PACKER_SCRATCH_BYTES, "the rows' text fits");
 
+void merge_count_garbage(struct packer *self, size_t pages, size_t rows)
+{
+    self->garbage_bytes += pages * PAGE_COST + rows * ROW_COST;
+}
+
 /* The cursor stands at the key's newest version. Merges the short pages at the end. */
 static void merge_key(struct store *store, struct cursor *cursor, struct slice key)
 {
@@ -105,7 +116,8 @@ static void merge_key(struct store *store, struct cursor *cursor, struct slice k
         return;
     /* What the last merge has left over may be long, but what lies before it is not copied again. */
     while ((pages == 0 || counts[pages - 1] < SHORT_ROWS) && cursor_in(cursor, key) && cursor_row(cursor) != NULL &&
-           page->packed && !page->full && page->first + page->count == first && page->count <= begin) {
+           page->packed && !page->full && page->copy.size == 0 && page->first + page->count == first &&
+           page->count <= begin) {
         first = page->first;
         begin -= page->count;
         counts[pages++] = page->count;
@@ -114,7 +126,7 @@ static void merge_key(struct store *store, struct cursor *cursor, struct slice k
     }
     if (pages < 2)
         return;
-    self->garbage_bytes += pages * PAGE_COST + (PACKER_ROWS - begin) * ROW_COST;
+    merge_count_garbage(self, pages, PACKER_ROWS - begin);
     for (size_t i = 0, at = PACKER_ROWS; i < pages; i++) {
         at -= counts[i];
         pages_delete(store, cursor->group, key, first + at - begin, self->rows + at, counts[i]);
@@ -122,7 +134,7 @@ static void merge_key(struct store *store, struct cursor *cursor, struct slice k
     (void)pages_put(store, cursor->group, key, first, self->rows + begin, PACKER_ROWS - begin, false);
 }
 
-static rocksdb_readoptions_t *options_create(void)
+rocksdb_readoptions_t *merge_options_create(void)
 {
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
     rocksdb_readoptions_set_total_order_seek(options, 1);
@@ -136,7 +148,7 @@ static void merge_due(struct store *store)
     struct bytes *keys = &store->packer->due_keys;
     struct cursor cursor;
     struct due_key due = {0};
-    rocksdb_readoptions_t *options = options_create();
+    rocksdb_readoptions_t *options = merge_options_create();
     cursor_init(&cursor, &store->cold, 0, options);
     bool writes = true;
     for (size_t at = 0; writes && at < keys->size; at += sizeof(due) + due.size) {
@@ -177,7 +189,7 @@ static bool walk(struct store *store, struct unmerged *shard)
     struct cursor cursor;
     struct slice key = {shard->last.key, shard->last.size};
     const uint64_t until_ns = clock_monotonic_ns() + STEP_NS;
-    rocksdb_readoptions_t *options = options_create();
+    rocksdb_readoptions_t *options = merge_options_create();
     cursor_init(&cursor, &store->cold, shard->group, options);
     for (cursor_seek_past(&cursor, key); cursor.valid;) {
         memcpy(shard->last.key, cursor.key.data, cursor.key.size);
@@ -203,6 +215,8 @@ static bool walk(struct store *store, struct unmerged *shard)
 uint64_t merge_due_ns(const struct packer *self)
 {
     const struct unmerged *shard = self->unmerged;
+    if (self->repacks.size > 0)
+        return 0;
     while (shard != NULL && shard->steps == 0)
         shard = shard->next;
     return shard != NULL || self->was_busy ? self->calm_ns : UINT64_MAX;
@@ -212,6 +226,10 @@ void merge_step(struct store *store)
 {
     struct packer *self = store->packer;
     struct unmerged **at = &self->unmerged;
+    if (self->repacks.size > 0) {
+        repack_step(store);
+        return;
+    }
     while (*at != NULL && (*at)->steps == 0)
         at = &(*at)->next;
     struct unmerged *shard = *at;
@@ -233,6 +251,7 @@ void merge_step(struct store *store)
 void merge_deinit(struct packer *self)
 {
     bytes_free(&self->due_keys);
+    bytes_free(&self->repacks);
     while (self->unmerged != NULL) {
         struct unmerged *shard = self->unmerged;
         self->unmerged = shard->next;

@@ -28,6 +28,14 @@ struct packer {
     uint64_t garbage_bytes; /* that merges have left in the tables */
     bool was_busy;
     uint64_t recent_versions, recent_since_ns;
+    /* repack.c */
+    struct bytes repacks; /* requests */
+    size_t repacked;      /* of those bytes */
+    /* convert.c */
+    struct conversion *conversion;
+    uint64_t convert_ns; /* of the next step */
+    /* pages.c */
+    uint8_t copy[PAGE_COPY_BYTES_MAX], compressed[PAGE_COPY_BYTES_MAX];
 
     struct page_row rows[PACKER_ROWS];
     uint8_t scratch[PACKER_SCRATCH_BYTES];
@@ -36,20 +44,21 @@ struct packer {
 /* ---- pages.c ---- */
 
 /* Stores consecutive versions that no page has. With `more`, it leaves out the last rows, which may not fill a page.
- * Returns how many it stored. */
+ * Returns how many it stored. It chooses where the values go that the rows bring. */
 size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
                  size_t count, bool more);
-/* Deletes the page that holds exactly these rows. */
+/* Deletes the page that holds exactly these rows, but not its copy. */
 void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
                   size_t count);
-/* Rewrites the cursor's page without these rows. */
-void pages_trim(struct store *store, const struct cursor *cursor, const bool removed[PAGE_ROWS_MAX]);
+void pages_delete_copy(struct store *store, uint32_t group, struct slice key, uint64_t last, size_t parts);
+/* Rewrites the cursor's page without these rows. Unless they are purged, a long copy may keep their values for now. */
+void pages_trim(struct store *store, struct cursor *cursor, const bool removed[PAGE_ROWS_MAX], bool purge);
 
 /* ---- merge.c ---- */
 
-/* A window has brought `count` versions of the key, up to this one. */
+/* A window has brought `count` versions of the key, up to this one. `copies`: some of them suit a copy. */
 void merge_note(struct store *store, uint32_t group, struct slice key, uint64_t number,
-                const struct cold_record *record, size_t count);
+                const struct cold_record *record, size_t count, bool copies);
 /* After a window with so many versions was written. Writes the batch. */
 void merge_after_window(struct store *store, uint64_t versions);
 /* When merge_step has work; UINT64_MAX: never. */
@@ -57,6 +66,34 @@ uint64_t merge_due_ns(const struct packer *self);
 /* Some milliseconds of work. Writes the batch. */
 void merge_step(struct store *store);
 void merge_deinit(struct packer *self);
+/* So many pages with so many rows have been replaced. */
+void merge_count_garbage(struct packer *self, size_t pages, size_t rows);
+/* For a cursor that gives up before many deleted records. The caller destroys them. */
+rocksdb_readoptions_t *merge_options_create(void);
+
+/* ---- repack.c ---- */
+
+struct repack {
+    uint32_t group;
+    struct slice key;
+    uint64_t first, last;        /* versions; short pages before them are taken too */
+    const struct entry *entries; /* by revision; their versions may be from before the store had copies */
+    size_t entry_count;
+};
+/* Repacks the newest of these versions, and returns the last one that is left, or 0. Writes the batch. */
+uint64_t repack_key(struct store *store, const struct repack *task);
+/* Queues that for repack_step, which does some milliseconds of work. */
+void repack_request(struct packer *self, uint32_t group, struct slice key, uint64_t first, uint64_t last);
+void repack_step(struct store *store);
+
+/* ---- convert.c ---- */
+
+/* When convert_step has work; UINT64_MAX: never. */
+uint64_t convert_due_ns(const struct store *store);
+/* Some milliseconds of work. Writes the batch. True: more can be done. */
+bool convert_step(struct store *store);
+/* Releases the entries that it has loaded. A later step loads them again. */
+void convert_forget(struct packer *self);
 
 /* ---- blocks.c ---- */
 

@@ -60,17 +60,31 @@ static uint64_t origin(const struct cold_record *record, uint32_t part_size)
 static void spread(struct slice name, const struct page_row *row, uint64_t fields[FIELDS][PAGE_ROWS_MAX], size_t i)
 {
     const struct cold_record *record = &row->record;
-    ASSERT((record->format == COLD_RECORD_INLINE) == (row->value != NULL));
+    ASSERT(record->format != COLD_RECORD_INLINE || row->value != NULL);
     fields[FIELD_FORMAT][i] = record->format;
     fields[FIELD_FLAGS][i] = record->flags;
     fields[FIELD_KEY_OFFSET][i] = record->key_offset - likely_offset(name, record);
     fields[FIELD_TYPE_OFFSET][i] = record->type_offset - origin(record, record->type_size);
     fields[FIELD_VALUE_OFFSET][i] = record->value_offset - origin(record, record->value_size);
-    fields[FIELD_VALUE_SIZE][i] = row->value != NULL ? 0 : record->value_size;
+    fields[FIELD_VALUE_SIZE][i] = record->format == COLD_RECORD_INLINE ? 0 : record->value_size;
     fields[FIELD_OPERATION][i] = record->operation;
     fields[FIELD_REVISION][i] = record->revision;
     fields[FIELD_TIME][i] = record->time;
     fields[FIELD_OBJECT_TIME][i] = record->object_time;
+}
+
+size_t page_copied_bytes(const struct page_row *rows, size_t count)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += rows[i].record.format == COLD_RECORD_COPIED ? rows[i].record.value_size : 0;
+    return bytes;
+}
+
+void page_set_copy(struct slice name, uint8_t *page, size_t size, struct page_copy copy)
+{
+    memcpy(page + size - sizeof(copy), &copy, sizeof(copy));
+    cold__seal(name, page, size);
 }
 
 uint32_t page_encode(struct slice name, const struct page_row *rows, size_t count, uint8_t out[PAGE_BYTES_MAX],
@@ -82,7 +96,8 @@ uint32_t page_encode(struct slice name, const struct page_row *rows, size_t coun
     for (size_t text = 0; taken < MIN(count, PAGE_ROWS_MAX); taken++) {
         const struct page_row *row = &rows[taken];
         types[taken] = (struct slice){row->type, row->record.type_size};
-        values[taken] = (struct slice){row->value, row->value == NULL ? 0 : row->record.value_size};
+        values[taken] =
+            (struct slice){row->value, row->record.format == COLD_RECORD_INLINE ? row->record.value_size : 0};
         text += types[taken].size + values[taken].size;
         if (text > PAGE_TEXT_BYTES_MAX)
             break;
@@ -96,6 +111,8 @@ uint32_t page_encode(struct slice name, const struct page_row *rows, size_t coun
             column_put_numbers(&writer, fields[field], taken);
         column_put_near(&writer, fields[FIELD_OBJECT_TIME], fields[FIELD_TIME], taken);
         column_put_strings(&writer, values, taken);
+        if (page_copied_bytes(rows, taken) > 0)
+            column_put_bytes(&writer, &(struct page_copy){0}, sizeof(struct page_copy));
         *size = writer.size;
         if (writer.size <= COLD_TABLE_BYTES_MAX || taken == 1)
             break;
@@ -129,8 +146,23 @@ static bool gather(struct slice name, uint64_t fields[FIELDS][PAGE_ROWS_MAX], si
     record->value_offset = (uint32_t)(fields[FIELD_VALUE_OFFSET][i] + origin(record, record->value_size));
     out->type = type.data;
     out->value = format == COLD_RECORD_INLINE ? value.data : NULL;
-    return format >= 1 && format <= COLD_RECORD_INLINE && (out->value == NULL || page_inlines(record)) &&
-           type.size <= WIRE_STORED_TYPE_BYTES_MAX && cold__record_fits(record);
+    return format >= 1 && format <= COLD_RECORD_PENDING &&
+           (format <= COLD_RECORD_INLINE || (record->value_size > 0 && record->value_size <= PAGE_COPY_BYTES_MAX)) &&
+           (out->value == NULL || page_inlines(record)) && type.size <= WIRE_STORED_TYPE_BYTES_MAX &&
+           cold__record_fits(record);
+}
+
+static bool get_copy(const struct column_reader *reader, size_t copied_bytes, struct page_copy *out)
+{
+    struct page_copy copy;
+    if (copied_bytes == 0 || reader->end - reader->at != sizeof(copy))
+        return copied_bytes == 0 && column_done(reader);
+    memcpy(&copy, reader->at, sizeof(copy));
+    if (copy.size < copied_bytes || copy.size > PAGE_COPY_BYTES_MAX || copy.stored_size == 0 ||
+        copy.stored_size > copy.size)
+        return false;
+    *out = copy;
+    return true;
 }
 
 enum sluice_status page_decode(struct slice name, struct slice stored, struct page *out)
@@ -143,6 +175,7 @@ enum sluice_status page_decode(struct slice name, struct slice stored, struct pa
         memcpy(&head, bytes, sizeof(head));
     out->first = cold__index_key_version(name.data, name.size);
     out->count = 1;
+    out->copy = (struct page_copy){0};
     out->packed = (head.mark & ~MARK_FULL) == MARK_PAGE;
     out->full = out->packed && (head.mark & MARK_FULL) != 0;
     if (!out->packed) {
@@ -159,11 +192,13 @@ enum sluice_status page_decode(struct slice name, struct slice stored, struct pa
         column_get_numbers(&reader, head.count, fields[field]);
     column_get_near(&reader, fields[FIELD_TIME], head.count, fields[FIELD_OBJECT_TIME]);
     column_get_strings(&reader, head.count, values);
-    if (!column_done(&reader))
+    if (reader.failed)
         return SLUICE_CORRUPT;
     for (size_t i = 0; i < head.count; i++)
         if (!gather(name, fields, i, types[i], values[i], &out->rows[i]))
             return SLUICE_CORRUPT;
+    if (!get_copy(&reader, page_copied_bytes(out->rows, head.count), &out->copy))
+        return SLUICE_CORRUPT;
     out->count = head.count;
     return SLUICE_OK;
 }

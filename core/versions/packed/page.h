@@ -9,19 +9,28 @@
 #define PAGE_ROWS_MAX       128u
 #define PAGE_TEXT_BYTES_MAX 8192u /* of content types and values, decoded */
 /* Only a page of one version, with long labels, can be longer than COLD_TABLE_BYTES_MAX. */
-#define PAGE_BYTES_MAX 2048u
+#define PAGE_BYTES_MAX      2048u
+#define PAGE_COPY_BYTES_MAX (64u << 10)
 
 struct page_row {
     struct cold_record record; /* without a checksum */
     const char *type;
-    const void *value; /* if the record's format is COLD_RECORD_INLINE; else NULL */
+    const void *value; /* NULL: the entry has it, and maybe a copy that has not been loaded */
 };
+
+/* It ends a page that has rows of the format COLD_RECORD_COPIED: see copy.h. */
+struct page_copy {
+    uint32_t size, stored_size; /* 0: there is none */
+    uint32_t crc;               /* CRC32C of the stored bytes */
+};
+_Static_assert(sizeof(struct page_copy) == 12, "frozen layout");
 
 struct page {
     uint64_t first; /* the number of rows[0] */
     uint32_t count;
     bool packed; /* false: a record of an earlier format */
     bool full;   /* later versions did not fit */
+    struct page_copy copy;
     struct page_row rows[PAGE_ROWS_MAX];
     uint8_t text[PAGE_TEXT_BYTES_MAX];
 };
@@ -40,6 +49,10 @@ static inline bool page_in_run(uint32_t flags)
 /* Encodes as many rows as fit, at least one, and returns their number. `name`: the page's key in RocksDB. */
 uint32_t page_encode(struct slice name, const struct page_row *rows, size_t count, uint8_t out[PAGE_BYTES_MAX],
                      size_t *size);
+/* The size of these rows' values in a copy. */
+size_t page_copied_bytes(const struct page_row *rows, size_t count);
+/* Completes an encoded page for which that is not 0. */
+void page_set_copy(struct slice name, uint8_t *page, size_t size, struct page_copy copy);
 /* The rows borrow from `stored` and from the page itself. */
 enum sluice_status page_decode(struct slice name, struct slice stored, struct page *out) SLUICE_MUST_CHECK;
 

@@ -1,5 +1,26 @@
-/* Writes, deletes and trims pages, together with the event-time records of their runs. */
+/* Writes, deletes and trims pages, together with their copies and the event-time records of their runs. */
+#include <string.h>
+#include <sys/param.h>
+#include <zstd.h>
+
+#include "core/base/crc.h"
 #include "core/versions/cold/store__.h"
+
+#define INLINE_BYTES      384u /* of values, for which a short page has room */
+#define COMPRESSION_LEVEL 1
+#define DEAD_SHARE        4u /* of a long copy, from which on it is rewritten */
+
+/* A page that is being written. */
+struct draft {
+    struct store *store;
+    uint32_t group;
+    struct slice key;
+    uint64_t first;
+    size_t count, name_size, size;
+    struct page_row rows[PAGE_ROWS_MAX + 1]; /* one more marks the page as full */
+    cold_key name;
+    uint8_t encoded[PAGE_BYTES_MAX];
+};
 
 /* The key of the run's record, and in `*reach` the distance to its last version. 0: the page has no run. */
 static size_t run_key(cold_key out, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
@@ -16,22 +37,133 @@ static size_t run_key(cold_key out, uint32_t group, struct slice key, uint64_t f
     return cold__clock_key(out, group, key, COLD_CLOCK_RUNS, rows[begin].record.object_time, first + begin);
 }
 
+static void draft_init(struct draft *self, struct store *store, uint32_t group, struct slice key, uint64_t first,
+                       const struct page_row *rows, size_t count)
+{
+    self->store = store;
+    self->group = group;
+    self->key = key;
+    self->first = first;
+    self->count = MIN(count, PAGE_ROWS_MAX + 1);
+    self->name_size = cold__index_key(self->name, group, key, first);
+    memcpy(self->rows, rows, self->count * sizeof(*rows));
+}
+
+/* Leaves out the rows that do not fit. */
+static void encode(struct draft *self)
+{
+    self->count =
+        page_encode((struct slice){self->name, self->name_size}, self->rows, self->count, self->encoded, &self->size);
+}
+
+static void put_page(struct draft *self, struct page_copy copy)
+{
+    rocksdb_writebatch_t *batch = self->store->batch;
+    uint8_t reach = 0;
+    if (copy.size > 0)
+        page_set_copy((struct slice){self->name, self->name_size}, self->encoded, self->size, copy);
+    rocksdb_writebatch_put(batch, (const char *)self->name, self->name_size, (const char *)self->encoded, self->size);
+    const size_t size = run_key(self->name, self->group, self->key, self->first, self->rows, self->count, &reach);
+    if (size > 0)
+        rocksdb_writebatch_put(batch, (const char *)self->name, size, (const char *)&reach, sizeof(reach));
+}
+
+/* `many`: enough versions are written together for the pending ones to be copied. */
+static bool needs_copy(const struct draft *self, bool many)
+{
+    size_t bytes = 0;
+    for (const struct page_row *row = self->rows; row < self->rows + self->count; row++) {
+        if (row->value == NULL || !copy_suits((struct slice){row->value, row->record.value_size}))
+            continue;
+        if (page_inlines(&row->record))
+            bytes += row->record.value_size;
+        else if (many || row->record.format == COLD_RECORD_COPIED)
+            return true;
+    }
+    return bytes > INLINE_BYTES && cold__trims(&self->store->cold);
+}
+
+/* Assigns the values to the copy, and leaves out the rows for which that has no room. */
+static void plan_copy(struct draft *self)
+{
+    for (size_t i = 0, bytes = 0; i < self->count; i++) {
+        struct cold_record *record = &self->rows[i].record;
+        if (self->rows[i].value == NULL || record->value_size == 0)
+            continue;
+        record->format = COLD_RECORD_COPIED;
+        bytes += record->value_size;
+        if (i > 0 && bytes > COPY_BYTES)
+            self->count = i;
+    }
+}
+
+static void plan_without_copy(struct draft *self)
+{
+    for (struct page_row *row = self->rows; row < self->rows + self->count; row++)
+        if (row->record.format == COLD_RECORD_COPIED)
+            row->record.format = page_inlines(&row->record) ? COLD_RECORD_INLINE : 1;
+}
+
+static struct slice compress(struct packer *self, size_t size)
+{
+    if (self->compressor == NULL)
+        self->compressor = ZSTD_createCCtx();
+    if (self->compressor == NULL || size <= COLD_TABLE_BYTES_MAX)
+        return (struct slice){self->copy, size};
+    const size_t got =
+        ZSTD_compressCCtx(self->compressor, self->compressed, size - 1, self->copy, size, COMPRESSION_LEVEL);
+    return ZSTD_isError(got) ? (struct slice){self->copy, size} : (struct slice){self->compressed, got};
+}
+
+/* False: the values are long and do not shrink by half, as with encoded pictures, and are not worth their space. */
+static bool put_copy(const struct draft *self, struct page_copy *out)
+{
+    struct packer *packer = self->store->packer;
+    struct copy_name name;
+    size_t size = 0;
+    for (const struct page_row *row = self->rows; row < self->rows + self->count; row++)
+        if (row->record.format == COLD_RECORD_COPIED) {
+            ASSERT(row->value != NULL && size + row->record.value_size <= sizeof(packer->copy));
+            memcpy(packer->copy + size, row->value, row->record.value_size);
+            size += row->record.value_size;
+        }
+    const struct slice stored = compress(packer, size);
+    if (stored.size > MAX(size / 2, self->count * COLD_TABLE_BYTES_MAX))
+        return false;
+    *out = (struct page_copy){(uint32_t)size, (uint32_t)stored.size, crc32c(stored.data, stored.size)};
+    copy_name_init(&name, self->group, self->key, self->first + self->count - 1);
+    for (size_t at = 0; at < stored.size; at += COLD_TABLE_BYTES_MAX, name.bytes[name.size - 1]++)
+        rocksdb_writebatch_put(self->store->batch, (const char *)name.bytes, name.size, (const char *)stored.data + at,
+                               MIN(stored.size - at, COLD_TABLE_BYTES_MAX));
+    return true;
+}
+
 size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
                  size_t count, bool more)
 {
     size_t done = 0;
-    while (count - done > (more ? PAGE_ROWS_MAX : 0)) {
-        cold_key name;
-        uint8_t page[PAGE_BYTES_MAX], reach = 0;
-        size_t size = 0, name_size = cold__index_key(name, group, key, first + done);
-        const size_t taken = page_encode((struct slice){name, name_size}, rows + done, count - done, page, &size);
-        rocksdb_writebatch_put(store->batch, (const char *)name, name_size, (const char *)page, size);
-        name_size = run_key(name, group, key, first + done, rows + done, taken, &reach);
-        if (name_size > 0)
-            rocksdb_writebatch_put(store->batch, (const char *)name, name_size, (const char *)&reach, sizeof(reach));
-        done += taken;
+    for (struct draft draft; count - done > (more ? PAGE_ROWS_MAX : 0); done += draft.count) {
+        struct page_copy copy = {0};
+        draft_init(&draft, store, group, key, first + done, rows + done, count - done);
+        const bool copies = needs_copy(&draft, count >= COPY_ROWS_MIN);
+        if (copies) {
+            plan_copy(&draft);
+            encode(&draft);
+        }
+        if (!copies || !put_copy(&draft, &copy)) {
+            plan_without_copy(&draft);
+            encode(&draft);
+        }
+        put_page(&draft, copy);
     }
     return done;
+}
+
+void pages_delete_copy(struct store *store, uint32_t group, struct slice key, uint64_t last, size_t parts)
+{
+    struct copy_name name;
+    for (copy_name_init(&name, group, key, last); parts > 0; parts--, name.bytes[name.size - 1]++)
+        rocksdb_writebatch_delete(store->batch, (const char *)name.bytes, name.size);
 }
 
 void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
@@ -45,11 +177,38 @@ void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_
         rocksdb_writebatch_delete(store->batch, (const char *)name, size);
 }
 
-/* A page has no gaps, so what a hold keeps becomes a page of its own. */
-void pages_trim(struct store *store, const struct cursor *cursor, const bool removed[PAGE_ROWS_MAX])
+/* Retention takes a key's versions a few at a time, and must not compress the others again each time. */
+static bool trim_before_copy(struct store *store, const struct cursor *cursor, const bool removed[PAGE_ROWS_MAX])
 {
     const struct page *page = &cursor->page;
+    struct draft draft;
+    size_t from = 0;
+    while (from < page->count && removed[from])
+        from++;
+    for (size_t i = 0; i < page->count; i++)
+        if ((removed[i] && i > from) || (page->rows[i].record.flags & VERSION_TOMBSTONE) != 0)
+            return false;
+    const size_t count = page->count - from, dead = page->copy.size - page_copied_bytes(page->rows + from, count);
+    if (page->copy.size <= STORE_SMALL_BYTES || dead >= page->copy.size / DEAD_SHARE)
+        return false;
+    draft_init(&draft, store, cursor->group, cursor->key, page->first + from, page->rows + from, count);
+    encode(&draft);
+    if (draft.count == count)
+        put_page(&draft, page->copy);
+    return draft.count == count;
+}
+
+/* A page has no gaps, so what a hold keeps becomes a page of its own. */
+void pages_trim(struct store *store, struct cursor *cursor, const bool removed[PAGE_ROWS_MAX], bool purge)
+{
+    struct page *page = &cursor->page;
     pages_delete(store, cursor->group, cursor->key, page->first, page->rows, page->count);
+    if (!purge && trim_before_copy(store, cursor, removed))
+        return;
+    pages_delete_copy(store, cursor->group, cursor->key, page->first + page->count - 1, copy_parts(page->copy));
+    if (cursor_load(cursor) != SLUICE_OK)
+        for (struct page_row *row = page->rows; row < page->rows + page->count; row++)
+            row->record.format = row->record.format == COLD_RECORD_COPIED ? 1 : row->record.format;
     for (size_t from = 0, to = 0; from < page->count; from = ++to) {
         while (to < page->count && !removed[to])
             to++;

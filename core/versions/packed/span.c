@@ -279,14 +279,14 @@ enum sluice_status span_read_file_block(const struct cold *cold, const struct sp
     return value_files_read_raw(cold->values, extent.place, from, size, wait, out);
 }
 
-static enum sluice_status decompress(struct span_cache *cache, struct slice *stored, uint8_t out[SPAN_ENTRY_BYTES_MAX])
+enum sluice_status span_decompress(struct span_cache *cache, struct slice *stored, uint8_t *out, size_t capacity)
 {
     ZSTD_DCtx *context = atomic_exchange(&cache->decompressor, NULL);
     if (context == NULL)
         context = ZSTD_createDCtx();
     if (context == NULL)
         return SLUICE_MEMORY;
-    *stored = (struct slice){out, ZSTD_decompressDCtx(context, out, SPAN_ENTRY_BYTES_MAX, stored->data, stored->size)};
+    *stored = (struct slice){out, ZSTD_decompressDCtx(context, out, capacity, stored->data, stored->size)};
     (void)ZSTD_freeDCtx(atomic_exchange(&cache->decompressor, context));
     return ZSTD_isError(stored->size) ? SLUICE_CORRUPT : SLUICE_OK;
 }
@@ -298,7 +298,8 @@ enum sluice_status span_file_entry(const struct cold *cold, struct slice stored,
     uint32_t magic = 0, size = 0;
     struct entry entry;
     memcpy(&magic, stored.data, MIN(stored.size, sizeof(magic)));
-    enum sluice_status status = magic == ZSTD_MAGICNUMBER ? decompress(cold->blocks, &stored, plain) : SLUICE_OK;
+    enum sluice_status status =
+        magic == ZSTD_MAGICNUMBER ? span_decompress(cold->blocks, &stored, plain, sizeof(plain)) : SLUICE_OK;
     if (status == SLUICE_OK)
         status = entry_header_read(stored.data, stored.size, &entry, &size);
     if (status != SLUICE_OK)

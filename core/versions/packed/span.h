@@ -85,6 +85,9 @@ enum sluice_status span_next(const struct cold *cold, uint32_t group, uint64_t r
 struct span_cache *span_cache_create(void);
 /* The index thread calls it right before and right after each write to RocksDB. */
 void span_cache_toggle(struct span_cache *self);
+/* Replaces a zstd frame by its contents in `out`, using the cache's decompressor. */
+enum sluice_status span_decompress(struct span_cache *cache, struct slice *stored, uint8_t *out,
+                                   size_t capacity) SLUICE_MUST_CHECK;
 /* NULL is fine. */
 void span_cache_destroy(struct span_cache *self);
 

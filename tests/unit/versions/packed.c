@@ -55,6 +55,14 @@ void packed_end(void)
 
 /* ---- Writing ---- */
 
+static void fill_array(uint8_t *value, uint32_t size)
+{
+    for (uint32_t i = 0; i < size; i++)
+        value[i] = (uint8_t)(i % 8 == 7 ? '0' + packed_below(10) : (uint64_t) ",1013.2"[i % 8]);
+    value[0] = '[';
+    value[size - 1] = ']';
+}
+
 /* Five bytes are a reading. Longer values are random, or repetitive if their size is odd. */
 static void fill_value(uint8_t *value, uint32_t size)
 {
@@ -78,7 +86,10 @@ static struct version add_put(struct wire_command *command, struct slice key, ui
         .object_time =
             (packed.time / 1000000 - (packed.disorder && packed_below(6) == 0 ? packed_below(200) : 0)) * 1000000};
     uint8_t *value = (uint8_t *)operation + wire_operation_value_offset(key.size, sizeof(TYPE) - 1);
-    fill_value(value, size);
+    if (packed.json && size >= COPY_VALUE_BYTES_MIN && !(packed.disorder && packed_below(20) == 0))
+        fill_array(value, size);
+    else
+        fill_value(value, size);
     if (versions_latest(packed.memory.versions, key, false, &latest) == SLUICE_OK)
         version_release(&latest);
     struct version made = {.key = memcpy(operation + 1, key.data, key.size),

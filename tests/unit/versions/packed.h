@@ -34,6 +34,7 @@ extern struct packed {
     } log[ENTRIES_MAX]; /* by revision */
     uint64_t last, time;
     bool disorder;   /* some event times go back */
+    bool json;       /* most values from 24 bytes on are arrays of numbers */
     uint32_t outbox; /* not 0: entries are commits of runs with so many further bytes */
     char keys[KEYS][16];
     struct floor_mark floors[KEYS];

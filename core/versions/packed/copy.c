@@ -1,0 +1,110 @@
+#include "core/versions/packed/copy.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/base/crc.h"
+#include "core/versions/cold/nowait.h"
+#include "core/versions/packed/span.h"
+
+/* Parsing a longer value costs more than finding its entry. */
+#define ALONE_BYTES_MAX (8u << 10)
+
+_Static_assert(PAGE_COPY_BYTES_MAX / COLD_TABLE_BYTES_MAX < UINT8_MAX, "a byte counts the parts");
+
+static bool is_space(char c)
+{
+    return c == ' ' || c == '\n' || c == '\r' || c == '\t';
+}
+
+bool copy_suits(struct slice value)
+{
+    if (value.size < COPY_VALUE_BYTES_MIN || value.size > PAGE_COPY_BYTES_MAX)
+        return false;
+    const char *first = value.data, *last = first + value.size - 1;
+    while (first < last && is_space(*first))
+        first++;
+    while (first < last && is_space(*last))
+        last--;
+    return (*first == '{' && *last == '}') || (*first == '[' && *last == ']');
+}
+
+uint16_t copy_format(uint64_t number, const struct cold_record *record, const void *value, bool batched)
+{
+    if ((record->flags & VERSION_DELTA) != 0 || !copy_suits((struct slice){value, record->value_size}))
+        return record->format;
+    /* Many documents never get a second version. */
+    if (batched && (number > 1 || (record->flags & VERSION_OBJECT_TIME) != 0))
+        return COLD_RECORD_COPIED;
+    return batched || record->value_size <= ALONE_BYTES_MAX ? COLD_RECORD_PENDING : record->format;
+}
+
+void copy_name_init(struct copy_name *self, uint32_t group, struct slice key, uint64_t last)
+{
+    self->size = cold__index_key(self->bytes, group, key, last);
+    self->bytes[0] = 'A';
+    self->bytes[self->size++] = 0;
+}
+
+static bool take_part(const rocksdb_iterator_t *iterator, const struct copy_name *name, uint8_t *out, size_t size)
+{
+    size_t key_size = 0, value_size = 0;
+    if (!rocksdb_iter_valid(iterator) || nowait_missed())
+        return false;
+    const char *key = rocksdb_iter_key(iterator, &key_size), *value = rocksdb_iter_value(iterator, &value_size);
+    if (key_size != name->size || memcmp(key, name->bytes, key_size) != 0 || value_size != size)
+        return false;
+    memcpy(out, value, size);
+    return true;
+}
+
+static enum sluice_status read_parts(struct copy_reader *self, const struct cold *cold, struct copy_name *name,
+                                     struct page_copy copy)
+{
+    uint8_t *out = self->buffer.data;
+    char *failure = NULL;
+    if (self->iterator == NULL)
+        self->iterator = rocksdb_create_iterator(cold->db, cold->walk);
+    rocksdb_iter_seek(self->iterator, (const char *)name->bytes, name->size);
+    for (size_t at = 0; take_part(self->iterator, name, out + at, MIN(copy.stored_size - at, COLD_TABLE_BYTES_MAX));) {
+        at += COLD_TABLE_BYTES_MAX;
+        if (at >= copy.stored_size)
+            return crc32c(out, copy.stored_size) == copy.crc ? SLUICE_OK : SLUICE_NOT_FOUND;
+        name->bytes[name->size - 1]++;
+        rocksdb_iter_next(self->iterator);
+    }
+    rocksdb_iter_get_error(self->iterator, &failure);
+    if (failure != NULL)
+        return cold__error(cold, "reading a page's values", failure);
+    return nowait_missed() ? SLUICE_AGAIN : SLUICE_NOT_FOUND;
+}
+
+enum sluice_status copy_load(struct copy_reader *self, const struct cold *cold, uint32_t group, struct slice key,
+                             struct page *page)
+{
+    const struct page_copy copy = page->copy;
+    struct copy_name name;
+    copy_name_init(&name, group, key, page->first + page->count - 1);
+    enum sluice_status status = bytes_reserve(&self->buffer, (size_t)copy.stored_size + copy.size);
+    if (status == SLUICE_OK)
+        status = read_parts(self, cold, &name, copy);
+    struct slice values = {self->buffer.data, copy.stored_size};
+    if (status == SLUICE_OK && copy.stored_size < copy.size)
+        status = span_decompress(cold->blocks, &values, self->buffer.data + copy.stored_size, copy.size);
+    if (status != SLUICE_OK || values.size != copy.size)
+        return status != SLUICE_OK ? status : SLUICE_CORRUPT;
+    for (size_t i = page->count; i-- > 0;)
+        if (page->rows[i].record.format == COLD_RECORD_COPIED) {
+            values.size -= page->rows[i].record.value_size;
+            page->rows[i].value = (const uint8_t *)values.data + values.size;
+        }
+    return SLUICE_OK;
+}
+
+void copy_reader_deinit(struct copy_reader *self)
+{
+    if (self->iterator != NULL)
+        rocksdb_iter_destroy(self->iterator);
+    bytes_free(&self->buffer);
+    *self = (struct copy_reader){0};
+}

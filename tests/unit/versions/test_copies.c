@@ -1,0 +1,194 @@
+/* The copies that pages have of JSON values: what a scan reads, and when their bytes go. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "packed.h"
+
+#define SENSORS 4u
+#define ROUNDS  64u
+
+TestSuite(copies, .timeout = 240);
+
+static void begin(uint32_t format, uint64_t cache_bytes)
+{
+    packed_begin(format, cache_bytes);
+    packed.json = true;
+}
+
+static uint64_t records_of(uint8_t kind)
+{
+    return packed_take_census((struct slice){0}).records[kind];
+}
+
+/* The sensors report in turn, and a window ends after so many rounds. */
+static void report(uint32_t size, bool batched, uint32_t window)
+{
+    for (uint32_t round = 1; round <= ROUNDS; round++) {
+        for (uint32_t key = 0; key < (batched ? 1 : SENSORS); key++)
+            packed_put(key, batched ? SENSORS : 1, size);
+        packed_catch_up();
+        if (round % window == 0)
+            twin_drain(&packed.stored);
+    }
+    packed_tidy();
+}
+
+struct survey {
+    uint64_t pages, uncopied, dead_bytes;
+};
+
+/* Also checks that each copy has the logged values, and that none is without a page. */
+static struct survey survey(void)
+{
+    const struct cold *cold = packed.stored.versions->cold;
+    struct survey found = {0};
+    struct cursor cursor;
+    const struct page *page = &cursor.page;
+    uint64_t parts = 0;
+    cursor_init(&cursor, cold, packed.stored.versions->group, cold->walk);
+    for (cursor_seek_past(&cursor, slice_of("")); cursor.valid; cursor_next_page(&cursor)) {
+        CHECK(cursor_load(&cursor) == SLUICE_OK);
+        found.pages++;
+        found.dead_bytes += page->copy.size - page_copied_bytes(page->rows, page->count);
+        parts += copy_parts(page->copy);
+        for (const struct page_row *row = page->rows; row < page->rows + page->count; row++) {
+            const struct version *made = &packed.log[row->record.revision].made[row->record.operation];
+            CHECK(row->value == NULL || memcmp(row->value, made->value, made->value_size) == 0);
+            found.uncopied += row->value == NULL;
+        }
+    }
+    cursor_deinit(&cursor);
+    cr_assert_eq(records_of('A'), parts);
+    return found;
+}
+
+static void delete_kinds(const char *kinds)
+{
+    packed_tidy();
+    for (; *kinds != '\0'; kinds++)
+        store__delete_kind(packed.stored.store, *kinds, packed.stored.versions->group);
+    cr_assert(store__write_now(packed.stored.store, "a test"));
+}
+
+static void sweep_sizes(uint32_t format, bool batched, uint32_t window)
+{
+    static const uint32_t sizes[] = {24, 65, 256, 257, 511, 512, KIB, 5000, 8 * KIB};
+    uint64_t pages = 0;
+    begin(format, 0);
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        report(sizes[i], batched, window);
+        pages += (uint64_t)SENSORS * (2 + 2 * ROUNDS * sizes[i] / COPY_BYTES);
+    }
+    cr_assert_eq(records_of('A') > 0, format >= COLD_FORMAT_TRIMMED);
+    packed_use_format(COLD_FORMAT_TRIMMED);
+    twin_settle(&packed.stored);
+    packed_tidy();
+    const struct survey found = survey();
+    cr_assert_eq(found.uncopied, 0);
+    cr_assert_leq(found.pages, pages);
+    delete_kinds("CEG");
+    packed_compare_reads(60);
+    packed_end();
+}
+
+Test(copies, imported_rows_of_any_size_are_read_without_their_entries)
+{
+    sweep_sizes(COLD_FORMAT_TRIMMED, true, ROUNDS / 2);
+}
+
+Test(copies, so_are_those_of_slow_batches)
+{
+    sweep_sizes(COLD_FORMAT_TRIMMED, true, 1);
+}
+
+Test(copies, so_are_those_of_slow_puts)
+{
+    sweep_sizes(COLD_FORMAT_TRIMMED, false, 1);
+}
+
+Test(copies, so_are_batches_of_the_previous_format)
+{
+    sweep_sizes(COLD_FORMAT_PACKED, true, 4);
+}
+
+Test(copies, so_are_puts_of_the_previous_format)
+{
+    sweep_sizes(COLD_FORMAT_PACKED, false, 4);
+}
+
+Test(copies, they_take_the_longest_value_that_a_scan_reads_but_no_binary_one)
+{
+    begin(COLD_FORMAT_TRIMMED, 0);
+    packed_put(0, 2, 300);
+    packed_put(0, 2, PAGE_COPY_BYTES_MAX);
+    packed_put(0, 2, PAGE_COPY_BYTES_MAX + 1);
+    packed.json = false;
+    packed_put(0, 3, 301);
+    packed_tidy();
+    cr_assert_eq(survey().uncopied, 2 + 3);
+    packed_compare_reads(60);
+    packed_end();
+}
+
+Test(copies, entries_stand_in_for_a_missing_copy)
+{
+    begin(COLD_FORMAT_TRIMMED, 0);
+    report(300, true, ROUNDS);
+    delete_kinds("A");
+    packed_compare_reads(60);
+    versions_retention_rule(&packed.retention, packed.log[ROUNDS / 2].entry.time, 1);
+    packed_compare_entries();
+    packed_compare_reads(60);
+    packed_end();
+}
+
+static uint64_t dead_bytes_after_expiry(uint64_t rounds)
+{
+    versions_retention_rule(&packed.retention, packed.log[rounds + 1].entry.time, 1);
+    packed_compare_entries();
+    packed_compare_reads(30);
+    return survey().dead_bytes;
+}
+
+Test(copies, purged_values_leave_at_once_and_expired_ones_from_a_quarter_on)
+{
+    begin(COLD_FORMAT_TRIMMED, 0);
+    report(300, true, ROUNDS);
+    cr_assert_eq(dead_bytes_after_expiry(2), (uint64_t)SENSORS * 2 * 300);
+    packed.floors[0] = (struct floor_mark){.number = 4, .revision = packed.last, .time = packed.time};
+    packed_compare_entries();
+    cr_assert_eq(survey().dead_bytes, (uint64_t)(SENSORS - 1) * 2 * 300);
+    cr_assert_eq(dead_bytes_after_expiry(ROUNDS / 3), 0);
+    packed_end();
+}
+
+static void work_across_an_upgrade(uint64_t cache_bytes)
+{
+    begin(COLD_FORMAT_PACKED, cache_bytes);
+    packed.disorder = true;
+    packed_put(0, KEYS, 5);
+    packed_work(25);
+    packed_use_format(COLD_FORMAT_TRIMMED);
+    for (uint32_t lap = 0; lap < 4; lap++) {
+        packed_work(16 / FEWER_WITH_TSAN);
+        packed_compare_entries();
+        (void)survey();
+    }
+    packed.disorder = false;
+    packed_put(0, KEYS, 5);
+    packed.retention.hold_count = 0;
+    versions_retention_rule(&packed.retention, packed.time, 1);
+    packed_compare_entries();
+    cr_assert(records_of('A') == 0 && records_of('I') == KEYS && records_of('O') == KEYS);
+    packed_end();
+}
+
+Test(copies, random_work_with_crashes_agrees_across_an_upgrade)
+{
+    work_across_an_upgrade(0);
+}
+
+Test(copies, the_same_with_a_conversion_of_many_stretches)
+{
+    work_across_an_upgrade((uint64_t)16 * KIB);
+}
