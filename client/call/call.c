@@ -15,7 +15,6 @@
 static void call_free(struct call *self)
 {
     call_result__destroy(self->candidate);
-    call_precedent__destroy(self->precedent);
     json_decref(self->reports);
     json_decref(self->grants);
     free(self);
@@ -55,8 +54,6 @@ void call__answer(struct call *self, const struct sluice_answer *answer)
         struct call *earlier = LIST__OF(item, struct call, link);
         earlier->overtaken = earlier->overtaken || same_prefix(self, earlier);
     }
-    if (own.status == SLUICE_OK && !own.replayed)
-        call_precedent__remember(self);
     if (done != NULL)
         done(self->arg, &own);
 }
@@ -239,8 +236,6 @@ void calls__destroy(struct calls *self)
         return;
     ASSERT(list__empty(&self->all) && list__empty(&self->watches));
     timer__stop(&self->client->timers, &self->poll_timer);
-    for (size_t i = 0; i < CALL_PRECEDENTS_MAX; i++)
-        call_precedent__destroy(self->precedents[i]);
     call_stages_destroy(self->stages);
     free(self);
 }

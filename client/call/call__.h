@@ -14,16 +14,6 @@ struct call_result {
     char texts[];
 };
 
-#define CALL_PRECEDENTS_MAX 64U
-
-/* An earlier call that got its result. */
-struct call_precedent {
-    uint64_t origin, lambdas;
-    struct call_trace trace;
-    bool partial;
-    char prefix[];
-};
-
 struct call {
     struct list link; /* calls->all */
     struct calls *calls;
@@ -52,7 +42,6 @@ struct call {
 
     /* poll.c */
     json_t *reports;
-    struct call_precedent *precedent; /* only after one lambda has failed or skipped while another is unfinished */
     uint64_t poll_ns;
     unsigned ahead;    /* unfinished calls with its prefix, at its start */
     uint64_t lambdas;  /* a digest of their versions at its start */
@@ -71,7 +60,6 @@ struct calls {
     struct call_stages *stages; /* of the map; NULL: not compiled yet */
     uint64_t stages_map;        /* client->maps_taken at that time */
     struct timer poll_timer;
-    struct call_precedent *precedents[CALL_PRECEDENTS_MAX]; /* the newest first */
     bool polling, sweeping;
     uint64_t horizon; /* all lambdas have finished their events before this cluster time */
     struct {
@@ -117,17 +105,10 @@ uint64_t call_poll__lambdas(const struct map *map);
 void call_poll__schedule(struct call *call);
 void call_poll__due(struct timer *timer);
 
-/* precedent.c */
-void call_precedent__remember(const struct call *call);
-/* The last one with the call's prefix and lambdas, without reports. NULL: there is none, or no memory. */
-struct call_precedent *call_precedent__copy(const struct call *call);
-void call_precedent__destroy(struct call_precedent *self);
-
 /* failure.c. These answer the call, and do not end it. */
 void call_failure__report(struct call *self, const struct call_outcome *outcome);
 void call_failure__timeout(struct call *self);
 /* By the reports so far. */
 struct call_outcome call_failure__outcome(const struct call *self);
-struct call_outcome call_failure__outcome_on_path(const struct call *self);
 
 #endif

@@ -81,19 +81,10 @@ struct call_outcome call_failure__outcome(const struct call *self)
     return call_outcome_of(current_stages(self->calls), self->reports, self->key, self->prefix);
 }
 
-struct call_outcome call_failure__outcome_on_path(const struct call *self)
-{
-    const struct call_trace own = {self->reports, self->key};
-    const bool known = self->precedent != NULL && !self->precedent->partial;
-    return call_outcome_on_path(current_stages(self->calls), &own, known ? &self->precedent->trace : NULL,
-                                self->prefix);
-}
-
+/* An unfinished lambda may still write the result, so an earlier failure is not the reason. */
 void call_failure__timeout(struct call *self)
 {
-    const struct call_outcome path = call_failure__outcome_on_path(self);
-    struct call_outcome outcome = path.lambda != NULL ? path : call_failure__outcome(self);
-    outcome.awaited = path.awaited != NULL ? path.awaited : outcome.awaited;
+    const struct call_outcome outcome = call_failure__outcome(self);
     const bool named = owns(self, outcome.awaited), blamed = outcome.lambda != NULL;
     char detail[DETAIL_BYTES];
     const size_t size = (size_t)snprintf(
@@ -101,9 +92,5 @@ void call_failure__timeout(struct call *self)
         named ? "lambda " : "the pipeline", named ? outcome.awaited : "", blamed ? "; before that, " : "");
     if (blamed)
         describe(self, &outcome, detail + size, sizeof(detail) - size);
-    /* A side branch's failure is the reason only if nothing but side branches is left. */
-    if (blamed && !outcome.written && (path.lambda != NULL || path.awaited == NULL))
-        answer(self, reasons[outcome.reason].status, reasons[outcome.reason].name, outcome.lambda, detail);
-    else
-        answer(self, SLUICE_DEADLINE, "timeout", outcome.awaited, detail);
+    answer(self, SLUICE_DEADLINE, "timeout", outcome.awaited, detail);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "core/base/pattern.h"
+#include "protocol/lambda/graph.h"
 #include "protocol/lambda/permissions.h"
 
 /* One version of a lambda that can write. */
@@ -13,9 +14,12 @@ struct stage {
     const struct map_lambda *lambda, *version;
     struct pattern **patterns; /* by watch; NULL where that is no pattern */
     size_t pattern_count;
+    const struct graph *graph; /* NULL: it is in none */
+    size_t vertex;
 };
 
 struct call_stages {
+    struct graph **graphs; /* ends with NULL */
     size_t count;
     struct stage each[];
 };
@@ -27,7 +31,7 @@ static bool stage_add(struct call_stages *self, const struct map_lambda *lambda,
     struct pattern **patterns = calloc(version->watch_count, sizeof(struct pattern *));
     if (patterns == NULL)
         return false;
-    self->each[self->count++] = (struct stage){lambda, version, patterns, version->watch_count};
+    self->each[self->count++] = (struct stage){lambda, version, patterns, version->watch_count, NULL, 0};
     for (size_t i = 0; i < version->watch_count; i++) {
         const struct map_watch *watch = &version->watches[i];
         char error[256];
@@ -36,6 +40,28 @@ static bool stage_add(struct call_stages *self, const struct map_lambda *lambda,
             return false;
     }
     return true;
+}
+
+/* A graph that cannot be read declares nothing. */
+static void add_graphs(struct call_stages *self, const struct map *map)
+{
+    struct graph **next = self->graphs = calloc(map->graph_count + 1, sizeof(struct graph *));
+    for (size_t i = 0; next != NULL && i < map->graph_count; i++) {
+        const struct map_graph *entry = &map->graphs[i];
+        char error[GRAPH_ERROR_BYTES], name[GRAPH_STAGE_BYTES_MAX + 1];
+        struct graph *graph;
+        if (graph_parse(entry->name, entry->document, strlen(entry->document), &graph, error) != SLUICE_OK)
+            continue;
+        *next++ = graph;
+        for (size_t vertex = 0; vertex < graph->vertex_count; vertex++) {
+            graph_stage_name(entry->name, graph->vertices[vertex].name, name);
+            for (struct stage *stage = self->each; stage < self->each + self->count; stage++)
+                if (stage->lambda->image != NULL && strcmp(stage->lambda->name, name) == 0) {
+                    stage->graph = graph;
+                    stage->vertex = vertex;
+                }
+        }
+    }
 }
 
 struct call_stages *call_stages_create(const struct map *map)
@@ -48,12 +74,19 @@ struct call_stages *call_stages_create(const struct map *map)
             return NULL;
         }
     }
+    if (self != NULL)
+        add_graphs(self, map);
     return self;
 }
 
 void call_stages_destroy(struct call_stages *self)
 {
-    for (size_t i = 0; self != NULL && i < self->count; i++) {
+    if (self == NULL)
+        return;
+    for (struct graph **graph = self->graphs; graph != NULL && *graph != NULL; graph++)
+        graph_destroy(*graph);
+    free(self->graphs);
+    for (size_t i = 0; i < self->count; i++) {
         for (size_t k = 0; k < self->each[i].pattern_count; k++)
             pattern_destroy(self->each[i].patterns[k]);
         free(self->each[i].patterns);
@@ -77,29 +110,38 @@ static bool watches(const struct stage *stage, const char *key)
     return false;
 }
 
-static bool may_write_under(const struct stage *stage, const char *prefix, size_t size)
+static bool overlaps(const char *declared, const char *prefix, size_t size)
+{
+    return strncmp(declared, prefix, strnlen(declared, size)) == 0;
+}
+
+static bool permits(const struct stage *stage, const char *prefix, size_t size)
 {
     const json_t *allowed = json_object_get(stage->version->permissions, "write");
-    for (size_t i = 0; i < json_array_size(allowed); i++) {
-        const json_t *each = json_array_get(allowed, i);
-        const size_t both = size < json_string_length(each) ? size : json_string_length(each);
-        if (both == 0 || memcmp(json_string_value(each), prefix, both) == 0)
+    for (size_t i = 0; i < json_array_size(allowed); i++)
+        if (overlaps(json_string_value(json_array_get(allowed, i)), prefix, size))
             return true;
-    }
     return stage->version->permissions == NULL;
 }
 
-/* Do its permissions let it write a result, or another lambda's event? */
-static bool may_contribute(const struct call_stages *stages, const struct stage *stage, const char *result)
+static bool has_edge(const struct stage *stage, const char *prefix, size_t size)
 {
-    bool may = may_write_under(stage, result, strlen(result));
-    for (const struct stage *next = stages->each; !may && next < stages->each + stages->count; next++)
-        for (size_t i = 0; !may && next != stage && i < next->version->watch_count; i++) {
-            size_t size;
-            const char *prefix = next->patterns[i] == NULL ? NULL : pattern_prefix(next->patterns[i], &size);
-            may = prefix != NULL && may_write_under(stage, prefix, size);
-        }
-    return may;
+    const struct graph *graph = stage->graph;
+    for (const struct graph_edge *edge = graph->edges; edge < graph->edges + graph->edge_count; edge++)
+        if (edge->from == stage->vertex && overlaps(graph->vertices[edge->to].prefix, prefix, size))
+            return true;
+    return false;
+}
+
+/* Do its edges say which stages write under the prefix? */
+static bool declares_writers(const struct graph *graph, const char *prefix)
+{
+    for (size_t i = 0; graph != NULL && i < graph->edge_count; i++) {
+        const char *target = graph->vertices[graph->edges[i].to].prefix;
+        if (strncmp(prefix, target, strlen(target)) == 0)
+            return true;
+    }
+    return false;
 }
 
 struct report {
@@ -109,42 +151,50 @@ struct report {
     bool spent; /* it has paid for a write */
 };
 
-/* What a lambda did in an earlier call that got its result. */
-enum role {
-    ROLE_UNKNOWN, /* it got no event, or its filter skipped it */
-    ROLE_SILENT,  /* it finished without a write */
-    ROLE_SIDE,    /* it wrote elsewhere, or the result came without it */
-    ROLE_PATH,    /* it wrote the result, or an event of a lambda on the path */
-};
-
 struct tally {
     const struct call_stages *stages;
     const char *result;
     struct report *reports, *end;
     struct call_outcome outcome;
-    bool on_path;           /* side branches do not count */
-    const enum role *roles; /* by stage; NULL: there is no precedent */
-    const char *silent;     /* an unfinished lambda with ROLE_SILENT */
+    bool on_path;  /* the edges of graphs count, and the failures of side branches do not */
+    bool *visited; /* by stage, for may_contribute */
 };
+
+static bool may_write(const struct tally *self, const struct stage *stage, const char *prefix, size_t size)
+{
+    return permits(stage, prefix, size) &&
+           (!self->on_path || !declares_writers(stage->graph, self->result) || has_edge(stage, prefix, size));
+}
+
+// NOLINTNEXTLINE(misc-no-recursion): once for each stage
+static bool reaches_result(const struct tally *self, const struct stage *stage)
+{
+    self->visited[stage - self->stages->each] = true;
+    bool reaches = may_write(self, stage, self->result, strlen(self->result));
+    for (size_t index = 0; !reaches && index < self->stages->count; index++) {
+        const struct stage *next = &self->stages->each[index];
+        for (size_t i = 0; !self->visited[index] && i < next->pattern_count; i++) {
+            size_t size;
+            const char *prefix = next->patterns[i] == NULL ? NULL : pattern_prefix(next->patterns[i], &size);
+            reaches = prefix != NULL && may_write(self, stage, prefix, size) && reaches_result(self, next);
+        }
+    }
+    return reaches;
+}
+
+/* May it write a result, directly or through other lambdas? */
+static bool may_contribute(const struct tally *self, const struct stage *stage)
+{
+    memset(self->visited, 0, self->stages->count * sizeof(bool));
+    return reaches_result(self, stage);
+}
 
 static bool is_on_path(const struct tally *self, const char *lambda)
 {
-    for (size_t i = 0; i < self->stages->count; i++) {
-        const struct stage *stage = &self->stages->each[i];
-        if (strcmp(stage->lambda->name, lambda) == 0 &&
-            (self->roles != NULL ? self->roles[i] == ROLE_PATH : may_contribute(self->stages, stage, self->result)))
+    for (const struct stage *stage = self->stages->each; stage < self->stages->each + self->stages->count; stage++)
+        if (strcmp(stage->lambda->name, lambda) == 0 && may_contribute(self, stage))
             return true;
-    }
     return false;
-}
-
-static void await(struct tally *self, const struct stage *stage)
-{
-    const enum role role = self->roles != NULL ? self->roles[stage - self->stages->each] : ROLE_UNKNOWN;
-    if (role == ROLE_SILENT)
-        self->silent = stage->lambda->name;
-    else if (role != ROLE_SIDE)
-        self->outcome.awaited = stage->lambda->name;
 }
 
 static void blame(struct tally *self, enum call_reason reason, const char *lambda, const char *key, const char *text)
@@ -178,10 +228,10 @@ static bool follow_write(struct tally *self, const char *key, json_int_t hops)
         if (!watches(stage, key))
             continue;
         watched = true;
-        if (pay(self, name, key, hops) || !may_contribute(self->stages, stage, self->result))
+        if (pay(self, name, key, hops) || !may_contribute(self, stage))
             continue;
         if (stage->lambda->enabled)
-            await(self, stage);
+            self->outcome.awaited = name;
         else
             blame(self, REASON_DISABLED, name, key, "");
     }
@@ -225,9 +275,10 @@ static void follow_fan_in(struct tally *self, const struct stage *stage, size_t 
     uint64_t present = 0;
     for (size_t back = 1; back <= inputs && back <= index; back++)
         present += has_report(self, stage, CALL_HANDLED, stage->patterns[index - back]);
-    if (present == 0 || present == inputs || has_report(self, stage, CALL_TIMER_HANDLED, NULL))
+    if (present == 0 || present == inputs || has_report(self, stage, CALL_TIMER_HANDLED, NULL) ||
+        !may_contribute(self, stage))
         return;
-    await(self, stage);
+    self->outcome.awaited = stage->lambda->name;
     if (timeout_ns > self->outcome.fan_in_ns)
         self->outcome.fan_in_ns = timeout_ns;
 }
@@ -253,22 +304,18 @@ static bool read_reports(struct tally *self, json_t *reports)
 static struct call_outcome evaluate(struct tally self, json_t *reports, const char *key)
 {
     const struct call_stages *stages = self.stages;
-    if (stages == NULL || !read_reports(&self, reports))
+    if (!read_reports(&self, reports))
         return (struct call_outcome){.uncertain = true};
     if (!follow_write(&self, key, 0) && self.end == self.reports)
         self.outcome.reason = REASON_UNWATCHED;
     for (const struct report *each = self.reports; each < self.end; each++)
         take_report(&self, each);
-    /* A branch's failure is reported without waiting for the fan-in to notice it. */
-    for (size_t i = 0; i < stages->count && self.outcome.reason < REASON_REFUSED; i++) {
+    for (size_t i = 0; i < stages->count; i++) {
         const struct map_lambda *version = stages->each[i].version;
         for (size_t k = 0; k < version->watch_count; k++)
             if (map_watch_is_fan_in(version->watches[k].kind, version->watches[k].pattern))
                 follow_fan_in(&self, &stages->each[i], k);
     }
-    /* A lambda that ignored the events of the path may be there for those that the path filters out. */
-    if (self.outcome.awaited == NULL && self.outcome.reason <= REASON_FILTERED)
-        self.outcome.awaited = self.silent;
     free(self.reports);
     return self.outcome;
 }
@@ -276,77 +323,13 @@ static struct call_outcome evaluate(struct tally self, json_t *reports, const ch
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
                                     const char *result)
 {
-    return evaluate((struct tally){.stages = stages, .result = result}, reports, key);
-}
-
-/* --- Precedents --- */
-
-static bool is_write(const struct report *report)
-{
-    return report->kind == CALL_PUT || report->kind == CALL_REMOVED;
-}
-
-static enum role role_off_path(const struct tally *self, const struct stage *stage, const char *key)
-{
-    bool reached = watches(stage, key);
-    for (const struct report *each = self->reports; !reached && each < self->end; each++)
-        reached = is_write(each) && watches(stage, each->key);
-    if (!reached || has_report(self, stage, CALL_FILTERED, NULL))
-        return ROLE_UNKNOWN;
-    return has_report(self, stage, CALL_HANDLED, NULL) && !has_report(self, stage, CALL_PUT, NULL) ? ROLE_SILENT
-                                                                                                   : ROLE_SIDE;
-}
-
-static bool leads_to_result(const struct tally *self, const enum role *roles, const struct report *write)
-{
-    bool leads = write->kind == CALL_PUT && strncmp(write->key, self->result, strlen(self->result)) == 0;
-    for (size_t i = 0; !leads && i < self->stages->count; i++)
-        leads = roles[i] == ROLE_PATH && watches(&self->stages->each[i], write->key);
-    return leads;
-}
-
-/* False: the path is complete. */
-static bool extend_path(const struct tally *self, enum role *roles)
-{
-    bool extended = false;
-    for (struct report *each = self->reports; each < self->end; each++) {
-        if (each->spent || !is_write(each) || !leads_to_result(self, roles, each))
-            continue;
-        extended = each->spent = true;
-        for (size_t i = 0; i < self->stages->count; i++)
-            if (strcmp(self->stages->each[i].lambda->name, each->lambda) == 0)
-                roles[i] = ROLE_PATH;
-    }
-    return extended;
-}
-
-/* NULL: the reports show no path from the key to a result, or there is no memory. */
-static enum role *roles_create(const struct call_stages *stages, const struct call_trace *precedent, const char *result)
-{
-    struct tally self = {.stages = stages, .result = result};
-    enum role *roles = calloc(stages->count + 1, sizeof(*roles));
-    bool connected = false;
-    if (roles != NULL && read_reports(&self, precedent->reports)) {
-        for (size_t i = 0; i < stages->count; i++)
-            roles[i] = role_off_path(&self, &stages->each[i], precedent->key);
-        while (extend_path(&self, roles))
-            continue;
-        for (size_t i = 0; i < stages->count; i++)
-            connected |= roles[i] == ROLE_PATH && watches(&stages->each[i], precedent->key);
-    }
-    free(self.reports);
-    if (connected)
-        return roles;
-    free(roles);
-    return NULL;
-}
-
-struct call_outcome call_outcome_on_path(const struct call_stages *stages, const struct call_trace *call,
-                                         const struct call_trace *precedent, const char *result)
-{
-    enum role *roles = stages != NULL && precedent != NULL ? roles_create(stages, precedent, result) : NULL;
-    const struct tally tally = {.stages = stages, .result = result, .on_path = true, .roles = roles};
-    const struct call_outcome outcome = evaluate(tally, call->reports, call->key);
-    free(roles);
-    return outcome;
+    struct tally tally = {.stages = stages, .result = result};
+    if (stages == NULL || (tally.visited = calloc(stages->count + 1, sizeof(bool))) == NULL)
+        return (struct call_outcome){.uncertain = true};
+    const struct call_outcome whole = evaluate(tally, reports, key);
+    /* Nothing enforces edges, so they count only once the path that they declare has failed. */
+    tally.on_path = true;
+    const struct call_outcome path = whole.lambda != NULL ? evaluate(tally, reports, key) : whole;
+    free(tally.visited);
+    return path.lambda != NULL ? path : whole;
 }

@@ -24,7 +24,7 @@ enum call_reason {
 struct call_outcome {
     enum call_reason reason;
     const char *lambda, *key, *text; /* of the reason; NULL: it has none */
-    const char *awaited;             /* a lambda that has not finished; NULL: none is known */
+    const char *awaited;             /* an unfinished lambda that may lead to a result; NULL: none is known */
     uint64_t fan_in_ns;              /* the longest timeout of a fan-in that may yet expire */
     bool written;                    /* a result */
     bool uncertain;                  /* the reports may lack writes */
@@ -37,16 +37,5 @@ void call_stages_destroy(struct call_stages *self);
 /* `reports` are those of WIRE_CALL_REPORTS from all nodes, or NULL. `key` is what the call wrote. */
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
                                     const char *result);
-
-/* The `reports` and the `key` of one call. */
-struct call_trace {
-    json_t *reports;
-    const char *key;
-};
-
-/* The outcome without side branches: lambdas whose permissions rule out a result, and those that did not lead to the
- * result of `precedent`, an earlier call with the same prefix. That may be NULL. */
-struct call_outcome call_outcome_on_path(const struct call_stages *stages, const struct call_trace *call,
-                                         const struct call_trace *precedent, const char *result);
 
 #endif

@@ -114,16 +114,12 @@ static bool merge_reports(const struct poll *poll, size_t index, struct call *ca
 {
     const struct sluice_client *client = poll->job.client;
     uint64_t journals = 0, map_epoch = 0;
-    struct call_precedent *precedent = call->precedent;
     for (size_t i = 0; i < poll->gather.count; i++) {
         const json_t *reply = poll->gather.nodes[i].json, *entries = json_object_get(reply, "calls");
         const json_t *entry = json_array_get(entries, index);
         journals = journals * 31 + number(reply, "journal") + number(entry, "count");
         map_epoch = MAX(map_epoch, number(reply, "map_epoch"));
         call->partial |= !merge_entry(&call->reports, entry);
-        if (precedent != NULL)
-            precedent->partial |=
-                !merge_entry(&precedent->trace.reports, json_array_get(entries, index_of(poll, precedent->origin)));
     }
     if (journals != call->journals)
         call->quiet = client->seen_time;
@@ -131,26 +127,12 @@ static bool merge_reports(const struct poll *poll, size_t index, struct call *ca
     return map_epoch != 0 && map_epoch <= client->map->epoch;
 }
 
-/* If the path to the result has failed, the call does not wait for side branches. */
-static struct call_outcome outcome_of(struct call *call)
-{
-    const struct call_outcome whole = call_failure__outcome(call);
-    if (whole.lambda == NULL || whole.awaited == NULL)
-        return whole;
-    if (call->precedent == NULL) {
-        call->precedent = call_precedent__copy(call); /* the next poll gets its reports */
-        return whole;
-    }
-    const struct call_outcome path = call_failure__outcome_on_path(call);
-    return path.lambda != NULL && path.awaited == NULL ? path : whole;
-}
-
 /* Without all reports, a pipeline is finished if every lambda has passed the time of its last report, and none has
  * reported anything since. */
 static void judge(const struct poll *poll, struct call *call)
 {
     const struct sluice_client *client = poll->job.client;
-    const struct call_outcome outcome = outcome_of(call);
+    const struct call_outcome outcome = call_failure__outcome(call);
     const uint64_t quiet = call->quiet + HLC_AHEAD_MAX_NS + outcome.fan_in_ns;
     /* The lambdas of a retry's first attempt may have been others, so its search ends first. */
     const bool certain = !outcome.uncertain && !call->partial && call->lambdas == call_poll__lambdas(client->map) &&
@@ -212,11 +194,8 @@ static void choose(struct poll *self, struct calls *calls, uint64_t until_ns)
     CALLS_EACH(item, calls)
     {
         struct call *call = LIST__OF(item, struct call, link);
-        const bool asks_twice = call->precedent != NULL && index_of(self, call->precedent->origin) == self->count;
-        if (call->origin != 0 && call->poll_ns <= until_ns && self->count + asks_twice < CALL_ORIGINS_MAX) {
+        if (call->origin != 0 && call->poll_ns <= until_ns && self->count < CALL_ORIGINS_MAX) {
             self->origins[self->count++] = call->origin;
-            if (asks_twice)
-                self->origins[self->count++] = call->precedent->origin;
             call_poll__schedule(call);
         }
     }

@@ -72,64 +72,56 @@ Test(call_outcome, a_pipeline_finishes_with_its_last_report_in_whatever_order_th
     call_stages_destroy(stages);
 }
 
-/* `first` and `other` watch in/, and `last` watches mid/. */
-static struct map_watch middle = {WIRE_PATTERN_PREFIX, (char[]){"mid/"}};
-static struct map_lambda branches[] = {
-    {.name = (char[]){"first"}, .placement = leader, .enabled = true, .watches = &all, .watch_count = 1},
-    {.name = (char[]){"other"}, .placement = leader, .enabled = true, .watches = &all, .watch_count = 1},
-    {.name = (char[]){"last"}, .placement = leader, .enabled = true, .watches = &middle, .watch_count = 1},
-};
-
-/* `kind` 0: the lambda has not finished. `put` may be NULL. */
-static void add_run(json_t *reports, const char *lambda, int kind, const char *put)
+/* g.first has failed, and g.other has not finished. Both watch in/, and g.last watches mid/. */
+Test(call_outcome, a_failure_ends_a_call_only_if_no_unfinished_lambda_can_lead_to_the_result)
 {
-    json_auto_t *run = json_array();
-    const int hops = strcmp(lambda, "last") == 0;
-    const char *key = hops == 0 ? "in/k" : "mid/k";
-    if (put != NULL)
-        add_report(run, CALL_PUT, hops, lambda, put);
-    if (kind != 0)
-        add_report(run, kind, hops, lambda, key);
-    if (kind == CALL_PARKED)
-        add_report(run, CALL_HANDLED, hops, lambda, key);
-    for (size_t i = 0; i < json_array_size(run); i++) {
-        char name[24];
-        (void)snprintf(name, sizeof(name), "%zu", json_object_size(reports));
-        json_object_set(reports, name, json_array_get(run, i));
-    }
-}
-
-Test(call_outcome, only_a_failure_on_the_path_ends_a_call_and_only_beside_known_side_branches)
-{
+#define EDGE(from, to) "{\"from\": \"" from "\", \"to\": \"" to "\"}"
     static const struct {
-        const char *other_put; /* in the precedent */
-        int other_before, first, other;
-        bool blamed, waits;
+        const char *other_writes, *last_writes, *edges;
+        bool waits;
     } cases[] = {
-        {NULL, 0, CALL_PARKED, 0, true, false},
-        {NULL, CALL_HANDLED, CALL_PARKED, 0, true, false},
-        {NULL, CALL_SUPERSEDED, CALL_SUPERSEDED, 0, true, false},
-        {"log/k", CALL_HANDLED, CALL_FILTERED, 0, true, false},
-        {"log/k", CALL_HANDLED, 0, CALL_PARKED, false, true},
-        {NULL, CALL_FILTERED, 0, CALL_FILTERED, false, true},
-        {"out/k", CALL_HANDLED, CALL_PARKED, 0, true, true},
-        {"mid/k", CALL_HANDLED, CALL_PARKED, 0, true, true},
-        {NULL, CALL_FILTERED, CALL_FILTERED, 0, true, true},
-        {NULL, CALL_HANDLED, CALL_FILTERED, 0, true, true},
+        {NULL, NULL, "", true},
+        {"out/deep/", NULL, "", true},
+        {"log/", NULL, "", false},
+        {"mid/", NULL, "", true},
+        {"mid/", "log/", "", false},
+        {"mid/", "mid/", "", false},
+        {NULL, NULL, EDGE("first", "out"), false},
+        {NULL, NULL, EDGE("first", "last"), true},
+        {NULL, NULL, EDGE("last", "out"), true},
+        {NULL, NULL, EDGE("first", "out") "," EDGE("other", "last"), false},
+        {NULL, NULL, EDGE("first", "out") "," EDGE("other", "last") "," EDGE("last", "out"), true},
     };
-    const struct map map = {.lambdas = branches, .lambda_count = 3};
-    struct call_stages *stages = call_stages_create(&map);
+    struct map_watch middle = {WIRE_PATTERN_PREFIX, (char[]){"mid/"}};
+    char names[][8] = {"g.first", "g.other", "g.last"}, document[1024];
+    json_auto_t *run = json_array();
+    add_report(run, CALL_PARKED, 0, "g.first", "in/k");
+    add_report(run, CALL_HANDLED, 0, "g.first", "in/k");
+    json_auto_t *reports = json_pack("{s:O, s:O}", "0", json_array_get(run, 0), "1", json_array_get(run, 1));
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        json_auto_t *before = json_object(), *now = json_object();
-        const struct call_trace precedent = {before, "in/k"}, call = {now, "in/k"};
-        add_run(now, "first", cases[i].first, NULL);
-        add_run(now, "other", cases[i].other, NULL);
-        add_run(before, "last", CALL_HANDLED, "out/k");
-        cr_assert_not_null(call_outcome_on_path(stages, &call, &precedent, "out/").awaited, "lost reports, %zu", i);
-        add_run(before, "first", CALL_HANDLED, "mid/k");
-        add_run(before, "other", cases[i].other_before, cases[i].other_put);
-        const struct call_outcome outcome = call_outcome_on_path(stages, &call, &precedent, "out/");
-        cr_assert((outcome.lambda != NULL) == cases[i].blamed && (outcome.awaited != NULL) == cases[i].waits, "%zu", i);
+        struct map_lambda branches[3];
+        for (size_t k = 0; k < 3; k++)
+            branches[k] = (struct map_lambda){.name = names[k],
+                                              .image = names[k],
+                                              .placement = leader,
+                                              .enabled = true,
+                                              .watches = k < 2 ? &all : &middle,
+                                              .watch_count = 1};
+        json_auto_t *other = json_pack("{s:[s]}", "write", cases[i].other_writes);
+        json_auto_t *last = json_pack("{s:[s]}", "write", cases[i].last_writes);
+        branches[1].permissions = other;
+        branches[2].permissions = last;
+        (void)snprintf(document, sizeof(document),
+                       "{\"vertices\": [{\"name\": \"first\", \"prefix\": \"in/\", \"lambda\": \"x\"},"
+                       "{\"name\": \"other\", \"prefix\": \"in/\", \"lambda\": \"x\"},"
+                       "{\"name\": \"last\", \"prefix\": \"mid/\", \"lambda\": \"x\"},"
+                       "{\"name\": \"out\", \"prefix\": \"/out/\"}], \"edges\": [%s]}",
+                       cases[i].edges);
+        struct map_graph graph = {(char[]){"g"}, document};
+        const struct map map = {.lambdas = branches, .lambda_count = 3, .graphs = &graph, .graph_count = 1};
+        struct call_stages *stages = call_stages_create(&map);
+        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/k", "out/");
+        cr_expect(outcome.reason == REASON_FAILED && (outcome.awaited != NULL) == cases[i].waits, "case %zu", i);
+        call_stages_destroy(stages);
     }
-    call_stages_destroy(stages);
 }

@@ -225,19 +225,30 @@ def test_other_branches_do_not_decide_a_call(client):
         assert failure(client, "side/in/k", b"1", result="side/mistyped/").reason == "no_result"
 
 
-def test_a_stuck_side_branch_does_not_delay_or_hide_a_failure(cluster, client):
-    http = cluster.http()  # one connection, and so one thread of the gateway
+def test_a_failure_is_not_the_outcome_while_a_second_producer_runs(cluster, client):
+    http = cluster.http()
 
     def post(value, timeout="60s"):
         return http.call("POST", "/v1/call/volatile/a/beside?result=volatile/out/beside", value, Authorization=f"Bearer {ADMIN}", Sluice_Timeout=timeout,
                          Idempotency_Key=value.decode())
 
-    with relay(client, "volatile/a/beside", "volatile/log", {"fails": "refuse"}, retry_ms=600_000):
-        wait_for(lambda: post(b"refuse", "500ms").status == 422, 60, "the timeout hides the failure")
-        assert post(b"good").status == 200
-        failed = post(b"fail").json
-        assert (failed["reason"], failed["lambda"]) == ("failed", "stages")
-        assert failed["detail"].startswith("lambda stages failed on volatile/c/beside")  # not at the timeout
+    with relay(client, "volatile/a/beside", "volatile/out/beside", {"fails": "good"}, retry_ms=600_000) as name:
+        assert post(b"good").body == b"goodabc"
+        wait_for(lambda: "stages could not write" in post(b"refuse", "500ms").json["detail"], 60, "the timeout hides the failure")
+        assert post(b"refuse", "500ms").status == 504
+        client.configure_lambda(name, {"from": "volatile/a/beside", "to": "volatile/out/beside"})
+        assert post(b"refuse").body == b"refuse"
+
+
+def test_a_stuck_side_branch_of_a_graph_does_not_delay_the_first_failure(client):
+    client.put_lambda(source=RELAY, name="relay", enabled=False)
+    client.request("PUT", "/v1/graphs/g", json={"edges": [{"from": "main", "to": "out"}], "vertices": [
+        {"name": "main", "prefix": "g/in/", "lambda": "relay", "config": {"from": "g/in/", "to": "g/out/"}},
+        {"name": "side", "prefix": "g/in/", "lambda": "relay", "config": {"from": "g/in/", "to": "g/log/"}, "retry_ms": 600_000},
+        {"name": "out", "prefix": "g/out/"}]})
+    failed = failure(client, "g/in/k", b"fail", result="g/out/")
+    client.request("DELETE", "/v1/graphs/g")
+    assert (failed.reason, failed.lambda_name) == ("failed", "g.main")
 
 
 def test_a_lambda_with_batches_keeps_calls_apart(client):
@@ -258,6 +269,8 @@ from sluice_lambda import on_all, on_prefix
 def branch(event, context):
     if bytes(event.value) == b"both":
         context.put("fan/other/k", b"")
+    else:
+        context.put("fan/other/k", b"", if_version=999)  # a failure, after which the result still comes
 
 @on_all(["fan/in/", "fan/other/"], timeout=3)
 def join(inputs, context):
