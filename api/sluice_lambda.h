@@ -131,6 +131,8 @@ typedef int (*sluice_visit)(void *arg, const struct sluice_lambda_object *object
  * for each that begins with `key`, with the pool's prefix as its key. No limit, and no flag but SLUICE_QUERY_KEEP. */
 #define SLUICE_QUERY_LOST_POOLS 4u
 #define SLUICE_QUERY_SERIES     5u /* see struct sluice_series_query */
+/* One object without a value, whose `size` is the event_time_unit of the key's pool in nanoseconds, or 0. No flags. */
+#define SLUICE_QUERY_TIME_UNIT 6u
 /* Their flags. */
 #define SLUICE_QUERY_EVENT_TIME 1u  /* by event time, without late versions; otherwise by commit timestamp */
 #define SLUICE_QUERY_PREFIX     2u  /* `key` is a prefix: for AT, and for an ascending RANGE by commit timestamp */

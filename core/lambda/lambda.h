@@ -192,6 +192,7 @@ struct lambda_env {
                                    struct lambda_progress *out);
     /* Of the key's pool; 0: it has none. */
     enum sluice_status (*lateness)(void *arg, const char *key, uint64_t *out);
+    enum sluice_status (*time_unit)(void *arg, const char *key, uint64_t *out);
     /* OK: it is durable in the shard that the feed's events up to `feed->settled` were handled. */
     enum sluice_status (*cursor)(void *arg, const struct run_feed *feed);
     /* The uploaded file: object _sluice/lambdas/NAME, that version. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
+#include "api/sluice_time.h"
 #include "client/client.h"
 #include "node/lambda/lambda_env.h"
 
@@ -213,28 +214,37 @@ static void state_write(void *arg, const struct lambda_call *call, struct lambda
     free(self);
 }
 
-/* ---- Lateness ---- */
+/* ---- A pool's settings for event times ---- */
 
-struct lateness {
+struct setting {
     const char *key;
     uint64_t ns;
-    bool known;
+    bool is_unit, known;
 };
 
-static void read_lateness(struct sluice_client *client, struct inner_call *call)
+static void read_setting(struct sluice_client *client, struct inner_call *call)
 {
-    struct lateness *self = call->arg;
-    self->known = sluice__lateness(client, self->key, &self->ns);
+    struct setting *self = call->arg;
+    self->known = self->is_unit ? sluice_event_time_unit(client, self->key, strlen(self->key), &self->ns)
+                                : sluice__lateness(client, self->key, &self->ns);
     inner_done(call);
+}
+
+static enum sluice_status get_setting(struct node__lambdas *lambdas, struct setting self, uint64_t *out)
+{
+    bool known = inner_run(lambdas->inner, read_setting, &self) && self.known;
+    *out = self.ns;
+    return known ? SLUICE_OK : SLUICE_UNAVAILABLE;
 }
 
 static enum sluice_status lateness(void *arg, const char *key, uint64_t *out)
 {
-    struct node__lambdas *lambdas = arg;
-    struct lateness self = {.key = key};
-    bool known = inner_run(lambdas->inner, read_lateness, &self) && self.known;
-    *out = self.ns;
-    return known ? SLUICE_OK : SLUICE_UNAVAILABLE;
+    return get_setting(arg, (struct setting){.key = key}, out);
+}
+
+static enum sluice_status time_unit(void *arg, const char *key, uint64_t *out)
+{
+    return get_setting(arg, (struct setting){.key = key, .is_unit = true}, out);
 }
 
 void lambda_timers__offer(struct lambda_env *env)
@@ -242,4 +252,5 @@ void lambda_timers__offer(struct lambda_env *env)
     env->state_list = state_list;
     env->state_write = state_write;
     env->lateness = lateness;
+    env->time_unit = time_unit;
 }

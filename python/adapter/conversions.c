@@ -2,15 +2,16 @@
 #include "python/adapter/python__.h"
 
 #define CALENDAR_MIN_NS 10000000000000000LL /* a smaller number may have another unit */
+#define SECONDS_MIN     1000000000U         /* a smaller number is no recent date in any unit */
 
-static bool convert_time(PyObject *context, const char *method, PyObject *given, uint64_t *out)
+static bool convert_time(PyObject *context, const char *method, const char *key, PyObject *given, uint64_t *out)
 {
     int overflow = 0;
     const long long number = PyLong_CheckExact(given) ? PyLong_AsLongLongAndOverflow(given, &overflow) : 0;
     *out = (uint64_t)number;
     if (given == Py_None || number >= CALENDAR_MIN_NS)
         return true;
-    PyObject *converted = PyObject_CallMethod(context, method, "(O)", given);
+    PyObject *converted = PyObject_CallMethod(context, method, key != NULL ? "(Os)" : "(O)", given, key);
     if (converted == NULL)
         return false;
     *out = PyLong_AsUnsignedLongLong(converted);
@@ -20,12 +21,22 @@ static bool convert_time(PyObject *context, const char *method, PyObject *given,
 
 bool python_read_time(PyObject *context, PyObject *given, uint64_t *out)
 {
-    return convert_time(context, "_read_time", given, out);
+    return convert_time(context, "_read_time", NULL, given, out);
 }
 
-bool python_write_time(PyObject *context, PyObject *given, uint64_t *out)
+void python_note_event_time(struct memory *memory, uint64_t time)
 {
-    return convert_time(context, "_write_time", given, out);
+    memory->relative_clock |= time != 0 && time < (uint64_t)CALENDAR_MIN_NS;
+}
+
+bool python_write_time(PyObject *context, const char *key, PyObject *given, uint64_t *out)
+{
+    const struct context *self = (const struct context *)context;
+    if (!convert_time(context, "_write_time", key, given, out) || !python_usable(self))
+        return false;
+    if (*out < SECONDS_MIN && PyIndex_Check(given) && PyNumber_AsSsize_t(given, NULL) == (Py_ssize_t)*out)
+        python_note_event_time(self->memory, *out);
+    return true;
 }
 
 static bool is_raw(PyObject *value, const char *content_type)
@@ -53,5 +64,6 @@ PyObject *python_event_times(PyObject *context, PyObject *none)
     if (!python_usable(self))
         return NULL;
     const struct sluice_lambda_object *event = &self->event->object;
-    return Py_BuildValue("KK", (unsigned long long)event->time_ns, (unsigned long long)event->object_time_ns);
+    return Py_BuildValue("KKi", (unsigned long long)event->time_ns, (unsigned long long)event->object_time_ns,
+                         self->memory->relative_clock);
 }

@@ -75,6 +75,7 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     self->memory = memory;
     memory->refs++;
     self->raw = *object;
+    python_note_event_time(memory, object->object_time_ns);
     self->block = NULL;
     self->attempt = attempt;
     self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
@@ -111,6 +112,7 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
         self->origin_time_ns = event->origin_time_ns;
         self->origin_object_time_ns = event->origin_object_time_ns;
         self->hops = event->hops;
+        python_note_event_time(memory, event->origin_object_time_ns);
     }
     if (object != NULL) {
         self->is_event = true;

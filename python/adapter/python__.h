@@ -38,6 +38,7 @@ struct memory {
     size_t refs;  /* of the run and of objects */
     size_t views; /* buffers that look at it */
     bool over;
+    bool relative_clock; /* the run has met an event time below CALENDAR_MIN_NS */
     const struct sluice_host *host;
     unsigned long thread;                          /* of the run */
     struct sluice_context *context;                /* until then */
@@ -99,11 +100,12 @@ PyObject *python_buffer(PyObject *context, PyObject *size);
 
 /* The argument `at`, and a write's `event_time`, as nanoseconds; None is 0. False with an exception set. */
 bool python_read_time(PyObject *context, PyObject *given, uint64_t *out);
-bool python_write_time(PyObject *context, PyObject *given, uint64_t *out);
+bool python_write_time(PyObject *context, const char *key, PyObject *given, uint64_t *out);
 /* Replaces the value by text or a buffer, and its content type (NULL: none) by the one to store. Returns a new
  * reference that keeps both alive, or NULL with an exception set. `call` is as in _conversions.py. */
 PyObject *python_encode(PyObject *context, const char *call, PyObject **value, const char **content_type);
-/* Context._event_times(): the event's commit timestamp and event time. */
+void python_note_event_time(struct memory *memory, uint64_t time);
+/* Context._event_times(): the event's commit timestamp and event time, and memory.relative_clock. */
 PyObject *python_event_times(PyObject *context, PyObject *none);
 
 /* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------

@@ -108,7 +108,7 @@ PyObject *python_put(PyObject *context, PyObject *arguments, PyObject *names)
     int if_absent = 0;
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "sO|z$OO&pO", keywords, &write.key, &value, &write.content_type,
                                      &time, version, &write.if_version, &if_absent, &labels) ||
-        !python_write_time(context, time, &write.object_time_ns))
+        !python_write_time(context, write.key, time, &write.object_time_ns))
         return NULL;
     if (if_absent && write.if_version != 0)
         return PyErr_Format(PyExc_ValueError, "put %s: if_version and if_absent exclude each other", write.key);
@@ -139,7 +139,7 @@ PyObject *python_patch(PyObject *context, PyObject *arguments, PyObject *names)
     const char *format;
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "sOs|$OO&O", keywords, &write.key, &value, &format, &time,
                                      version, &write.if_version, &labels) ||
-        !python_write_time(context, time, &write.object_time_ns))
+        !python_write_time(context, write.key, time, &write.object_time_ns))
         return NULL;
     while (write.patch > 0 && strcmp(formats[write.patch], format) != 0)
         write.patch--;

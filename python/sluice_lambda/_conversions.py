@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 SECOND = 10**9
 DAY_SECONDS = 86_400
 WRONG_UNIT = range(10**9, 10**16)  # today in seconds, milliseconds or microseconds; as nanoseconds, early 1970
+UNIX_SECONDS = range(10**9, 2**32)  # 2001 to 2106; as nanoseconds, only 1 to 4.3 s
 FILE_TYPES = {"application/json", "application/x-npy", *(f"image/{name}" for name in ("avif", "bmp", "gif", "jpeg", "jpg", "png", "tiff", "webp"))}
 
 
@@ -111,35 +112,44 @@ def _whole(given: Any) -> int | None:
         return None
 
 
-def _is_seconds(context: Any, number: int | None) -> bool:
-    """A relative clock gives such numbers as nanoseconds too, so only those within a day of the event count as seconds."""
-    if number is None or number not in WRONG_UNIT:
-        return False
-    times = context._event_times()
-    return min(times) >= WRONG_UNIT.stop and any(abs(number - time // SECOND) <= DAY_SECONDS for time in times)
+def _unit(context: Any, number: int, key: str, is_prefix: bool) -> int:
+    """The unit of a small event time, in nanoseconds. A relative clock gives the same numbers, and those must pass unchanged."""
+    committed, happened, relative = context._event_times()
+    if 0 < happened < WRONG_UNIT.stop:
+        return 1
+    declared: int = context._time_unit(key)
+    unit = declared or (SECOND if number in UNIX_SECONDS else 1)
+    if any(abs(number * unit - time) <= DAY_SECONDS * SECOND for time in (committed, happened)):
+        return unit
+    if unit != 1 and not relative and (declared or not context._has_relative_clock(key, is_prefix)):
+        return unit
+    if declared != 1 and number in WRONG_UNIT:
+        _warn('this whole number counts as nanoseconds, so the event time is in 1970; give a datetime, or a unit as in f"{time}ms"')
+    return 1
 
 
-def time_ns(context: Any, given: Any, clock: Any, *, relative: bool = True, other_bound: Any = None) -> int:
+def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bool = True, is_prefix: bool = False) -> int:
     """Any time that the client takes, as nanoseconds. If `relative`, a timedelta counts back from the run's cut."""
     number = _whole(given)
     if number is None:
         from sluice import _time
 
-        return _time.time_ns(given, clock, context._cut_ns if relative else None)
-    if number not in WRONG_UNIT:
-        return number
-    if clock == "commit":
+        parsed = _time.for_gateway(given, clock, context._cut_ns if relative else None)
+        number = int(parsed)
+        if not isinstance(parsed, _time.Unitless):
+            return number
+    if clock == "commit" and number in WRONG_UNIT:
         raise ValueError(f"commit timestamps are nanoseconds since 1970; {number} looks like seconds, milliseconds or microseconds")
-    if _is_seconds(context, number) or (number < 2**32 and _is_seconds(context, _whole(other_bound))):
-        _warn("this whole number counts as seconds only while it is within a day of the event; give a datetime or a float")
-        return number * SECOND
-    if min(context._event_times()) >= WRONG_UNIT.stop:
-        _warn('this whole number counts as nanoseconds, so the event time is in 1970; give a datetime, or a unit as in f"{time}ms"')
-    return number
+    if clock == "commit" or not 0 < number < WRONG_UNIT.stop:
+        return number
+    time = number * _unit(context, number, key, is_prefix)
+    if time >= 2**63:
+        raise ValueError(f'{number} is after the year 2262 in the event_time_unit of the pool of {key}; add its unit, as in "{number}ns"')
+    return time
 
 
-def write_time(context: Any, given: Any) -> int:
-    time = time_ns(context, given, "event", relative=False)
+def write_time(context: Any, given: Any, key: str) -> int:
+    time = time_ns(context, given, "event", key, relative=False)
     if not 0 < time < 2**63:
         raise ValueError(f"event_time must be above 0 and below 2**63 nanoseconds since 1970, not {given!r}")
     return time

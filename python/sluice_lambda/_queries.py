@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import operator
 
-from sluice_lambda._conversions import time_ns
+from sluice_lambda._conversions import WRONG_UNIT, time_ns
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 # As in api/sluice_lambda.h.
-AT, NEAREST, RANGE, LOST_POOLS, SERIES = 1, 2, 3, 4, 5
+AT, NEAREST, RANGE, LOST_POOLS, SERIES, TIME_UNIT = 1, 2, 3, 4, 5, 6
 EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS = 1, 2, 4, 8, 32
 
 
@@ -33,8 +33,8 @@ def _whole(name: str, number: Any, least: int, unit: str = " of nanoseconds") ->
     return whole
 
 
-def _event_time(context: Any, given: Any) -> int:
-    return _whole("event_time", time_ns(context, given, "event"), 1)
+def _event_time(context: Any, given: Any, key: str, flags: int = 0) -> int:
+    return _whole("event_time", time_ns(context, given, "event", key, is_prefix=bool(flags & PREFIX)), 1)
 
 
 def _objects(context: Any, *query: object) -> Iterator[Any]:
@@ -47,8 +47,21 @@ def _objects(context: Any, *query: object) -> Iterator[Any]:
             return
 
 
+def time_unit(context: Any, key: str) -> int:
+    return int(next(_objects(context, "event_time", TIME_UNIT, 0, key, 0, 0, 0, 0, 0)).size)
+
+
+def has_relative_clock(context: Any, key: str, is_prefix: bool) -> bool:
+    """Whether the key's latest version, or any version below a prefix, has an event time in early 1970."""
+    query = (AT, EVENT_TIME | PREFIX, key, WRONG_UNIT.stop - 1) if is_prefix else (RANGE, DESCENDING, key, 0)
+    try:
+        return any(each.object_time_ns < WRONG_UNIT.stop for each in _objects(context, "event_time", *query, 0, 0, 0, 1))
+    except (LookupError, PermissionError, ValueError):  # the read or write itself reports those that matter
+        return False
+
+
 def _instant(context: Any, call: str, key: str, flags: int, event_time: Any) -> Iterator[Any]:
-    return _objects(context, call, AT, EVENT_TIME | flags, key, _event_time(context, event_time), 0, 0, 0, 0)
+    return _objects(context, call, AT, EVENT_TIME | flags, key, _event_time(context, event_time, key, flags), 0, 0, 0, 0)
 
 
 def _alone(call: str, others: dict[str, object]) -> None:
@@ -83,7 +96,7 @@ def nearest(context: Any, key: str, event_time: Any, tolerance: Any) -> Any:
     """The version whose event time is nearest to event_time, within tolerance (nanoseconds or a timedelta), or None."""
     if hasattr(tolerance, "total_seconds"):
         tolerance = round(tolerance.total_seconds() * 1e6) * 1000
-    time, within = _event_time(context, event_time), _whole("tolerance", tolerance, 0)
+    time, within = _event_time(context, event_time, key), _whole("tolerance", tolerance, 0)
     return next(_objects(context, "nearest", NEAREST, EVENT_TIME | VALUES, key, time, within, 0, 0, 0), None)
 
 
@@ -103,8 +116,8 @@ def versions(context: Any, key: str | None = None, start: Any = None, end: Any =
     if not isinstance(labels, bool):
         raise TypeError("labels must be True or False; a range cannot filter by them")
     # To the store, 0 means that there is no bound.
-    low = 0 if start is None else _whole("start", time_ns(context, start, clock, other_bound=end), 0)
-    high = 0 if end is None else _whole("end", time_ns(context, end, clock, other_bound=start), 0)
+    low = 0 if start is None else _whole("start", time_ns(context, start, clock, key or ""), 0)
+    high = 0 if end is None else _whole("end", time_ns(context, end, clock, key or ""), 0)
     most = 0 if limit is None else _whole("limit", limit, 0, "")
     if (end is not None and high == 0) or limit == 0:
         return iter(())
@@ -153,4 +166,5 @@ def clip(context: Any, key: str, start: Any = None, end: Any = None) -> bytes:
 
 
 METHODS = {"tensor": tensor, "query": query, "nearest": nearest, "range": versions, "lost_pools": lost_pools,
-           "picture": picture, "clip": clip, "_series": series, "_get": get, "_list": listing, "_snapshot": snapshot}
+           "picture": picture, "clip": clip, "_series": series, "_get": get, "_list": listing, "_snapshot": snapshot,
+           "_time_unit": time_unit, "_has_relative_clock": has_relative_clock}

@@ -143,6 +143,21 @@ static enum sluice_status fetch_joined(struct filling *self, const struct lambda
     return status;
 }
 
+static int time_unit_page(struct sluice_context *context, const char *key, struct lambda__page *page)
+{
+    const struct lambda_env *env = &context->host->options.env;
+    struct sluice_lambda_object unit = {.key = "", .content_type = ""};
+    enum sluice_status status = SLUICE_OK;
+    /* The read or write that follows reports a missing permission. */
+    if (env->time_unit != NULL && permissions_allow(context->permissions, PERMISSION_READ, key, strlen(key))) {
+        if (!lambda__env_enter(context->host))
+            return SLUICE_LAMBDA_UNAVAILABLE;
+        status = env->time_unit(env->arg, key, &unit.size);
+        lambda__env_leave(context->host);
+    }
+    return status == SLUICE_OK ? lambda__page_add(page, &unit) : lambda__code_of(status);
+}
+
 int lambda__query_page(struct sluice_context *context, const struct sluice_query *given,
                        struct lambda_position *position, struct lambda__page *page)
 {
@@ -153,6 +168,10 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     if (query.kind == SLUICE_QUERY_LOST_POOLS && (query.flags & ~SLUICE_QUERY_KEEP) == 0 && query.limit == 0) {
         position->ended = true;
         return lost_pools__page(context, query.key, page);
+    }
+    if (query.kind == SLUICE_QUERY_TIME_UNIT && query.flags == 0) {
+        position->ended = true;
+        return time_unit_page(context, query.key, page);
     }
     if (!flags_good(&query) || !key_good(&query) || (query.limit != 0 && position->visited >= query.limit))
         return SLUICE_LAMBDA_INVALID;

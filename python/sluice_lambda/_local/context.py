@@ -86,6 +86,7 @@ class Context:
         self._cut, self._reader = event.cut, event.cut.reader
         self._thread: int | None = threading.get_ident()
         self._final = False
+        self._relative_clock = event.cut.origin.object_time_ns < _conversions.WRONG_UNIT.stop
         self.state = State(self, state)
 
     def _check_usable(self) -> None:
@@ -118,7 +119,9 @@ class Context:
 
     def _objects(self, versions: builtins.list[Facts], values: bool, **details: Any) -> builtins.list[Object]:
         loaded = self._reader.values(versions) if values else [None] * len(versions)
-        return [Object(facts, value, **details) for facts, value in zip(versions, loaded, strict=True)]
+        found = [Object(facts, value, **details) for facts, value in zip(versions, loaded, strict=True)]
+        self._relative_clock |= any(0 < (each.object_time_ns or 0) < _conversions.WRONG_UNIT.stop for each in found)
+        return found
 
     def get(self, key: str, **instant: Any) -> Any:
         return _queries.get(self, key, **instant) if "event_time" in instant else self._get_committed(key, **instant)
@@ -170,6 +173,8 @@ class Context:
     def _page(self, position: Any, call: str, kind: int, flags: int, key: str, time: int, tolerance: int, start: int, end: int,
               limit: int, *_series: object) -> tuple[builtins.list[Object], Any]:
         """The position is an iterator over the remaining versions, and whether they are final."""
+        if kind == _queries.TIME_UNIT:
+            return [Object({"key": "", "time_ns": 0, "size": self._reader.time_unit(str.removeprefix(key, "/"))})], None
         if kind == _queries.LOST_POOLS:
             return [Object({"key": pool, "time_ns": 0}) for pool in sorted(self._reader.lost_pools)], None
         with self._access(call, key, is_prefix=bool(flags & _queries.PREFIX)) as key:
@@ -212,7 +217,8 @@ class Context:
             raise ValueError(f"if_version must be a version above 0 (put has if_absent=True for a missing object), not {if_version}")
         if if_absent and if_version:
             raise ValueError(f"put {key}: if_version and if_absent exclude each other")
-        time = None if event_time is None else _conversions.write_time(self, event_time)
+        time = None if event_time is None else _conversions.write_time(self, event_time, key)
+        self._relative_clock |= bool(time and time < _conversions.WRONG_UNIT.start and time == event_time)
         if time is None and kind != "remove" and self._settings.options.get("cut") == "origin":
             time = self._cut.origin.object_time_ns
         writes, size = self._run.writes, len(value or b"")
@@ -263,8 +269,8 @@ class Context:
     def _cut_ns(self) -> int:
         return self._cut.until
 
-    def _event_times(self) -> tuple[int, int]:
-        return self._event.object.time_ns, self._event.object.object_time_ns
+    def _event_times(self) -> tuple[int, int, bool]:
+        return self._event.object.time_ns, self._event.object.object_time_ns, self._relative_clock
 
     def _timed_details(self) -> tuple[int, int, builtins.list[Object | None]]:
         return *self._event.window, [None if each is None else self._objects([each], True)[0] for each in self._event.inputs]

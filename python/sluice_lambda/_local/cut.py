@@ -125,10 +125,17 @@ class Reader:
         return None
 
     @functools.cached_property
+    def _policies(self) -> dict[str, Facts]:
+        return {f"{pool['prefix']}/".lstrip("/"): pool for pool in self.client.request("GET", "/v1/pools")["pools"]}
+
+    @functools.cached_property
     def _pools(self) -> dict[str, int]:
-        pools = self.client.request("GET", "/v1/pools")["pools"]
-        return {"": 0} | {f"{pool['prefix']}/".lstrip("/"): int(pool.get("lateness", 0)) for pool in pools
-                          if pool["kind"] != "trigger" and not pool["prefix"].startswith("_sluice")}
+        return {"": 0} | {prefix: int(pool.get("lateness", 0)) for prefix, pool in self._policies.items()
+                          if pool["kind"] != "trigger" and not prefix.startswith("_sluice")}
+
+    def time_unit(self, key: str) -> int:
+        holder = max(filter(f"{key}/".startswith, self._policies), key=len, default="")
+        return _time.UNITS.get(self._policies.get(holder, {}).get("event_time_unit", ""), 0)
 
     def lateness(self, key: str, *, is_prefix: bool = False) -> list[int]:
         """That of the key's pool, and then those of the pools below a prefix."""

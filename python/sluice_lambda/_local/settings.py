@@ -45,14 +45,34 @@ def _deployed(client: sluice.Client, name: str, key: str) -> dict[str, Any]:
     return client.get_lambda(stages[0]) if stages else status
 
 
+def _place(key: str) -> int:
+    """As map_key_place in protocol/map/map.c: CRC32C, mixed, in millionths."""
+    digest = 0xFFFFFFFF
+    for byte in key.encode():
+        digest ^= byte
+        for _ in range(8):
+            digest = digest >> 1 ^ 0x82F63B78 * (digest & 1)
+    digest ^= 0xFFFFFFFF
+    for shift, factor in (16, 0x85EBCA6B), (13, 0xC2B2AE35), (16, 1):
+        digest = (digest ^ digest >> shift) * factor % 2**32
+    return digest * 10**6 >> 32
+
+
+def _of_status(status: dict[str, Any], key: str) -> Settings:
+    canary = status.get("canary")
+    if not canary or canary["state"] == "failed" or _place(key) >= round(canary["share"] * 10**6):
+        return Settings(status, f"the settings of {status['name']} version {status['version']}")
+    shared = {name: status[name] for name in ("name", "identity", "parked_events") if name in status}
+    return Settings(canary | shared, f"the settings of {status['name']} version {canary['version']}, the canary")
+
+
 def find(client: sluice.Client, source: Source, key: str, name: str | None, overrides: Mapping[str, Any]) -> Settings:
     found = Settings(source.manifest, f"local settings, because the store shows no lambda {source.name}")
     # Without a given name, the lambda need not be deployed. With a configuration, the token need not see it.
     ignored = () if name else (sluice.NotFound, sluice.Invalid, *([sluice.Forbidden] if "config" in overrides else []))
     try:
         with contextlib.suppress(*ignored):
-            status = _deployed(client, name or source.name, key)
-            found = Settings(status, f"the settings of {status['name']} version {status['version']}")
+            found = _of_status(_deployed(client, name or source.name, key), key)
     except sluice.Forbidden as error:
         raise PermissionError(f"cannot read the lambda's settings ({error}); give --config or config=, without a name") from None
     return Settings({**found.options, **overrides}, found.description)

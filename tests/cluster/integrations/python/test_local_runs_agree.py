@@ -9,6 +9,7 @@ import time
 import pytest
 import sluice.testing
 from harness import BUILD, Cluster
+from waiting import wait_for
 
 T0 = 1_700_000_000 * 10**9
 HEAD = """
@@ -116,7 +117,7 @@ def test_values_and_times_follow_the_clients_conventions(both, store, key):
               "pixels": b"\7" * 4, "pixels, 'image/x-raw'": b"\7" * 4, "pixels.ravel(), 'image/jpeg'": b"\7" * 4, "pixels, 'image/png'": b"\x89PNG",
               "pixels, 'application/x-npy'": b"\x93NUMPY", "pixels, 'application/json'": b"[[7,7],[7,7]]", "pixels[0, 0], 'application/octet-stream'": b"\7"}
     times = {"e.event_time": T0 + 1, "e": T0 + 1, "1700000000.5": T0 + 5 * 10**8, "'2023-11-14T22:13:20Z'": T0, f"{now}": now * 10**9,
-             "1_040_000_000": 1_040_000_000, "25": 25}
+             "1_600_000_001": 1_600_000_001 * 10**9, "'1600000001'": 1_600_000_001 * 10**9, "25": 25, "1_040_000_000": 1_040_000_000}
     arguments = [*values, *(f"b'', event_time={each}, labels={{'n': 1}}" for each in times)]
     answers = both.ask(*(f"c.put(P + '/out/{i}', {each})" for i, each in enumerate(arguments)), event_time=T0 + 1)
     assert answers == [None] * len(arguments)
@@ -135,6 +136,39 @@ def test_a_relative_clock_stays_in_nanoseconds(both, store, key):
     uptime = int(time.time())
     both.ask("c.put(P + '/out/copy', '', event_time=e.object_time_ns)", event_time=f"{uptime}ns")
     assert store.get(f"{key}/out/copy").object_time_ns == uptime
+
+
+@pytest.mark.filterwarnings("ignore:this whole number")
+@pytest.mark.parametrize("isolation", ["inprocess", "process"])
+def test_a_pools_unit_applies_except_to_times_of_a_relative_clock(both, store, key, isolation):
+    store.request("PUT", f"/v1/pools/{key}/ms", json={"shards": 1, "event_time_unit": "ms"})
+    store.put(f"{key}/ms/a", 1, event_time=T0)
+    for uptime in 1_500_000_000, 1_700_000_000:
+        store.put(f"{key}/uptime", 1, event_time=f"{uptime}ns")
+    both.deploy(isolation=isolation)
+    ms = T0 // 10**6
+    assert both.ask(f"c.get(P + '/ms/a', event_time={ms}).version", f"len(c.list(P + '/ms/', event_time={ms}))", f"c.nearest(P + '/ms/a', {ms}, 0).version",
+                    f"len([*c.range(P + '/ms/a', {ms}, {ms}, clock='event')])", f"c.put(P + '/ms/b', '', event_time={ms * 1000})",
+                    f"c.put(P + '/ms/b', '', event_time={ms})",
+                    "c.put(P + '/ms/copy', '', event_time=c.get(P + '/uptime', event_time=1_600_000_000).object_time_ns + 1)") == [1, 1, 1, 1, "ValueError", None, None]
+    assert [store.get(f"{key}/ms/{name}").object_time_ns for name in ("b", "copy")] == [each.object_time_ns for each in both.run().writes[:2]] == [T0, 1_500_000_001]
+
+
+def test_a_canarys_keys_get_its_settings(both, store, key):
+    both.deploy("""
+        SIDE = config().get("side", "current")
+        @on_prefix(P + "/in/")
+        def tell(event, context):
+            context.put(event.key.replace("/in/", "/out/"), SIDE)
+        """)
+    store.put_lambda(both.file, config={"prefix": key, "side": "canary"}, canary=0.5, load_timeout_ms=60_000)
+    wait_for(lambda: store.get_lambda(key)["canary"]["state"] == "active", 60, "the canary does not load")
+    names = [f"kü{number}" for number in range(24)]
+    for name in names:
+        store.put(f"{key}/in/{name}", "")
+    sides = [store.wait_for(f"{key}/out/{name}").value for name in names]
+    assert [both.run(f"in/{name}").writes[0].value for name in names] == sides
+    assert len(set(sides)) == 2
 
 
 def test_the_api_and_its_refusals(both, store, key):
