@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/corrections.h"
+
 #define CLOCK_ERROR_NS UINT64_C(60000000000)
 
 static uint64_t number_of(const char *labels, size_t size, const char *name)
@@ -40,6 +42,12 @@ static bool is_named(const struct sluice_label *label, const char *name)
     return label->name_size == strlen(name) && memcmp(label->name, name, label->name_size) == 0;
 }
 
+static bool is_mark(const struct sluice_label *label)
+{
+    return is_named(label, BACKDATED_LABEL) || is_named(label, RESTATED_LABEL) || is_named(label, REPLACES_LABEL) ||
+           is_named(label, WITHDRAWS_LABEL) || is_named(label, REINSTATED_LABEL) || is_named(label, SUPERSEDED_LABEL);
+}
+
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch)
 {
     struct sluice_label label;
@@ -47,7 +55,7 @@ const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labe
         return labels;
     scratch->size = 0;
     for (size_t offset = 0; sluice_labels_next(labels, *size, &offset, &label);)
-        if (!is_named(&label, BACKDATED_LABEL) && !is_named(&label, RESTATED_LABEL))
+        if (!is_mark(&label))
             (void)sluice_labels_add(scratch, &label);
     *size = scratch->size;
     return scratch->text;

@@ -21,10 +21,10 @@ bool labels_backdated(const char *labels, size_t size);
 /* The value of BACKDATED_LABEL, or 0. */
 uint64_t labels_backdated_until(const char *labels, size_t size);
 bool labels_restated(const char *labels, size_t size, uint64_t event_time);
-/* Valid labels without those two, so that a write which passes labels on is an ordinary one. Updates `*size`, and
- * returns `labels` or the text of `scratch`. */
+/* Valid labels without those two and those of corrections.h, so that a write which passes labels on is an ordinary
+ * one. Updates `*size`, and returns `labels` or the text of `scratch`. */
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch);
-/* The labels with only this one of the two, which is empty for the value 0. False: it does not fit. */
+/* The labels with only this one of them, which is empty for the value 0. False: it does not fit. */
 bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out);
 
 /* Given the times of a key's current value: the event time below which a record is backdated. */

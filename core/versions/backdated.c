@@ -1,6 +1,7 @@
 #include "core/versions/backdated.h"
 
 #include "core/base/panic.h"
+#include "core/versions/corrections.h"
 #include "core/versions/versions__.h"
 
 #define SPANS_MAX  4096U /* of imports that one range may cross */
@@ -110,6 +111,7 @@ enum sluice_status versions_repeats(struct versions *self, const struct version 
 
 struct readings {
     struct versions *versions;
+    struct corrections *corrections;
     uint64_t time;
     uint32_t count, limit;
     enum sluice_status status;
@@ -123,6 +125,8 @@ static bool count_reading(void *arg, const struct version *version)
         return false;
     if (version_is_restated(version))
         self->status = versions_repeats(self->versions, version, &repeats);
+    if (self->status == SLUICE_OK && !repeats)
+        self->status = corrections_hide(self->corrections, version, &repeats);
     self->count += !repeats;
     return self->status == SLUICE_OK && self->count < self->limit;
 }
@@ -132,7 +136,10 @@ enum sluice_status versions_count_readings(struct versions *self, struct slice k
 {
     const struct versions_timeline span = {.to = time, .descending = true};
     struct readings readings = {.versions = self, .time = time, .limit = limit};
-    const enum sluice_status status = versions_object_history(self, key, &span, count_reading, &readings);
+    enum sluice_status status = corrections_create(self, key, UINT64_MAX, &readings.corrections);
+    if (status == SLUICE_OK)
+        status = versions_object_history(self, key, &span, count_reading, &readings);
+    corrections_destroy(readings.corrections);
     *out = readings.count;
     return status == SLUICE_OK || status == SLUICE_GONE ? readings.status : status;
 }
@@ -144,12 +151,12 @@ struct row {
     uint64_t until; /* it covers the times before this one; 0: none */
 };
 
-static enum sluice_status find_row(struct versions *self, struct slice key, uint64_t time, bool forward, uint64_t known,
+static enum sluice_status find_row(struct versions *self, struct slice key, uint64_t time, enum nearest side, uint64_t known,
                                    struct row *out)
 {
     struct version version;
     *out = (struct row){0};
-    const enum sluice_status status = backdated__nearest(self, key, time, forward, known, &version);
+    const enum sluice_status status = backdated__nearest(self, key, time, side, known, &version);
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     const struct stored_type type = stored_type_read(version.content_type, version.content_type_size);
@@ -177,7 +184,7 @@ enum sluice_status backdated__at(struct versions *self, struct slice key, uint64
                                  bool with_value, struct version *out)
 {
     struct row row;
-    enum sluice_status status = find_row(self, key, time, false, known, &row);
+    enum sluice_status status = find_row(self, key, time, NEAREST_READING, known, &row);
     if (status == SLUICE_OK)
         status = time < row.until ? check_intact(self, key) : SLUICE_GONE;
     return status == SLUICE_OK ? versions_by_version(self, key, row.number, with_value, out) : status;
@@ -189,12 +196,12 @@ static enum sluice_status cross_seam(struct versions *self, struct slice key, ui
 {
     const struct row last = *row;
     struct row second;
-    enum sluice_status status = find_row(self, key, time, true, UINT64_MAX, row);
+    enum sluice_status status = find_row(self, key, time, NEAREST_AFTER, UINT64_MAX, row);
     if (status != SLUICE_OK || row->until <= row->time)
         return status != SLUICE_OK ? status : SLUICE_GONE;
     if (last.until > last.time && (row->time - last.time) / SEAM_STEPS <= last.until - last.time)
         return SLUICE_OK;
-    status = find_row(self, key, row->time + 1, true, UINT64_MAX, &second);
+    status = find_row(self, key, row->time + 1, NEAREST_AFTER, UINT64_MAX, &second);
     const uint64_t lead = row->time - time;
     const bool near = second.until == row->until && lead < second.time - row->time && lead < LEAD_NS;
     return status != SLUICE_OK || near ? status : SLUICE_GONE;
@@ -204,7 +211,7 @@ enum sluice_status backdated__covers(struct versions *self, struct slice key, ui
 {
     for (uint32_t spans = 0; spans < SPANS_MAX; spans++) {
         struct row row;
-        enum sluice_status status = find_row(self, key, from, false, UINT64_MAX, &row);
+        enum sluice_status status = find_row(self, key, from, NEAREST_BEFORE, UINT64_MAX, &row);
         if (status == SLUICE_OK && row.until <= from)
             status = cross_seam(self, key, from, &row);
         if (status != SLUICE_OK)

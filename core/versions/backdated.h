@@ -47,7 +47,7 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
 enum sluice_status versions_check_current(struct versions *self, struct version *current) SLUICE_MUST_CHECK;
 /* Of a restated version: does the key's history have the reading before it too? */
 enum sluice_status versions_repeats(struct versions *self, const struct version *restated, bool *out) SLUICE_MUST_CHECK;
-/* As versions_count_ties, without such repetitions. */
+/* As versions_count_ties, without such repetitions and superseded versions. */
 enum sluice_status versions_count_readings(struct versions *self, struct slice key, uint64_t time, uint32_t limit,
                                            uint32_t *out) SLUICE_MUST_CHECK;
 
@@ -57,8 +57,9 @@ enum sluice_status versions_count_readings(struct versions *self, struct slice k
 enum sluice_status backdated__at(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                  bool with_value, struct version *out);
 enum sluice_status backdated__covers(struct versions *self, struct slice key, uint64_t from, uint64_t to);
+enum nearest { NEAREST_AFTER, NEAREST_BEFORE, NEAREST_READING /* before, and not withdrawn */ };
 /* The nearest retained version at the time or to one side of it, without its value. GONE: there is none nearby. */
-enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, bool forward,
+enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, enum nearest side,
                                       uint64_t known, struct version *out);
 
 #endif

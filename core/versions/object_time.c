@@ -6,6 +6,7 @@
 #include "core/base/panic.h"
 #include "core/versions/backdated.h"
 #include "core/versions/cold/clock_run.h"
+#include "core/versions/corrections.h"
 #include "core/versions/retention.h"
 #include "core/versions/ties.h"
 #include "core/versions/versions__.h"
@@ -35,6 +36,8 @@ struct walk {
     /* Of a read at one time: its runs may stop at a version that is not there. `search` NULL: steps are not limited. */
     bool point;
     struct versions_search *search;
+    bool skips_withdrawn; /* only for a walk backward */
+    struct corrections *corrections;
     struct run plain, hot, cold;
 };
 
@@ -121,11 +124,29 @@ static enum sluice_status plain_open(struct walk *self, const struct hot_instant
     return status;
 }
 
+static const struct withdrawn_range *withdrawal_of(const struct walk *self, const struct hot_instant *at)
+{
+    return self->corrections == NULL ? NULL : corrections__withdrawal(self->corrections, at->time, at->number);
+}
+
+/* Every withdrawal is later than these versions, so it has left none of them in its range. */
+static enum sluice_status plain_skip_withdrawn(struct walk *self)
+{
+    enum sluice_status status = SLUICE_OK;
+    for (const struct withdrawn_range *range;
+         status == SLUICE_OK && self->plain.here && (range = withdrawal_of(self, &self->plain.at)) != NULL;) {
+        self->plain.here = false;
+        if (range->from > 0)
+            status = plain_open(self, &(struct hot_instant){range->from - 1, UINT64_MAX});
+    }
+    return status;
+}
+
 /* ---- The index: in memory, and in the store ---- */
 
 static bool is_there(const struct walk *self, const struct hot_instant *at)
 {
-    return at->number >= self->first && at->number <= self->last;
+    return at->number >= self->first && at->number <= self->last && withdrawal_of(self, at) == NULL;
 }
 
 /* Does a run go on past this version? `skipped`: by that run so far. Each skips one at least, so that a read advances.
@@ -165,11 +186,32 @@ static void cold_stand(struct walk *self)
     }
 }
 
-static bool resumes(const struct walk *self)
+static bool has_searched(const struct walk *self)
 {
     const struct versions_search *search = self->search;
-    return search != NULL && search->key_size == self->key.size && search->last == self->last &&
+    return search != NULL && search->key_size == self->key.size &&
            memcmp(search->key, self->key.data, self->key.size) == 0;
+}
+
+static bool resumes(const struct walk *self)
+{
+    return has_searched(self) && self->search->last == self->last;
+}
+
+/* A long withdrawn range takes several rounds. The read keeps its first view of the key, so that writes do not make it
+ * start again. */
+static enum sluice_status open_corrections(struct walk *self, uint64_t known)
+{
+    struct version last;
+    if (self->search == NULL)
+        self->search = self->versions->search;
+    if (known == UINT64_MAX && has_searched(self) &&
+        versions_by_version(self->versions, self->key, self->search->last, false, &last) == SLUICE_OK) {
+        self->last = last.version;
+        known = last.time;
+        version_release(&last);
+    }
+    return corrections_create(self->versions, self->key, known, &self->corrections);
 }
 
 static enum sluice_status index_open(struct walk *self, const struct hot_instant *from)
@@ -247,6 +289,8 @@ static enum sluice_status walk_open(struct walk *self, struct hot_instant start,
     status = versions__kept_from(versions, key, until, &self->first, &self->gone_until);
     if (status == SLUICE_OK && self->first > 1)
         status = narrow_gone(self);
+    if (status == SLUICE_OK && self->skips_withdrawn && (last.flags & VERSION_CORRECTED) != 0)
+        status = open_corrections(self, known);
     if (resumes(self))
         start = (struct hot_instant){self->search->object_time, self->search->number};
     if (status == SLUICE_OK && (self->last < self->first || (self->point && start.time < self->gone_until)))
@@ -256,6 +300,8 @@ static enum sluice_status walk_open(struct walk *self, struct hot_instant start,
     version_release(&last);
     if (status == SLUICE_OK)
         status = plain_open(self, from);
+    if (status == SLUICE_OK)
+        status = plain_skip_withdrawn(self);
     return status == SLUICE_OK ? index_open(self, from) : status;
 }
 
@@ -303,6 +349,7 @@ static enum sluice_status walk_version(const struct walk *self, const struct hot
 static enum sluice_status walk_close(const struct walk *self, enum sluice_status status)
 {
     enum sluice_status closed = cold_clock_close(self->store);
+    corrections_destroy(self->corrections);
     if (nowait_missed()) /* the store's run may only seem to have ended */
         return SLUICE_AGAIN;
     bool rests_on_it = status == SLUICE_OK || status == SLUICE_NOT_FOUND ||
@@ -332,7 +379,7 @@ static enum sluice_status read_point(struct versions *self, struct slice key, ui
 {
     const struct hot_instant from = {time, UINT64_MAX};
     struct walk walk = {
-        .versions = self, .key = key, .point = true, .search = known == UINT64_MAX ? NULL : self->search};
+        .versions = self, .key = key, .point = true, .skips_withdrawn = true, .search = known == UINT64_MAX ? NULL : self->search};
     enum sluice_status status = walk_open(&walk, from, time, known);
     const struct run *current = walk_current(&walk);
     struct version version;
@@ -366,11 +413,12 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
     return status == SLUICE_GONE ? backdated__at(self, key, time, known, with_value, out) : status;
 }
 
-enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, bool forward,
-                                      uint64_t known, struct version *out)
+enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, enum nearest side,
+ uint64_t known, struct version *out)
 {
+    const bool forward = side == NEAREST_AFTER;
     struct versions_search search = {.steps = NEAREST_STEPS};
-    struct walk walk = {.versions = self, .key = key, .forward = forward, .search = &search};
+    struct walk walk = {.versions = self, .key = key, .forward = forward, .skips_withdrawn = side == NEAREST_READING, .search = &search};
     enum sluice_status status = walk_open(&walk, (struct hot_instant){time, forward ? 0 : UINT64_MAX}, time, known);
     const struct run *nearest = walk_current(&walk);
     const uint64_t number = nearest != NULL && is_there(&walk, &nearest->at) ? nearest->at.number : 0;
@@ -501,8 +549,8 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
     if (status == SLUICE_OK && span->delayed)
         status = index_open(&delayed, &from);
     /* Whoever names where to begin, or goes on behind a version, hears it where something from there on has gone. */
-    bool begins = span->from > 0 && (span->behind == 0 || span->descending);
-    if (status == SLUICE_OK && span->behind != 0 && span->behind < walk.first)
+    bool begins = !span->retained && span->from > 0 && (span->behind == 0 || span->descending);
+    if (status == SLUICE_OK && !span->retained && span->behind != 0 && span->behind < walk.first)
         status = SLUICE_GONE;
     if (status == SLUICE_OK && walk.first > 1 && begins && span->from <= walk.gone_until)
         status = backdated__covers(self, key, span->from, span->to < walk.gone_until ? span->to : walk.gone_until);

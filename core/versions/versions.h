@@ -18,7 +18,7 @@
 struct versions;
 struct store;
 
-/* Flags of a version; 64 and 128 are taken within hot.h. */
+/* Flags of a version. hot.h has its own use for the bits 64 and 128. */
 #define VERSION_TOMBSTONE 1u
 #define VERSION_DELTA     2u /* it builds on the version before it, which must stay as long as this one does */
 #define VERSION_LATE      8u /* its object time was too long ago when it was ordered: it is not on the object clock */
@@ -39,9 +39,11 @@ struct store;
 /* From cluster level 5, both bits: a lambda's result that is late only because its pipeline lagged. Such versions have
  * a second index by object time, which windows read. */
 #define VERSION_DELAYED (VERSION_LATE | VERSION_IN_ORDER)
+/* From cluster level 6: this version, or an earlier one of the key, is a correction (corrections.h). */
+#define VERSION_CORRECTED 64u
 #define VERSION_FLAGS                                                                                                  \
     (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD |       \
-     VERSION_IN_ORDER | VERSION_TIED)
+     VERSION_IN_ORDER | VERSION_TIED | VERSION_CORRECTED)
 
 #define VERSION_PART 256u /* what was read is a part of the value: see versions_read_as */
 /* Never stored. The value is corrupt and no replica could repair it: `value` is NULL, and the rest is right. */
@@ -289,6 +291,7 @@ struct versions_timeline {
     /* Goes on behind this version: the walk's first object time is its own (`from`, or descending `to`). 0: begins. */
     uint64_t behind;
     bool delayed; /* includes versions with VERSION_DELAYED */
+    bool retained; /* visits what is left of the span, instead of GONE */
     bool descending;
     bool values;
 };

@@ -3,9 +3,12 @@
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_predict.h"
 #include "core/versions/backdated.h"
+#include "core/versions/corrections.h"
 #include "core/versions/ties.h"
 
 #define BACKDATES_FACT "D"
+/* The value of that fact from the first correction on. It implies IMPORTS_BACKDATED. */
+#define IMPORTS_CORRECTED (IMPORTS_BACKDATED + 1)
 
 /* Replicas drop confirmed and expired records a few at a time, in an order that a restart can change. Such a
  * predecessor therefore counts as failed even if its record is still here, and the client sends this put anew. */
@@ -21,6 +24,25 @@ static bool is_in_turn(const struct machine *self, const struct wire_command *co
     return previous != NULL && previous->fact.status == SLUICE_OK;
 }
 
+static bool is_withdrawal(const struct machine *self, const struct wire_operation *put, struct withdrawn_range *out)
+{
+    return put->object_time == WITHDRAWAL_TIME && machine_has_corrections(self) &&
+           type_withdraws((const char *)(put + 1) + put->key_size, put->content_type_size, out);
+}
+
+uint64_t machine__affected_time(const struct machine *self, const struct wire_operation *operation)
+{
+    struct withdrawn_range range;
+    return is_withdrawal(self, operation, &range) ? range.from : operation->object_time;
+}
+
+uint32_t machine__corrected_flag(const struct machine *self, const struct version *latest, const struct version *next)
+{
+    const bool corrected = (latest->flags & VERSION_CORRECTED) != 0 ||
+                           (machine_has_corrections(self) && type_corrects(next->content_type, next->content_type_size));
+    return corrected ? VERSION_CORRECTED : 0;
+}
+
 static enum sluice_status check_time_taken(const struct machine *self, const struct wire_operation_view *view,
                                            bool *out)
 {
@@ -31,7 +53,8 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
     enum sluice_status status = SLUICE_OK;
     if ((put->flags & WIRE_OBJECT_TIME) != 0)
         status = versions_count_ties(self->versions, key, put->object_time, allowed + 1, &ties);
-    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded)
+    /* Withdrawals are no readings, and this condition limits their number. */
+    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded && !is_withdrawal(self, put, &(struct withdrawn_range){0}))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
     return status;
@@ -74,13 +97,18 @@ static enum sluice_status check_current(const struct machine *self, const struct
     status = backdated ? SLUICE_OK : versions_to_current(self->versions, key, false, &current);
     if (status != SLUICE_OK)
         return status;
-    if (condition.restates)
+    bool withdrawn = false;
+    if (condition.restates && machine_has_corrections(self))
+        status = versions_withdrawn(self->versions, &current, &withdrawn);
+    if (withdrawn) /* only a reinstatement names the latest version */
+        *holds = condition.follows == latest;
+    else if (condition.restates)
         *holds =
             current.version == condition.follows && current.version < latest && current.value_size == put->value_size;
     else if ((current.flags & VERSION_TOMBSTONE) == 0)
         *holds = backdated || put->object_time >= backdated_below(current.object_time, current.time);
     version_release(&current);
-    return SLUICE_OK;
+    return status;
 }
 
 void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view)
@@ -110,12 +138,17 @@ enum sluice_status machine__current_number(const struct machine *self, struct sl
 
 enum machine_imports machine_imports(const struct machine *self)
 {
-    return (enum machine_imports)self->imports;
+    return machine_has_corrections(self) ? IMPORTS_BACKDATED : (enum machine_imports)self->imports;
+}
+
+bool machine_has_corrections(const struct machine *self)
+{
+    return self->imports == IMPORTS_CORRECTED;
 }
 
 static void note_import(struct machine *self, const struct wire_operation_view *view, struct facts *facts)
 {
-    const uint8_t kind = machine_is_backdated(view) ? IMPORTS_BACKDATED : IMPORTS_GUARDED;
+    const uint8_t kind = type_corrects(view->content_type, view->operation->content_type_size) ? IMPORTS_CORRECTED : self->imports == IMPORTS_BACKDATED || machine_is_backdated(view) ? IMPORTS_BACKDATED : IMPORTS_GUARDED;
     if (kind <= self->imports)
         return;
     self->imports = kind;
@@ -151,7 +184,7 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
                    ? SLUICE_OK
                    : refuse(outcome, BULK_OUT_OF_TURN, number);
     const struct bulk_condition condition = bulk_condition_of(view->operation);
-    if (condition.guarded && self->imports != IMPORTS_BACKDATED)
+    if (condition.guarded && self->imports != IMPORTS_CORRECTED)
         note_import(self, view, facts);
     if (!condition.restates && !is_in_turn(self, command, condition.follows, entry->time))
         return refuse(outcome, BULK_OUT_OF_TURN, number);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_bulk.h"
 #include "protocol/bulk.h"
 
 static uint64_t before(uint64_t time, uint64_t span)
@@ -41,7 +42,9 @@ uint32_t machine__object_time_flags(const struct machine *self, const struct ver
         return latest->flags & VERSION_OBJECT_TIME;
     if (wire_is_bulk(operation) && bulk_condition_of(operation).backfill)
         return VERSION_OBJECT_TIME;
-    return VERSION_OBJECT_TIME | (operation->object_time < bound(&self->lateness, entry->time) ? VERSION_LATE : 0u);
+    const uint64_t earliest = bound(&self->lateness, entry->time);
+    const bool late = operation->object_time < earliest && machine__affected_time(self, operation) < earliest;
+    return VERSION_OBJECT_TIME | (late ? VERSION_LATE : 0u);
 }
 
 void machine__lateness_load(struct machine *self, struct slice value)

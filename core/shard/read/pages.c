@@ -6,6 +6,7 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/series.h"
+#include "core/shard/read/superseded.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/write/write__.h"
@@ -25,6 +26,7 @@ struct page {
     uint32_t skipped;        /* keys */
     struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
     const struct wire_query *query;
+    struct corrections *corrections; /* of a history's key */
     versions_visit visit; /* behind current_visit or reading_visit */
     char *passed;         /* by object time: the last key that was skipped */
     size_t passed_size;
@@ -77,6 +79,16 @@ static void page_end_hidden(struct page *page, const struct version *version)
     if (page->status == SLUICE_OK)
         ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
     page->more = true;
+}
+
+/* False: the page has skipped enough versions, and ends with this one. */
+static bool page_hide(struct page *page, const struct version *version)
+{
+    const struct host *host = page->replica->host;
+    if (++page->skipped < host->options.scan_keys_max && host__now(host) < page->until_ns)
+        return true;
+    page_end_hidden(page, version);
+    return false;
 }
 
 /* The version's value is corrupt. The page reports it as lost, ends before it, or fails. */
@@ -135,12 +147,8 @@ static bool sparse_visit(void *arg, const struct version *version)
         page->status = was_replaced(page, version, &seen);
     if (page->status != SLUICE_OK)
         return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
-    if (!seen) {
-        if (++page->skipped < replica->host->options.scan_keys_max && host__now(replica->host) < page->until_ns)
-            return true;
-        page_end_hidden(page, version);
-        return false;
-    }
+    if (!seen)
+        return page_hide(page, version);
     if (!page->with_values)
         return page_visit(page, version);
     const bool backs_up = (page->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && page->query->filter_size == 0;
@@ -150,6 +158,10 @@ static bool sparse_visit(void *arg, const struct version *version)
                                              version->version, true, &whole);
     if (page->status != SLUICE_OK)
         return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+    if (page->corrections != NULL) { /* it may be marked as superseded */
+        whole.content_type = version->content_type;
+        whole.content_type_size = version->content_type_size;
+    }
     bool more = page_visit(page, &whole);
     version_release(&whole);
     return more;
@@ -189,10 +201,21 @@ static bool asks_for_state(const struct wire_query *query)
 static bool reading_visit(void *arg, const struct version *version)
 {
     struct page *page = arg;
-    bool repeats = false;
+    const struct wire_query *query = page->query;
+    char field[WIRE_STORED_TYPE_BYTES_MAX];
+    bool repeats = false, hidden = (query->flags & WIRE_QUERY_AT) != 0 && version->time > query->at;
     if (version_is_restated(version) && !asks_for_state(page->query))
         page->status = versions_repeats(page->replica->versions, version, &repeats);
-    return page->status == SLUICE_OK && (repeats || page->visit(page, version));
+    if (page->status == SLUICE_OK && !hidden && page->corrections != NULL)
+        page->status = corrections_hide(page->corrections, version, &hidden);
+    if (page->status != SLUICE_OK || repeats)
+        return page->status == SLUICE_OK;
+    if (!hidden)
+        return page->visit(page, version);
+    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0)
+        return page_hide(page, version);
+    const struct version marked = version_marked_superseded(version, field);
+    return page->visit(page, &marked);
 }
 
 /* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
@@ -350,13 +373,18 @@ void pages__serve_history(struct replica *self, void *link, const struct wire_he
                         .internal = true};
     struct slice key = {wire_query_key(query), query->key_size};
     versions_read_as(self->versions, &versions_patient);
-    enum sluice_status status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
+    enum sluice_status status = superseded__open(self, query, &page.corrections);
+    if (status != SLUICE_OK)
+        page.with_values = false; /* no value is to blame */
+    else
+ status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
                                     ? walk_history(self, query, false, sparse_visit, &page)
                                     : walk_history(self, query, page.with_values, page_visit, &page);
     if (status == SLUICE_CORRUPT && page.with_values) {
         page_restart(&page);
         status = walk_history(self, query, false, sparse_visit, &page);
     }
+    corrections_destroy(page.corrections);
     if (status == SLUICE_OK)
         status = page.status;
     page.status = SLUICE_OK;

@@ -11,6 +11,7 @@
 #include "core/shard/read/gaps.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
+#include "core/shard/read/superseded.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/retention/purged.h"
 #include "core/shard/write/write__.h"
@@ -84,22 +85,36 @@ static bool is_stray(const struct range *self, const struct version *version, bo
     return stray;
 }
 
-/* Backups and mirrors need every version. */
+/* Backups and mirrors need every version as it is stored. */
+static bool copies(const struct range *self)
+{
+    return self->query->object_version != 0 || (self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
+}
+
 static enum sluice_status check_repeated(const struct range *self, const struct version *version, bool *out)
 {
-    const bool copies = self->query->object_version != 0 || (self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
     *out = false;
-    return !copies && version_is_restated(version) ? versions_repeats(self->replica->versions, version, out)
+    return !copies(self) && version_is_restated(version) ? versions_repeats(self->replica->versions, version, out)
                                                    : SLUICE_OK;
 }
 
 static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)
 {
     const size_t at = self->body.size;
-    bool held = false, repeated = false;
+    bool held = false, repeated = false, superseded = false;
+    char field[WIRE_STORED_TYPE_BYTES_MAX];
+    struct version marked;
     enum sluice_status status = check_repeated(self, version, &repeated);
+    if (status == SLUICE_OK && !repeated && !copies(self))
+        status = superseded__check(self->replica, self->query, version, &superseded);
     if (status != SLUICE_OK || repeated)
         return status;
+    if (superseded) {
+        marked = version_marked_superseded(version, field);
+        version = &marked;
+        if (!stored_type_matches(self->query, marked.content_type, marked.content_type_size))
+            return SLUICE_OK;
+    }
     const bool stray = is_stray(self, version, &held);
     if (versions_deferred(self->replica->versions))
         return SLUICE_AGAIN;

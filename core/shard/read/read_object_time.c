@@ -15,7 +15,7 @@ static uint64_t as_of(const struct wire_header *header, const struct wire_query 
 {
     if (header->type != WIRE_HISTORY)
         return query->to;
-    return (query->flags & WIRE_QUERY_CUT) != 0 ? query->at : UINT64_MAX;
+    return (query->flags & WIRE_QUERY_AT) != 0 ? query->at : UINT64_MAX;
 }
 
 bool object_time__waits(struct replica *self, const struct wire_header *header, const struct wire_query *query,

@@ -17,6 +17,7 @@
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/backdated.h"
+#include "core/versions/corrections.h"
 #include "core/versions/step.h"
 
 #define PATIENCE_NS  (5 * NS_PER_S)   /* for the importer while retention waits, and between two attempts */
@@ -259,23 +260,28 @@ static enum sluice_status propose(struct replica *replica, const struct version 
                                                .backfill = (current->flags & VERSION_LATE) == 0});
 }
 
-/* The announcement is a backdated put that restates version 0, and so stores nothing. */
+/* The announcement is a put with the same kind of label that restates version 0, and so stores nothing. */
 void restate__announce(struct replica *replica, const struct wire_command *command)
 {
-    static const char labels[] = BACKDATED_LABEL "=\n";
     struct wire_operation_view view;
-    if (replica->host->level < BACKDATED_LEVEL || machine_imports(replica->machine) == IMPORTS_BACKDATED ||
+    if (replica->host->level < BACKDATED_LEVEL || machine_has_corrections(replica->machine) ||
         !replica__takes_writes(replica))
         return;
+    bool backdates = machine_imports(replica->machine) == IMPORTS_BACKDATED;
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
-        if (wire_is_bulk(view.operation) || !machine_is_backdated(&view))
+        if (wire_is_bulk(view.operation))
+            continue;
+        const bool corrects = type_corrects(view.content_type, view.operation->content_type_size);
+        if (!corrects && (backdates || !machine_is_backdated(&view)))
             continue;
         const struct version empty = {.key = view.key, .key_size = view.operation->key_size, .object_time = 1};
         struct stored_type type = stored_type_read("", 0);
-        type.labels = labels;
-        type.labels_size = sizeof(labels) - 1;
+        type.labels = corrects ? REPLACES_LABEL "=\n" : BACKDATED_LABEL "=\n";
+        type.labels_size = strlen(type.labels);
         (void)propose_put(replica, &empty, type, (struct bulk_condition){.guarded = true, .restates = true});
-        return;
+        if (corrects)
+            return;
+        backdates = true;
     }
 }
 
@@ -292,8 +298,12 @@ static enum sluice_status restate_key(struct replica *replica, struct restate_ke
         return status;
     const uint64_t number = current.version, revision = current.revision;
     key->proposed_bytes = current.value_size;
+    bool withdrawn = false;
+    status = versions_withdrawn(replica->versions, &current, &withdrawn);
     version_release(&current);
-    status = number == latest.number ? SLUICE_NOT_FOUND
+    if (status != SLUICE_OK)
+        return status;
+    status = number == latest.number || withdrawn ? SLUICE_NOT_FOUND
                                      : versions_by_version(replica->versions, name, number, true, &current);
     if (status == SLUICE_OK) {
         status = propose(replica, &current, latest.source_time);

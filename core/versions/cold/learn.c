@@ -73,9 +73,10 @@ static void know(struct versions *self, struct slice key, const struct cold_foun
         .operation = record->operation & HOT_OPERATION_MAX,
         .ahead = version_ahead_class(record->flags) & (VERSIONS_AHEAD_CLASSES - 1),
         .tied = (record->flags & VERSION_TIED) != 0,
+        .corrected = (record->flags & VERSION_CORRECTED) != 0,
         .type_size_high = record->type_size >> 8 & 31,
         .type_size_low = (uint8_t)record->type_size,
-        .flags = (uint8_t)record->flags,
+        .flags = (uint8_t)(record->flags & ~HOT_FLAGS),
     };
     const struct hot_bare places = {.key_offset = record->key_offset, .type_offset = record->type_offset};
     hot_know(&self->hot, key, found->number, &version, places, found->type);

@@ -223,12 +223,13 @@ static void version_add(struct hot *self, struct hot_object *object, const struc
         .value_size = made->value_size,
         .key_offset = offset_in(body, made->key, made->key_size) & HOT_TYPE_OFFSET_MAX,
         .tied = (made->flags & VERSION_TIED) != 0,
+        .corrected = (made->flags & VERSION_CORRECTED) != 0,
         .type_offset = offset_in(body, made->content_type, made->content_type_size) & HOT_TYPE_OFFSET_MAX,
         .type_size_high = made->content_type_size >> 8 & 31,
         .operation = made->operation & HOT_OPERATION_MAX,
         .ahead = version_ahead_class(made->flags) & (VERSIONS_AHEAD_CLASSES - 1),
         .type_size_low = (uint8_t)made->content_type_size,
-        .flags = (uint8_t)made->flags,
+        .flags = (uint8_t)(made->flags & ~HOT_FLAGS),
         .charge = charge,
     };
     version_place(self, object, made->version, &version);

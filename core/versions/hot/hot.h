@@ -41,6 +41,7 @@ struct hot_version {
     uint32_t value_offset, value_size;
     uint32_t key_offset : 27;
     uint32_t tied : 1; /* VERSION_TIED */
+    uint32_t corrected : 1; /* VERSION_CORRECTED */
     uint32_t type_offset : 27;
     uint32_t type_size_high : 5; /* see hot_type_size */
     uint16_t operation : 10;
@@ -65,7 +66,7 @@ static inline uint32_t hot_type_size(const struct hot_version *version)
 static inline uint32_t hot_flags(const struct hot_version *version)
 {
     return (version->flags & ~HOT_FLAGS) | (uint32_t)version->ahead << VERSION_AHEAD_SHIFT |
-           (version->tied ? VERSION_TIED : 0);
+           (version->tied ? VERSION_TIED : 0) | (version->corrected ? VERSION_CORRECTED : 0);
 }
 
 /* An old version that a hold keeps, apart from those that follow each other. */

@@ -1,0 +1,15 @@
+/* How histories, ranges and series treat superseded readings. See docs/design/imports.md. */
+#ifndef SHARD_SUPERSEDED_H
+#define SHARD_SUPERSEDED_H
+
+#include "core/shard/host__.h"
+#include "core/versions/corrections.h"
+
+/* The corrections that a history or a series of one key sees. */
+enum sluice_status superseded__open(const struct replica *replica, const struct wire_query *query,
+                                    struct corrections **out) SLUICE_MUST_CHECK;
+/* For a version of a range. */
+enum sluice_status superseded__check(const struct replica *replica, const struct wire_query *query,
+                                     const struct version *version, bool *out) SLUICE_MUST_CHECK;
+
+#endif

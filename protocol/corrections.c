@@ -1,0 +1,41 @@
+#include "protocol/corrections.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define RANGE_TEXT_BYTES 48U
+
+bool labels_have(const char *labels, size_t size, const char *name)
+{
+    struct sluice_label label;
+    return sluice_labels_find(labels, size, name, &label);
+}
+
+bool labels_add_name(struct sluice_labels *self, const char *name)
+{
+    return sluice_labels_add(self, &(struct sluice_label){name, strlen(name), "", 0}) == NULL;
+}
+
+bool labels_add_withdrawal(struct sluice_labels *self, struct withdrawn_range range)
+{
+    char text[RANGE_TEXT_BYTES];
+    const size_t size = (size_t)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64, range.from, range.to);
+    return sluice_labels_add(self, &(struct sluice_label){WITHDRAWS_LABEL, strlen(WITHDRAWS_LABEL), text, size}) ==
+           NULL;
+}
+
+bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out)
+{
+    struct sluice_label label;
+    char text[RANGE_TEXT_BYTES] = "", *end = NULL;
+    if (!sluice_labels_find(labels, size, WITHDRAWS_LABEL, &label) || label.value_size >= sizeof(text))
+        return false;
+    memcpy(text, label.value, label.value_size);
+    out->from = strtoull(text, &end, 10);
+    if (*end != '-')
+        return false;
+    out->to = strtoull(end + 1, &end, 10);
+    return *end == '\0';
+}

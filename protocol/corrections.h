@@ -1,0 +1,35 @@
+/* The labels that correct a key's readings. Frozen, from BACKDATED_LEVEL on. See docs/design/imports.md. */
+#ifndef PROTOCOL_CORRECTIONS_H
+#define PROTOCOL_CORRECTIONS_H
+
+#include "api/sluice_labels.h"
+
+/* The version supersedes the key's earlier versions with the same event time. */
+#define REPLACES_LABEL "sluice/replaces"
+/* The version is no reading, and supersedes the earlier versions in a range of event times: FROM-TO in nanoseconds. */
+#define WITHDRAWS_LABEL "sluice/withdraws"
+/* The version makes an earlier reading current, because the current one was withdrawn. */
+#define REINSTATED_LABEL "sluice/reinstated"
+/* Never stored. A history in commit order has it on the versions that no longer count as readings. */
+#define SUPERSEDED_LABEL "sluice/superseded"
+
+/* All withdrawals have this event time, so that one search in the index finds them. */
+#define WITHDRAWAL_TIME 1U
+
+struct withdrawn_range {
+    uint64_t from, to; /* inclusive */
+};
+
+static inline bool withdrawn_range_has(struct withdrawn_range self, uint64_t time)
+{
+    return time >= self.from && time <= self.to;
+}
+
+bool labels_have(const char *labels, size_t size, const char *name);
+/* Adds a label without a value. False: it does not fit. */
+bool labels_add_name(struct sluice_labels *self, const char *name);
+bool labels_add_withdrawal(struct sluice_labels *self, struct withdrawn_range range);
+/* False: they have no valid WITHDRAWS_LABEL. */
+bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out);
+
+#endif
