@@ -540,6 +540,7 @@ paths:
         - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - {name: order, in: query, schema: {enum: [asc, desc], default: asc}}
         - {name: step, in: query, description: "Subsample: send only the versions that are current at `from`, `from` + `step`, and so on up to `to`, each once. The first can be older than `from`. In nanoseconds. Needs a stream, and both bounds as times; excludes `order=desc` and `cursor`.", schema: {type: integer, format: int64, minimum: 1}}
+        - {name: known, in: query, description: "With `clock=object`, show the readings as they were known at this commit timestamp, before later writes and corrections. Repeat it with a cursor. Needs cluster level 6.", schema: {type: string}}
         - {name: versions, in: query, description: "Send only these versions and ranges, such as `1,5,10-20`, in this order. Each range is read as with `from` and `to`. Needs a stream; excludes `from`, `to`, `step`, `clock=object`, `order=desc` and `cursor`.", schema: {type: string, pattern: "^[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*$"}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
@@ -797,6 +798,41 @@ paths:
         "405": {$ref: "#/components/responses/TriggerPool"}
         "409": {$ref: "#/components/responses/Conflict"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
+  /v1/withdraw/{key}:
+    post:
+      tags: [objects]
+      operationId: withdraw
+      summary: Supersedes a key's readings in a range of event times.
+      description: Reads at earlier commit timestamps still show them. If the current value is among them, the newest remaining reading takes its place, or the key is deleted. Needs at least one bound, and cluster level 6. Returns 409 for a deleted key that has such readings.
+      parameters:
+        - $ref: "#/components/parameters/Key"
+        - {name: from, in: query, description: Earliest event time., schema: {type: string}}
+        - {name: to, in: query, description: Latest event time., schema: {type: string}}
+        - {name: backfill, in: query, description: "Override the pool's lateness, instead of returning 422. This changes final results, and needs the admin role for the key.", schema: {type: boolean, default: false}}
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The readings are withdrawn.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [withdrawn]
+                properties:
+                  withdrawn: {type: integer, description: "The readings that the range had just before, without late ones."}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -1069,11 +1105,12 @@ paths:
       summary: Stores any number of versions of any keys, in order for each key.
       description: >-
         Records are stored while the body arrives, so an error can leave some of them stored. A record is skipped if its
-        key has a version with that event time and value; `Idempotency-Key` covers records without an event time. The
+        key has a reading with that event time and value; `Idempotency-Key` covers records without an event time. The
         timeout applies to each step. A body with a digest is verified first, and must fit the gateway's memory. Needs
         cluster level 5. From level 6, a record that is older than its key's current value does not replace it.
       parameters:
         - {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
+        - {name: replace, in: query, description: "Records supersede their key's other readings of the same event time. Needs cluster level 6.", schema: {type: boolean, default: false}}
         - {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/Timeout"
@@ -1097,6 +1134,8 @@ paths:
                   stored: {type: integer}
                   skipped: {type: integer, description: "Records that were stored already, or left out."}
                   left_out: {type: integer, description: Records that are older than the readings which fill their key's history. Absent if 0.}
+                  replaced: {type: integer, description: Readings that were superseded. Absent if 0.}
+                  conflicts: {type: integer, description: "Without `replace`, the records whose key also has another value at their event time. Both values count. Absent if 0."}
                   displaced: {type: integer, description: "Records over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions. Absent if 0."}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}

@@ -34,25 +34,42 @@ struct sluice_put_many {
 /* Stores the records in order for each key. It is not atomic: after an error, each key has some first part of its
  * records, and the call may be repeated.
  *
- * A record is skipped if its key retains a version with that event time and value, and with its labels if it has any.
+ * A record is skipped if its key has a reading with that event time and value, and with its labels if it has any.
  * Equal records are all stored if no record with another event time lies between them.
  *
  * From cluster level 6, a record that is older than its key's current value does not replace that value. One that would
  * make retention remove newer readings is left out if its key's history is full, and is UNPROCESSABLE otherwise. */
 void sluice_put_many(struct sluice_client *client, const struct sluice_put_many *request, sluice_done done, void *arg);
 
-/* What the pools' limits have cost a bulk write. */
+/* What a bulk write has met: the pools' limits, and other readings. */
 struct sluice_bulk_losses {
     size_t size;        /* set it to sizeof this struct */
     uint64_t left_out;  /* of the skipped records: older than the readings that fill their key's history */
     uint64_t displaced; /* of the stored records over an hour old: beyond a limit, so about as many older versions go */
+    uint64_t replaced;  /* readings that its records have superseded */
+    uint64_t conflicts; /* without SLUICE_IMPORT_REPLACE: records whose key also has another value at their time */
 };
 
 #define SLUICE_IMPORT_EVICT 1U /* stores records even if retention then removes newer readings */
+/* Records supersede their key's other readings of the same event time. Needs cluster level 6. */
+#define SLUICE_IMPORT_REPLACE 2U
 
 /* sluice_put_many with SLUICE_IMPORT flags. `losses` may be NULL, and is complete when the result is. */
 void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
                    struct sluice_bulk_losses *losses, sluice_done done, void *arg);
+
+struct sluice_withdraw {
+    size_t size;             /* set it to sizeof this struct */
+    struct sluice_call call; /* the timeout is for each step */
+    const char *key;
+    size_t key_size;
+    uint64_t time_from_ns, time_to_ns; /* event times, inclusive; one of them may be 0: open */
+    bool backfill;                     /* as in sluice_put_many */
+};
+
+/* Supersedes the key's readings in the range. If the current value is one of them, the newest remaining reading takes
+ * its place, or the key is deleted. The answer's JSON is {"withdrawn": COUNT}. Needs cluster level 6. */
+void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg);
 
 #ifdef __cplusplus
 }

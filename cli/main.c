@@ -57,6 +57,7 @@ static const struct cli_command commands[] = {
     {"cp", "copy files and folders to, from or inside the store", cli_cp},
     {"import", "store the rows of a CSV or JSON Lines file as versions", cli_import},
     {"export", "write versions as CSV or JSON Lines", cli_export},
+    {"withdraw", "withdraw a range of wrong readings", cli_withdraw},
     {"rm", "delete an object, or all under a prefix; their versions stay", cli_rm},
     {"purge", "delete an object with all of its versions", cli_purge},
     {"ls", "list objects", cli_ls},

@@ -11,6 +11,7 @@
 #include "cli/objects/large.h"
 #include "core/base/clock.h"
 #include "core/base/timestamp.h"
+#include "protocol/corrections.h"
 
 #define PAGE_RECORDS   500
 #define PAGE_BYTES_MAX (32u << 20) /* kept at once, or one version */
@@ -306,10 +307,10 @@ static int handle(struct replay *self, const json_t *event)
         return CLI_OK;
     if (json_is_true(json_object_get(event, "lost")))
         skip_lost(self, event);
-    else if (self->to != NULL || self->prefix_to != NULL)
-        code = put(self, event, deleted);
-    else
+    else if (self->to == NULL && self->prefix_to == NULL)
         show(self, event, deleted);
+    else if (json_object_get(json_object_get(event, "labels"), SUPERSEDED_LABEL) == NULL)
+        code = put(self, event, deleted);
     if (code != CLI_OK)
         return code;
     free(self->cursor);

@@ -3,5 +3,6 @@
 
 int cli_import(int argc, char **argv);
 int cli_export(int argc, char **argv);
+int cli_withdraw(int argc, char **argv);
 
 #endif

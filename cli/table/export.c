@@ -16,6 +16,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "protocol/backdated.h"
+#include "protocol/corrections.h"
 #include "protocol/json_members.h"
 
 struct exporter {
@@ -255,6 +256,15 @@ static bool overtaken(const struct exporter *self)
     return false;
 }
 
+static bool has_label(const struct version_line *version, const char *quoted_name)
+{
+    for (struct json_members members = {.rest = version->labels};
+         version->labels.size > 0 && json_members_next(&members);)
+        if (starts_with(members.name, quoted_name))
+            return true;
+    return false;
+}
+
 /* A pool with retention nearly always reports a gap. Only a hole in a key's numbers shows that rows are missing. */
 static bool follows(struct exporter *self, const struct version_line *version)
 {
@@ -266,8 +276,7 @@ static bool follows(struct exporter *self, const struct version_line *version)
     /* A history leaves out the restatement that follows a backdated version. */
     if (last != NULL && step != 1 && (step != 2 || json_integer_value(last) > 0))
         return overtaken(self);
-    const bool backdated = version->labels.size > 0 && memmem(version->labels.data, version->labels.size,
-                                                              BACKDATED_LABEL, strlen(BACKDATED_LABEL)) != NULL;
+    const bool backdated = has_label(version, "\"" BACKDATED_LABEL "\"");
     if (json_object_setn_new_nocheck(self->numbers, version->key.data, version->key.size,
                                      json_integer(backdated ? -number : number)) != 0)
         cli_must_status(SLUICE_MEMORY);
@@ -296,7 +305,7 @@ static bool take_line(struct exporter *self, struct json_text line)
     self->versions++;
     if (!follows(self, &version))
         return false;
-    if (time_ns < self->from_ns || time_ns > self->to_ns)
+    if (time_ns < self->from_ns || time_ns > self->to_ns || has_label(&version, "\"" SUPERSEDED_LABEL "\""))
         return true;
     if (starts_with(version.deleted, "true")) {
         self->deletes++;

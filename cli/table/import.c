@@ -19,9 +19,9 @@ struct import {
     struct spool spool;
     struct import_keys keys;
     const char *encoding;
-    bool has_time, backfill, store_removed, dry_run, quiet;
+    bool has_time, backfill, replace, store_removed, dry_run, quiet;
     uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
-    uint64_t displaced;
+    uint64_t displaced, replaced, conflicts;
     bool knows_no_evict; /* the gateway is of an earlier release, and always evicts */
     uint64_t shown_ns;   /* when progress was last shown */
 };
@@ -41,6 +41,7 @@ enum {
     OPTION_ENCODING,
     OPTION_SKIP_INVALID,
     OPTION_BACKFILL,
+    OPTION_REPLACE,
     OPTION_STORE_REMOVED,
     OPTION_DRY_RUN,
 };
@@ -61,6 +62,7 @@ static const struct argp_option options[] = {
     {"decimal", OPTION_DECIMAL, "MARK", 0, "point or comma (default: detected)", 3},
     {"encoding", OPTION_ENCODING, "NAME", 0, "Such as windows-1252 (default: UTF-8 or UTF-16)", 3},
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
+    {"replace", OPTION_REPLACE, NULL, 0, "Rows supersede their key's other readings of the same event time", 4},
     {"backfill", OPTION_BACKFILL, NULL, 0,
      "Store times that the pool's lateness does not allow. This changes final results, and needs the admin role", 4},
     {"evict", OPTION_STORE_REMOVED, NULL, 0,
@@ -127,6 +129,9 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
     case OPTION_SKIP_INVALID:
         conversion->skip_invalid = true;
         break;
+    case OPTION_REPLACE:
+        self->replace = true;
+        break;
     case OPTION_BACKFILL:
         self->backfill = true;
         break;
@@ -186,18 +191,23 @@ static uint64_t count_of(const json_t *counts, const char *name)
 
 static int post(const struct import *self, const struct bytes *body, struct http_answer *answer)
 {
-    static const char *const paths[2][2] = {{"/v1/bulk", "/v1/bulk?evict=true"},
-                                            {"/v1/bulk?backfill=true", "/v1/bulk?backfill=true&evict=true"}};
     const bool evicts = self->store_removed && !self->knows_no_evict;
+    struct bytes path = {0};
+    append_text(&path, "/v1/bulk");
+    cli_query(&path, "backfill", self->backfill ? "true" : NULL);
+    cli_query(&path, "evict", evicts ? "true" : NULL);
+    cli_query(&path, "replace", self->replace ? "true" : NULL);
     struct http_request request = {.method = "POST",
-                                   .path = paths[self->backfill][evicts],
+                                   .path = cli_text(&path),
                                    .quiet = {evicts ? 400 : 0},
                                    .body = body->data,
                                    .body_size = body->size,
                                    .repeatable = true,
                                    .resumes = self->stored + self->skipped > 0};
     http_add(&self->common, &request, "Content-Type", "application/x-ndjson");
-    return http_call(&self->common, &request, answer);
+    const int code = http_call(&self->common, &request, answer);
+    bytes_free(&path);
+    return code;
 }
 
 static int send_body(struct import *self, struct bytes *body)
@@ -220,6 +230,8 @@ static int send_body(struct import *self, struct bytes *body)
     self->skipped += count_of(counts, "skipped");
     self->removed += count_of(counts, "left_out");
     self->displaced += count_of(counts, "displaced");
+    self->replaced += count_of(counts, "replaced");
+    self->conflicts += count_of(counts, "conflicts");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "backfill") != NULL)
         cli_complain(&self->common, "to import history into a pool with a lateness, give --backfill");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "option evict") != NULL)
@@ -264,17 +276,27 @@ static void report(const struct import *self, int code)
                      "%" PRIu64
                      " rows exceed their pools' limits, so retention removes about as many of the oldest versions",
                      self->displaced);
+    if (self->conflicts > 0)
+        cli_complain(&self->common,
+                     "%" PRIu64 " rows have the time of a reading with another value, and both count; to supersede "
+                     "those readings, run the import again with --replace",
+                     self->conflicts);
+    char replaced[48] = "";
+    if (self->replace)
+        (void)snprintf(replaced, sizeof(replaced),
+                       self->common.json ? ",\"replaced\":%" PRIu64 : "; readings: %" PRIu64 " replaced",
+                       self->replaced);
     if (code != CLI_OK)
         cli_complain(&self->common,
                      "stopped in the request that follows %" PRIu64 " of %" PRIu64
                      " rows; another run skips what is stored",
                      self->stored + self->skipped, rows);
     else if (self->common.json)
-        (void)printf("{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"ignored\":%" PRIu64 "}\n", self->stored,
-                     self->skipped, ignored);
+        (void)printf("{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"ignored\":%" PRIu64 "%s}\n", self->stored,
+                     self->skipped, ignored, replaced);
     else
-        (void)printf("rows: %" PRIu64 " stored, %" PRIu64 " stored already, %" PRIu64 " left out\n", self->stored,
-                     self->skipped - self->removed, ignored + self->removed);
+        (void)printf("rows: %" PRIu64 " stored, %" PRIu64 " stored already, %" PRIu64 " left out%s\n", self->stored,
+                     self->skipped - self->removed, ignored + self->removed, replaced);
 }
 
 static int run(struct import *self)
@@ -286,7 +308,7 @@ static int run(struct import *self)
     int code = self->dry_run ? CLI_OK : import_keys_begin(&self->keys, self->conversion.key_parts);
     if (code != CLI_OK)
         return code;
-    self->keys.asks_store &= !self->store_removed;
+    self->keys.asks_store &= !self->store_removed && !self->replace;
     if (!conversion_run(&self->conversion))
         return CLI_ERROR;
     code = send_all(self);

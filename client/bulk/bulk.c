@@ -117,6 +117,14 @@ static void check_level(struct job *job)
         job__answer(job, &(struct sluice_answer){.status = SLUICE_OK, .detail = ""});
 }
 
+void bulk__check_corrections(struct job *job)
+{
+    if (job->client->map->level < BACKDATED_LEVEL)
+        job__fail(job, SLUICE_INVALID, "corrections need cluster level 6; upgrade all nodes first");
+    else
+        check_level(job);
+}
+
 static bool allocate(struct bulk *self)
 {
     const struct sluice_put_many *request = &self->request;
@@ -140,16 +148,17 @@ void sluice_import(struct sluice_client *client, const struct sluice_put_many *r
 {
     *request->result = (struct sluice_bulk_result){0};
     if (losses != NULL)
-        losses->left_out = losses->displaced = 0;
+        losses->left_out = losses->displaced = losses->replaced = losses->conflicts = 0;
     struct bulk *self = task__create(client, sizeof(*self), &request->call, done, arg);
     if (self == NULL)
         return;
     self->task.deinit = deinit;
     self->request = *request;
     self->evicts = (flags & SLUICE_IMPORT_EVICT) != 0;
+    self->replaces = (flags & SLUICE_IMPORT_REPLACE) != 0;
     self->losses = losses != NULL ? losses : &self->unreported;
-    if ((flags & ~SLUICE_IMPORT_EVICT) != 0) {
-        task__refuse(&self->task, SLUICE_INVALID, "the only flag of an import is SLUICE_IMPORT_EVICT");
+    if ((flags & ~(SLUICE_IMPORT_EVICT | SLUICE_IMPORT_REPLACE)) != 0) {
+        task__refuse(&self->task, SLUICE_INVALID, "an import takes only SLUICE_IMPORT_EVICT and SLUICE_IMPORT_REPLACE");
     } else if (request->record_count > SLUICE_BULK_RECORDS_MAX) {
         task__refuse(&self->task, SLUICE_TOO_LARGE, "one call takes at most 65536 records");
     } else if (!allocate(self)) {
@@ -157,6 +166,6 @@ void sluice_import(struct sluice_client *client, const struct sluice_put_many *r
     } else {
         struct job *job = job__create(client, sizeof(*job), &request->call, begin, self, NULL);
         if (job != NULL)
-            job__later(job, check_level);
+            job__later(job, self->replaces ? bulk__check_corrections : check_level);
     }
 }

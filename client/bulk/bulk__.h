@@ -6,6 +6,7 @@
 #include "client/objects/write__.h"
 #include "protocol/backdated.h"
 #include "protocol/bulk.h"
+#include "protocol/corrections.h"
 
 #define BULK_BATCH_MAX 256U /* records in one command */
 #define BULK_READERS   16U
@@ -17,7 +18,8 @@ enum bulk_state { BULK_PENDING, BULK_DONE, BULK_OMITTED /* a duplicate within th
 
 struct bulk_record {
     const struct sluice_operation *put;
-    uint64_t time; /* its event time; 0: none */
+    uint64_t time;  /* its event time; 0: none */
+    uint64_t until; /* BACKDATED_LABEL's value in the readings that it replaces */
     struct bulk_key *key;
     struct bulk_record *next;                   /* in its lane */
     struct bulk_record *later;                  /* of its key */
@@ -28,6 +30,9 @@ struct bulk_record {
     bool matched; /* with a stored version, during a comparison */
     bool guarded; /* see bulk_condition */
     bool backdated;
+    bool stored;    /* by this call */
+    bool replaces;  /* it gets REPLACES_LABEL, and supersedes `ties` readings */
+    bool conflicts; /* it is counted in the losses */
 };
 
 /* What plan.c knows about a key. */
@@ -74,13 +79,15 @@ struct bulk_lane {
 struct bulk_reader {
     struct bulk *bulk;
     size_t at, end;
-    uint32_t ties; /* versions seen so far at the event time of sorted[at] */
+    uint32_t ties;         /* versions seen so far at the event time of sorted[at] */
+    bool surplus, differs; /* one of them stands for no record; it also equals none */
+    uint64_t until;        /* see bulk_record */
 };
 
 struct bulk {
     struct task task;
     struct sluice_put_many request;
-    bool evicts;
+    bool evicts, replaces;
     struct sluice_bulk_losses *losses, unreported;
     char *subject;
     struct bytes identity; /* a record's position, then the idempotency key */
@@ -113,12 +120,16 @@ bool bulk__fail(struct bulk *self, const struct bulk_record *record, enum sluice
 /* One of `calls` has ended. After the last one, the next round begins or the bulk write is answered and freed. */
 void bulk__call_ended(struct bulk *self);
 
+/* For job__later: fails below the cluster level of corrections. */
+void bulk__check_corrections(struct job *job);
+
 /* records.c. Needs the cluster map. */
 void bulk__group(struct bulk *self);
 /* The end of the sorted records that have the key and event time of sorted[first]. */
 size_t bulk__ties_end(const struct bulk *self, size_t first);
-/* Sets the conditions of those records, given how many such versions are stored. Returns their end. */
-size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored);
+/* Sets the conditions of those records, given how many readings their time has, and whether they replace those.
+ * Returns their end. */
+size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored, bool replaces);
 bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, struct slice labels);
 /* The labels with this one of protocol/backdated.h, which is empty for the value 0. Returns an error message or NULL.
  */
@@ -137,6 +148,10 @@ bool bulk__restate(struct bulk_key *key);
 bool bulk__count_displaced(struct bulk_key *key);
 /* Returns why this value cannot be restated, or NULL. */
 const char *bulk__restated_labels(const struct sluice_object *current, struct sluice_labels *out);
+struct bulk_condition bulk__restatement(const struct sluice_object *current);
+/* Stores a version again with other labels. False: the client is overloaded, and `done` will not be called. */
+bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct sluice_labels *labels,
+                    struct bulk_condition condition, sluice_done done, void *arg);
 
 /* send.c and compare.c. Each starts a round. */
 void bulk__send(struct bulk *self);

@@ -84,18 +84,22 @@ static bool is_same_json(const struct sluice_operation *put, const struct sluice
 }
 
 /* Each version stands for one record. */
-static void match(struct bulk *self, size_t first, const struct sluice_object *version)
+static void match(struct bulk_reader *reader, const struct sluice_object *version)
 {
-    if (version->deleted || version->large != NULL)
-        return;
-    for (size_t i = first, end = bulk__ties_end(self, first); i < end; i++) {
+    struct bulk *self = reader->bulk;
+    const size_t first = reader->at, end = bulk__ties_end(self, first);
+    bool equals_one = false;
+    for (size_t i = first; i < end && !version->deleted && version->large == NULL; i++) {
         struct bulk_record *record = self->sorted[i];
-        if (record->matched || record->state == BULK_OMITTED)
+        if ((record->matched && equals_one) || record->state == BULK_OMITTED)
             continue;
         /* Parsing every pair of a long run of ties would take seconds. */
         if (!bulk__is_stored_as(record, (struct slice){version->data, version->data_size},
                                 (struct slice){version->labels, version->labels_size}) &&
             (end - first > JSON_TIES_MAX || !is_same_json(record->put, version)))
+            continue;
+        equals_one = true;
+        if (record->matched)
             continue;
         self->request.result->skipped += record->state == BULK_PENDING;
         record->state = BULK_DONE;
@@ -106,15 +110,48 @@ static void match(struct bulk *self, size_t first, const struct sluice_object *v
         }
         return;
     }
+    reader->surplus = true;
+    reader->differs |= !equals_one && !version->deleted;
+}
+
+/* A replacement supersedes all readings of its time, so those that are to stay must be stored again. */
+static void store_again(struct bulk_reader *reader, struct bulk_record *record)
+{
+    struct sluice_bulk_result *result = reader->bulk->request.result;
+    if (record->state == BULK_DONE)
+        --*(record->stored ? &result->stored : &result->skipped);
+    record->state = BULK_PENDING;
+    record->stored = false;
+    record->until = reader->until;
+    reader->bulk->must_plan = true;
+}
+
+/* All readings at the event time of sorted[at] have been seen. If there is none, a record still replaces: a late
+ * version is not among them, and a mirror's target may retain more. */
+static void end_ties(struct bulk_reader *reader)
+{
+    struct bulk *self = reader->bulk;
+    for (size_t i = reader->at, end = bulk__ties_end(self, i); reader->surplus && i < end; i++) {
+        struct bulk_record *record = self->sorted[i];
+        if (record->state == BULK_OMITTED)
+            continue;
+        if (self->replaces) {
+            store_again(reader, record);
+        } else if (reader->differs && !record->conflicts) {
+            record->conflicts = true;
+            self->losses->conflicts++;
+        }
+    }
+    const bool replaces = self->replaces && (reader->surplus || reader->ties == 0);
+    *reader = (struct bulk_reader){
+        .bulk = self, .at = bulk__expect_ties(self, reader->at, reader->ties, replaces), .end = reader->end};
 }
 
 /* All versions after `time` have been seen. */
 static void advance_to(struct bulk_reader *reader, uint64_t time)
 {
-    while (reader->at < reader->end && reader->bulk->sorted[reader->at]->time > time) {
-        reader->at = bulk__expect_ties(reader->bulk, reader->at, reader->ties);
-        reader->ties = 0;
-    }
+    while (reader->at < reader->end && reader->bulk->sorted[reader->at]->time > time)
+        end_ties(reader);
 }
 
 static void merge_page(struct bulk *self, struct bulk_reader *reader, const struct sluice_answer *page)
@@ -125,7 +162,9 @@ static void merge_page(struct bulk *self, struct bulk_reader *reader, const stru
         advance_to(reader, version->object_time_ns);
         if (reader->at < reader->end && self->sorted[reader->at]->time == version->object_time_ns) {
             reader->ties++;
-            match(self, reader->at, version);
+            if (self->replaces)
+                reader->until = MAX(reader->until, labels_backdated_until(version->labels, version->labels_size));
+            match(reader, version);
         }
     }
     if (page->cursor == NULL)

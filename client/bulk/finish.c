@@ -11,6 +11,32 @@ const char *bulk__restated_labels(const struct sluice_object *current, struct sl
                       out);
 }
 
+struct bulk_condition bulk__restatement(const struct sluice_object *current)
+{
+    return (struct bulk_condition){
+        .guarded = true, .restates = true, .follows = current->version, .backfill = !current->late};
+}
+
+bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct sluice_labels *labels,
+                    struct bulk_condition condition, sluice_done done, void *arg)
+{
+    const struct sluice_operation put = {.kind = SLUICE_PUT,
+                                         .key = source->key,
+                                         .key_size = source->key_size,
+                                         .content_type = source->content_type,
+                                         .content_type_size = source->content_type_size,
+                                         .data = source->data,
+                                         .data_size = source->data_size,
+                                         .if_version = bulk_condition_pack(condition),
+                                         .has_object_time = true,
+                                         .object_time_ns = source->object_time_ns,
+                                         .labels = labels->text,
+                                         .labels_size = labels->size};
+    const struct sluice_write write = {
+        .call = task->call, .operations = &put, .operation_count = 1, .trace = source->trace};
+    return write__bulk(task->client, &write, done, arg) != 0;
+}
+
 /* NOT_CURRENT: another writer has followed the backdated versions with a current value. */
 static void on_restated(void *arg, const struct sluice_answer *answer)
 {
@@ -44,23 +70,7 @@ static void on_current(void *arg, const struct sluice_answer *answer)
         on_restated(key, &(struct sluice_answer){.status = SLUICE_UNPROCESSABLE, .detail = why});
         return;
     }
-    const struct bulk_condition condition = {
-        .guarded = true, .restates = true, .follows = current->version, .backfill = !current->late};
-    const struct sluice_operation put = {.kind = SLUICE_PUT,
-                                         .key = current->key,
-                                         .key_size = current->key_size,
-                                         .content_type = current->content_type,
-                                         .content_type_size = current->content_type_size,
-                                         .data = current->data,
-                                         .data_size = current->data_size,
-                                         .if_version = bulk_condition_pack(condition),
-                                         .has_object_time = true,
-                                         .object_time_ns = current->object_time_ns,
-                                         .labels = labels.text,
-                                         .labels_size = labels.size};
-    const struct sluice_write write = {
-        .call = self->task.call, .operations = &put, .operation_count = 1, .trace = current->trace};
-    if (write__bulk(self->task.client, &write, on_restated, key) == 0)
+    if (!bulk__put_copy(&self->task, current, &labels, bulk__restatement(current), on_restated, key))
         on_restated(key, &(struct sluice_answer){.status = SLUICE_UNAVAILABLE, .detail = BULK_OVERLOADED_TEXT});
 }
 

@@ -21,19 +21,25 @@ static bool is_pending_past(const struct bulk_record *record)
 }
 
 /* Follows the key's current value through its pending records. Returns the first backdated one, or NULL. */
-static const struct bulk_record *mark_backdated(struct bulk_key *key, uint64_t below, uint64_t now)
+static const struct bulk_record *mark_backdated(struct bulk_key *key, const struct sluice_object *current, uint64_t now)
 {
+    uint64_t current_time = current != NULL ? current->object_time_ns : 0;
+    uint64_t below = current != NULL ? backdated_below(current_time, current->time_ns) : 0;
     const struct bulk_record *first = NULL;
     key->plan = (struct bulk_plan){.at = key->first};
     key->plans++;
     for (struct bulk_record *record = key->records; record != NULL; record = record->later) {
         if (record->state != BULK_PENDING)
             continue;
-        record->backdated = record->guarded && record->time < below;
-        if (!record->backdated)
-            below = backdated_below(record->time != 0 ? record->time : now, now);
-        else if (first == NULL)
+        /* A correction is no live reading, even on a relative clock. */
+        const bool corrects = key->bulk->replaces && record->ties > 0;
+        record->backdated = record->guarded && record->time < (corrects ? current_time : below);
+        if (!record->backdated) {
+            current_time = record->time != 0 ? record->time : now;
+            below = backdated_below(current_time, now);
+        } else if (first == NULL) {
             first = record;
+        }
         key->plan.added = record->backdated; /* the restatement */
         key->plan.pending++;
     }
@@ -115,6 +121,24 @@ static bool has_versions(struct bulk_key *key, const struct sluice_answer *answe
     return false;
 }
 
+/* Is it a reading that neither an earlier correction nor a pending one supersedes? */
+static bool is_needed(const struct bulk_key *key, const struct sluice_object *version)
+{
+    if (version->deleted || labels_have(version->labels, version->labels_size, SUPERSEDED_LABEL))
+        return false;
+    struct bulk_record *const *sorted = key->bulk->sorted;
+    size_t low = key->first;
+    for (size_t high = key->end; key->bulk->replaces && low < high;) {
+        const size_t middle = (low + high) / 2;
+        if (sorted[middle]->time > version->object_time_ns)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low == key->end || sorted[low]->time != version->object_time_ns || !sorted[low]->replaces ||
+           sorted[low]->state != BULK_PENDING;
+}
+
 /* Ends the plan. The ceiling leaves room for the restatement. It includes the room of any further versions that the
  * records may push out, so that a live writer does not invalidate every plan. */
 static void set_ceiling(struct bulk_key *key, const struct sluice_object *further, size_t count)
@@ -128,8 +152,8 @@ static void set_ceiling(struct bulk_key *key, const struct sluice_object *furthe
             earliest = MIN(earliest, record->time);
         }
     }
-    for (size_t i = 0;
-         i < count && plan->evicted_time <= earliest && (further[i].deleted || further[i].object_time_ns <= earliest);
+    for (size_t i = 0; i < count && plan->evicted_time <= earliest &&
+                       (!is_needed(key, &further[i]) || further[i].object_time_ns <= earliest);
          i++)
         needed = further[i].version + 1;
     const uint64_t highest = needed + MIN(key->count_limit, INT64_MAX) - 2;
@@ -163,7 +187,7 @@ static void on_evicted(void *arg, const struct sluice_answer *answer)
             set_ceiling(key, answer->objects + i, answer->object_count - i);
             return;
         }
-        if (!answer->objects[i].deleted)
+        if (is_needed(key, &answer->objects[i]))
             key->plan.evicted_time = MAX(key->plan.evicted_time, answer->objects[i].object_time_ns);
     }
     read_evicted(key, answer->objects[answer->object_count - 1].version + 1);
@@ -201,8 +225,7 @@ static void on_current(void *arg, const struct sluice_answer *answer)
     const struct sluice_object *current = answer->status == SLUICE_OK ? answer->objects : NULL;
     if (answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED && !has_versions(key, answer))
         return;
-    const uint64_t below = current != NULL ? backdated_below(current->object_time_ns, current->time_ns) : 0;
-    const struct bulk_record *first = mark_backdated(key, below, key->bulk->task.client->seen_time);
+    const struct bulk_record *first = mark_backdated(key, current, key->bulk->task.client->seen_time);
     key->bulk->largest_current = MAX(key->bulk->largest_current, current != NULL ? current->size : 0);
     const char *why = first != NULL && current != NULL ? bulk__restated_labels(current, &labels) : NULL;
     if (why != NULL) {

@@ -62,7 +62,7 @@ size_t bulk__ties_end(const struct bulk *self, size_t first)
     return end;
 }
 
-size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored)
+size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored, bool replaces)
 {
     const size_t end = bulk__ties_end(self, first);
     for (size_t i = first; i < end; i++) {
@@ -70,7 +70,10 @@ size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored)
         record->matched = false;
         if (record->state != BULK_PENDING)
             continue;
-        record->ties = stored++;
+        record->ties = stored;
+        record->replaces = replaces;
+        stored = replaces ? 1 : stored + 1;
+        replaces = false;
         if (record->ties >= BULK_TIES_MAX)
             (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, too_many_ties);
     }
@@ -95,11 +98,26 @@ static bool repeats_earlier_run(const struct bulk *self, size_t first, size_t in
     return in_own_run < stored;
 }
 
+/* A later run replaces the earlier ones, as it would in a later call. */
+static void keep_last_run(struct bulk *self, size_t first, size_t end)
+{
+    const struct bulk_record *last = self->sorted[end - 1];
+    for (size_t i = first; self->sorted[i]->run != last->run; i++) {
+        self->sorted[i]->state = BULK_OMITTED;
+        self->request.result->skipped++;
+        self->losses->replaced += !same_bytes(value_of(self->sorted[i]->put), value_of(last->put));
+    }
+}
+
 static bool drop_duplicates(struct bulk *self, size_t first)
 {
     const size_t end = bulk__ties_end(self, first);
     if (end - first > BULK_TIES_MAX)
         return bulk__fail(self, self->sorted[first + BULK_TIES_MAX], SLUICE_UNPROCESSABLE, too_many_ties);
+    if (self->replaces) {
+        keep_last_run(self, first, end);
+        return true;
+    }
     for (size_t i = first + 1; i < end; i++)
         if (repeats_earlier_run(self, first, i)) {
             self->sorted[i]->state = BULK_OMITTED;
@@ -219,9 +237,14 @@ void bulk__group(struct bulk *self)
         record->guarded =
             record->time != 0 && self->task.client->map->level >= BACKDATED_LEVEL && !is_video_frame(record->put);
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
+        if (self->replaces && !record->guarded) {
+            (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
+                             "the option replace needs records with event times, and takes no H.264 or H.265 frames");
+            return;
+        }
     }
     if (!assign_keys(self))
         return;
     for (size_t first = 0; first < count && drop_duplicates(self, first);)
-        first = bulk__expect_ties(self, first, 0);
+        first = bulk__expect_ties(self, first, 0, self->replaces);
 }

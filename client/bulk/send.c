@@ -10,14 +10,15 @@
 #define WINDOW       1024U /* records in flight to one shard */
 #define FALL_COST    16U   /* a record that goes back in time counts as so many: the shard must search its index */
 #define WINDOW_BYTES (1U << 20)
-#define MARK_BYTES   38U   /* of BACKDATED_LABEL */
+#define MARK_BYTES   56U   /* of BACKDATED_LABEL and REPLACES_LABEL */
 #define CALLS_MAX    2048U /* of the whole client; beyond that, each shard gets one command at a time */
 
 static size_t record_bytes(const struct bulk_record *record)
 {
     const struct sluice_operation *put = record->put;
     return wire_operation_bytes(put->key_size,
-                                put->content_type_size + put->labels_size + (record->backdated ? MARK_BYTES : 0),
+                                put->content_type_size + put->labels_size +
+                                    (record->backdated || record->replaces ? MARK_BYTES : 0),
                                 put->data_size);
 }
 
@@ -60,18 +61,31 @@ static bool set_labels(struct bulk *self, const struct bulk_record *record, cons
     return true;
 }
 
+static bool mark_replacement(struct bulk *self, const struct bulk_record *record, const char *others, size_t size,
+                             struct sluice_operation *put)
+{
+    struct sluice_labels labels;
+    if (sluice_labels_read(others, size, &labels) != NULL || !labels_add_name(&labels, REPLACES_LABEL))
+        return bulk__fail(self, record, SLUICE_UNPROCESSABLE,
+                          "with the option replace, a record may have at most 30 labels with 900 bytes");
+    return set_labels(self, record, &labels, put);
+}
+
 /* A program that copies a history passes on marks which say nothing about this key. */
 static bool drop_marks(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
 {
     struct sluice_labels others;
     size_t size = put->labels_size;
-    return labels_unmarked(put->labels, &size, &others) == put->labels || set_labels(self, record, &others, put);
+    const char *unmarked = labels_unmarked(put->labels, &size, &others);
+    if (record->replaces)
+        return mark_replacement(self, record, unmarked, size, put);
+    return unmarked == put->labels || set_labels(self, record, &others, put);
 }
 
 static bool mark_backdated(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
 {
     struct bulk_key *key = record->key;
-    const uint64_t until = record->time < key->plan.oldest_time ? key->plan.until : 0;
+    const uint64_t until = MAX(record->until, record->time < key->plan.oldest_time ? key->plan.until : 0);
     const bool is_ready = put->labels_size == 0 && self->mark.size > 0 && self->mark_until == until;
     const char *why =
         is_ready ? NULL
@@ -81,7 +95,8 @@ static bool mark_backdated(struct bulk *self, const struct bulk_record *record, 
         return bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
     key->backdated = MAX(key->backdated, 1);
     self->must_restate = true;
-    return set_labels(self, record, &self->mark, put);
+    return record->replaces ? mark_replacement(self, record, self->mark.text, self->mark.size, put)
+                            : set_labels(self, record, &self->mark, put);
 }
 
 static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
@@ -191,6 +206,8 @@ static void note_stored(struct bulk *self, struct bulk_record *record, const str
 {
     struct bulk_key *key = record->key;
     record->state = BULK_DONE;
+    record->stored = true;
+    self->losses->replaced += record->replaces ? record->ties : 0;
     key->stored++;
     if (record->backdated)
         key->backdated = version != NULL ? MAX(key->backdated, version->version) : UINT64_MAX;

@@ -6,6 +6,7 @@
 #include "client/large/large__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
+#include "protocol/backdated.h"
 #include "protocol/stored_type.h"
 
 /* --- One version --- */
@@ -384,13 +385,16 @@ static void history_filtered(struct job *job)
         job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
 }
 
-void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg)
+static void history_known(struct job *job)
 {
-    sluice__history_in(client, request, NULL, done, arg);
+    if (job->client->map->level >= BACKDATED_LEVEL)
+        ask__start(&((struct history_job *)job)->ask);
+    else
+        job__refuse(job, SLUICE_INVALID, "the parameter known needs cluster level 6; finish upgrading the nodes");
 }
 
-void sluice__history_in(struct sluice_client *client, const struct sluice_history *request, const struct read_cut *cut,
-                        sluice_done done, void *arg)
+static void history_start(struct sluice_client *client, const struct sluice_history *request,
+                          const struct read_cut *cut, uint64_t known, sluice_done done, void *arg)
 {
     size_t size;
     struct history_job *self = job__create(client, sizeof(*self), &request->call, done, arg, history_deinit);
@@ -425,6 +429,10 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
     }
     if (cut != NULL)
         query__cut(self->query, cut);
+    if (known != 0) {
+        self->query->flags |= WIRE_QUERY_AT;
+        self->query->at = self->query->offset = known;
+    }
     self->first = *self->query;
     job__ask(&self->job, &self->ask, WIRE_HISTORY, history_came);
     self->ask.flags |= cut != NULL ? WIRE_FLAG_LOST : 0;
@@ -434,8 +442,27 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
     self->ask.body = self->query;
     self->ask.body_size = size;
     self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
-    if (request->label_filter_size > 0)
+    if (known != 0)
+        job__when_mapped(&self->job, NULL, history_known);
+    else if (request->label_filter_size > 0)
         job__when_mapped(&self->job, NULL, history_filtered);
     else
         ask__start(&self->ask);
+}
+
+void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg)
+{
+    sluice__history_in(client, request, NULL, done, arg);
+}
+
+void sluice__history_in(struct sluice_client *client, const struct sluice_history *request, const struct read_cut *cut,
+                        sluice_done done, void *arg)
+{
+    history_start(client, request, cut, 0, done, arg);
+}
+
+void sluice__history_known(struct sluice_client *client, const struct sluice_history *request, uint64_t known,
+                           sluice_done done, void *arg)
+{
+    history_start(client, request, NULL, known, done, arg);
 }

@@ -21,6 +21,8 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
 /* Reads by the object clock, of the versions that were committed by `known`. */
 void sluice__get_known(struct sluice_client *client, const struct sluice_get *request, uint64_t known, sluice_done done,
                        void *arg);
+void sluice__history_known(struct sluice_client *client, const struct sluice_history *request, uint64_t known,
+                           sluice_done done, void *arg);
 void sluice__list_known(struct sluice_client *client, const struct sluice_list *request, uint64_t known,
                         sluice_done done, void *arg);
 

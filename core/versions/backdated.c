@@ -151,8 +151,8 @@ struct row {
     uint64_t until; /* it covers the times before this one; 0: none */
 };
 
-static enum sluice_status find_row(struct versions *self, struct slice key, uint64_t time, enum nearest side, uint64_t known,
-                                   struct row *out)
+static enum sluice_status find_row(struct versions *self, struct slice key, uint64_t time, enum nearest side,
+                                   uint64_t known, struct row *out)
 {
     struct version version;
     *out = (struct row){0};

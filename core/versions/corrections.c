@@ -134,7 +134,8 @@ static bool add_replacement(void *arg, const struct version *version)
 static enum sluice_status move_window(struct corrections *self, uint64_t time)
 {
     const struct window old = self->window;
-    const uint32_t width = old.width > 0 && 2 * old.uses > old.width ? MIN(WINDOW_GROWTH * old.width, WINDOW_TIMES_MAX) : 1;
+    const uint32_t width =
+        old.width > 0 && 2 * old.uses > old.width ? MIN(WINDOW_GROWTH * old.width, WINDOW_TIMES_MAX) : 1;
     const bool descending = width == 1 || time < old.low;
     const struct versions_timeline span = {.from = descending ? 0 : time,
                                            .to = descending ? time : UINT64_MAX,

@@ -378,8 +378,11 @@ static enum sluice_status read_point(struct versions *self, struct slice key, ui
                                      bool with_value, struct version *out)
 {
     const struct hot_instant from = {time, UINT64_MAX};
-    struct walk walk = {
-        .versions = self, .key = key, .point = true, .skips_withdrawn = true, .search = known == UINT64_MAX ? NULL : self->search};
+    struct walk walk = {.versions = self,
+                        .key = key,
+                        .point = true,
+                        .skips_withdrawn = true,
+                        .search = known == UINT64_MAX ? NULL : self->search};
     enum sluice_status status = walk_open(&walk, from, time, known);
     const struct run *current = walk_current(&walk);
     struct version version;
@@ -414,11 +417,15 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
 }
 
 enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, enum nearest side,
- uint64_t known, struct version *out)
+                                      uint64_t known, struct version *out)
 {
     const bool forward = side == NEAREST_AFTER;
     struct versions_search search = {.steps = NEAREST_STEPS};
-    struct walk walk = {.versions = self, .key = key, .forward = forward, .skips_withdrawn = side == NEAREST_READING, .search = &search};
+    struct walk walk = {.versions = self,
+                        .key = key,
+                        .forward = forward,
+                        .skips_withdrawn = side == NEAREST_READING,
+                        .search = &search};
     enum sluice_status status = walk_open(&walk, (struct hot_instant){time, forward ? 0 : UINT64_MAX}, time, known);
     const struct run *nearest = walk_current(&walk);
     const uint64_t number = nearest != NULL && is_there(&walk, &nearest->at) ? nearest->at.number : 0;

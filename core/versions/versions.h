@@ -290,7 +290,7 @@ struct versions_timeline {
     uint64_t from, to; /* object times, inclusive */
     /* Goes on behind this version: the walk's first object time is its own (`from`, or descending `to`). 0: begins. */
     uint64_t behind;
-    bool delayed; /* includes versions with VERSION_DELAYED */
+    bool delayed;  /* includes versions with VERSION_DELAYED */
     bool retained; /* visits what is left of the span, instead of GONE */
     bool descending;
     bool values;

@@ -47,6 +47,7 @@ static void take_message(struct rpc *rpc)
         const bool keyed = message != NULL && message->idempotency_key[0] != '\0';
         const struct bulk_options options = {.backfill = message != NULL && message->backfill,
                                              .evict = message != NULL && message->evict,
+                                             .replace = message != NULL && message->replace,
                                              .idempotency_key = keyed ? message->idempotency_key : NULL,
                                              .progressed = on_progress,
                                              .arg = rpc};

@@ -160,6 +160,11 @@ static void history_start(struct rpc *rpc)
     if (error == NULL)
         error = rpc_label_filter_read(message->label, message->n_label, &from.filter, &from.request.label_filter,
                                       &from.request.label_filter_size);
+    struct service_call *call = rpc_call(rpc);
+    if (error == NULL && message->known_ns != 0 &&
+        !rpc_passed(rpc, service_argument(call, operation_parameter(call->operation, "known"),
+                                          json_integer(message->known_ns))))
+        return;
     if (error == NULL && message->step_ns > INT64_MAX)
         error = "step_ns must be a number from 1 to 9223372036854775807";
     /* A step that starts in 1970 cannot be told from one without a start. */

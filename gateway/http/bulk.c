@@ -77,6 +77,7 @@ bool lines__check(struct request *request)
     }
     const struct bulk_options options = {.backfill = service_flag(&request->call, "backfill"),
                                          .evict = service_flag(&request->call, "evict"),
+                                         .replace = service_flag(&request->call, "replace"),
                                          .deferred = request->digest != NULL && digest_active(request->digest),
                                          .idempotency_key = request->headers.idempotency_key,
                                          .progressed = on_progress,

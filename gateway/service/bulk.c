@@ -37,7 +37,7 @@ struct bulk_stream {
     bool sending, starting, has_sent;
     bool unrepeatable; /* a record has neither an event time nor an idempotency key */
     uint64_t added, stored, skipped, charged, last_time, at_ns;
-    uint64_t left_out, displaced;
+    uint64_t left_out, displaced, replaced, conflicts;
     struct sluice_bulk_result result;
     struct sluice_bulk_losses losses;
     struct bulk_rate rate;
@@ -150,6 +150,8 @@ static void on_stored(void *arg, const struct sluice_answer *answer)
     self->skipped += self->result.skipped;
     self->left_out += self->losses.left_out;
     self->displaced += self->losses.displaced;
+    self->replaced += self->losses.replaced;
+    self->conflicts += self->losses.conflicts;
     self->at_ns = answer->at_ns;
     self->has_sent = self->stored > 0 || sluice_status_http(answer->status) >= 500;
     if (answer->status != SLUICE_OK)
@@ -221,8 +223,9 @@ static void send_next(struct bulk_stream *self)
                                                 .result = &self->result};
         point_to_contents(puts, request.record_count, (const char *)self->first->contents.data);
         self->sending = self->starting = self->has_sent = true;
-        sluice_import(self->call->service->client, &request, self->options.evict ? SLUICE_IMPORT_EVICT : 0,
-                      &self->losses, on_stored, self);
+        const uint32_t flags =
+            (self->options.evict ? SLUICE_IMPORT_EVICT : 0) | (self->options.replace ? SLUICE_IMPORT_REPLACE : 0);
+        sluice_import(self->call->service->client, &request, flags, &self->losses, on_stored, self);
         self->starting = false;
     }
 }
@@ -314,16 +317,22 @@ bool bulk_stream_failed(const struct bulk_stream *self)
     return self->status != SLUICE_OK;
 }
 
+static void add_count(struct bulk_stream *self, const char *name, uint64_t count)
+{
+    const size_t brace = strlen(self->text) - 1;
+    if (count > 0)
+        (void)snprintf(self->text + brace, sizeof(self->text) - brace, ",\"%s\":%" PRIu64 "}", name, count);
+}
+
 struct sluice_answer bulk_stream_answer(struct bulk_stream *self)
 {
     if (self->status != SLUICE_OK)
         return (struct sluice_answer){.status = self->status, .detail = self->text};
-    char left_out[40] = "", displaced[40] = "";
-    if (self->left_out > 0)
-        (void)snprintf(left_out, sizeof(left_out), ",\"left_out\":%" PRIu64, self->left_out);
-    if (self->displaced > 0)
-        (void)snprintf(displaced, sizeof(displaced), ",\"displaced\":%" PRIu64, self->displaced);
-    (void)snprintf(self->text, sizeof(self->text), "{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 "%s%s}", self->stored,
-                   self->skipped, left_out, displaced);
+    (void)snprintf(self->text, sizeof(self->text), "{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 "}", self->stored,
+                   self->skipped);
+    add_count(self, "left_out", self->left_out);
+    add_count(self, "displaced", self->displaced);
+    add_count(self, "replaced", self->replaced);
+    add_count(self, "conflicts", self->conflicts);
     return (struct sluice_answer){.status = SLUICE_OK, .detail = "", .json = self->text, .at_ns = self->at_ns};
 }

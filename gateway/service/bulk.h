@@ -8,7 +8,7 @@
 struct bulk_stream;
 
 struct bulk_options {
-    bool backfill, evict;
+    bool backfill, evict, replace;
     bool deferred;               /* nothing is stored before bulk_stream_end */
     const char *idempotency_key; /* NULL: none */
     /* A chunk has been stored or has failed. Never called from within the functions below. */

@@ -1,6 +1,7 @@
 #include "gateway/service/data.h"
 
 #include "api/sluice_large.h"
+#include "client/objects/reads.h"
 #include "client/objects/steps.h"
 #include "core/base/text.h"
 #include "gateway/service/admin/mirrors.h"
@@ -140,7 +141,16 @@ void service_list(struct service_call *call, struct sluice_list *list, sluice_do
 
 void service_history(struct service_call *call, struct sluice_history *history, sluice_done done, void *arg)
 {
-    if (proceed(call, service_allow_key(call, history->key, history->key_size), &history->call, done, arg))
+    const uint64_t known = service_number(call, "known");
+    const bool allowed =
+        service_allow_key(call, history->key, history->key_size) &&
+        (known == 0 || history->by_object_time ||
+         service_refuse(call, SLUICE_INVALID, "known needs clock=object; by commit timestamp, give to"));
+    if (!proceed(call, allowed, &history->call, done, arg))
+        return;
+    if (known != 0)
+        sluice__history_known(call->service->client, history, known, done, arg);
+    else
         sluice_history(call->service->client, history, done, arg);
 }
 

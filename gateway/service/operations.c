@@ -78,7 +78,7 @@ const struct operation operation_table[] = {
      .parameters = TAKES(KEY, {QUERY("from", TEXT), .field = "time_from_ns"},
                          {QUERY("to", TEXT), .field = "time_to_ns"}, CLOCK, LIMIT,
                          {QUERY("order", CHOICE), .choices = {"asc", "desc"}, .field = "descending"},
-                         {QUERY("cursor", TEXT), .field = ""}, VALUES, LABEL,
+                         {QUERY("cursor", TEXT), .field = ""}, VALUES, LABEL, {QUERY("known", TIME), .field = "known_ns"},
                          {QUERY("step", NUMBER), RANGE(1, INT64_MAX), .field = "step_ns"}, {QUERY("versions", TEXT)})},
     {"getRange", "GET", "/v1/history", "/sluice.v1.Store/Range",
      .role = AUTH_READ, .scope = SCOPE_TARGET,
@@ -108,7 +108,7 @@ const struct operation operation_table[] = {
      .parameters = TAKES(ACK, {BODY("operations", DOCUMENT), .field = "operations"})},
     {"putMany", "POST", "/v1/bulk", "/sluice.v1.Store/PutMany",
      .role = AUTH_WRITE, .scope = SCOPE_EACH,
-     .parameters = TAKES({QUERY("backfill", FLAG)}, {QUERY("evict", FLAG)},
+     .parameters = TAKES({QUERY("backfill", FLAG)}, {QUERY("evict", FLAG)}, {QUERY("replace", FLAG)},
                          {BODY("records", DOCUMENT), .field = "records"})},
     {"pipeline", "POST", "/v1/pipeline", "/sluice.v1.Store/Pipeline",
      .role = AUTH_WRITE, .scope = SCOPE_EACH, .run = pipeline__run,
@@ -129,6 +129,10 @@ const struct operation operation_table[] = {
                          {QUERY("dry_run", FLAG)})},
     {"purgeObject", "POST", "/v1/purge/{key}", "/sluice.v1.Store/Purge",
      .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = removal__purge, .parameters = TAKES(KEY)},
+    {"withdraw", "POST", "/v1/withdraw/{key}", "/sluice.v1.Store/Withdraw",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = removal__withdraw, .many_commits = true,
+     .parameters = TAKES(KEY, {QUERY("from", TEXT), .field = "time_from"}, {QUERY("to", TEXT), .field = "time_to"},
+                         {QUERY("backfill", FLAG)})},
 
     /* Reservations */
     {"putReservation", "PUT", "/v1/reservations/{key}", "/sluice.v1.Reservations/Put",

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/objects/series.h"
+#include "protocol/corrections.h"
 
 #define PAGE_OBJECTS_MAX 1000u
 
@@ -78,6 +79,9 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
         page->capacity = needed;
     }
     for (size_t i = 0; i < answer->object_count; i++) {
+        if (answer->objects[i].object_time_ns == WITHDRAWAL_TIME &&
+            labels_have(answer->objects[i].labels, answer->objects[i].labels_size, WITHDRAWS_LABEL))
+            continue;
         if (self->read->on_time && answer->objects[i].late)
             continue;
         if (answer->objects[i].lost && skip_lost(self, &answer->objects[i]))

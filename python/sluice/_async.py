@@ -142,6 +142,7 @@ class AsyncClient:
     call = _coroutine(Client.call)
     batch = _coroutine(Client.batch)
     put_many = _coroutine(Client.put_many)
+    withdraw = _coroutine(Client.withdraw)
     get = _coroutine(Client.get)
     download = _coroutine(Client.download)
     picture = _coroutine(Client.picture)

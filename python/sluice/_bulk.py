@@ -33,12 +33,15 @@ class BulkResult:
     """How many records were stored, and how many were skipped because they were stored already or left out.
 
     `left_out` counts the records that are older than the readings which fill their key's history. `displaced` counts
-    those over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions."""
+    those over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions.
+    `replaced` counts superseded readings, and `conflicts` the records whose key also has another value at their time."""
 
     stored: int = 0
     skipped: int = 0
     left_out: int = dataclasses.field(default=0, compare=False)
     displaced: int = dataclasses.field(default=0, compare=False)
+    replaced: int = dataclasses.field(default=0, compare=False)
+    conflicts: int = dataclasses.field(default=0, compare=False)
 
 
 def _line(record: Record) -> Line:
@@ -78,6 +81,8 @@ def _warn_of_losses(result: BulkResult) -> None:
         losses.append(f"{result.left_out} records were left out, because they would push newer readings out; evict=True stores them")
     if result.displaced:
         losses.append(f"{result.displaced} records exceed their pools' limits, so retention removes about as many of the oldest versions")
+    if result.conflicts:
+        losses.append(f"{result.conflicts} records have the time of a reading with another value, and both count; replace=True supersedes those readings")
     if losses:
         _errors.warn(". ".join(losses))
 
@@ -93,6 +98,8 @@ def put_many(transport: _http.Transport, records: Iterable[Record], options: dic
             result.skipped += counts["skipped"]
             result.left_out += counts.get("left_out", 0)
             result.displaced += counts.get("displaced", 0)
+            result.replaced += counts.get("replaced", 0)
+            result.conflicts += counts.get("conflicts", 0)
     except Exception as error:
         if isinstance(error, _errors.OutcomeUnknown):
             error.idempotency_key = identity

@@ -90,7 +90,7 @@ class Client:
         if isinstance(write, Put) and facts.get("size", sent) != sent:  # a trigger pool reports no size
             raise Error(f"{write.key}: {sent} bytes were sent, but the store acknowledged {facts['size']}, so the new version is wrong; "
                         "a proxy may have changed the request", code="wrong_size")
-        if headers.get(_labels.HEADER) and "labels" not in facts:
+        if "labels" not in facts and any(not name.startswith("sluice/") for name in _labels.from_header(headers.get(_labels.HEADER))):
             raise Error(f"{write.key} was written without its labels; upgrade the gateway")
         return _objects.from_json({"content_type": headers["Content-Type"] if isinstance(write, Put) else "", "deleted": method == "DELETE",
                                    "durable": method != "POST", **facts})
@@ -211,16 +211,23 @@ class Client:
                 for operation, facts in zip(operations, response["results"], strict=True)]
 
     def put_many(self, records: Iterable[_bulk.Record] | Any, key: str | None = None, *, time_column: str | None = None,
-                 backfill: bool = False, evict: bool = False, idempotency_key: str | None = None) -> _bulk.BulkResult:
+                 replace: bool = False, backfill: bool = False, evict: bool = False, idempotency_key: str | None = None) -> _bulk.BulkResult:
         """Writes many versions, in order for each key, and skips those whose key, event time and value are stored.
 
         A record is `(key, value)`, `(key, value, event_time)` or a `Put`. A DataFrame or Series needs a `key`, which may
         name columns, as in "barn/{sensor}". Its index or `time_column` has the event times, and the other columns of a
         row become a JSON object. `backfill` overrides the pool's lateness, which changes final results.
 
+        With `replace`, records supersede their key's other readings of the same event time.
         Old records never replace a key's current value. Only with `evict` may they make retention remove newer readings."""
-        options: dict[str, object] = {"backfill": backfill, "evict": evict or None}
+        options: dict[str, object] = {"backfill": backfill, "evict": evict or None, "replace": replace or None}
         return _bulk.put_many(self._transport, _bulk.records_of(records, key, time_column), options, idempotency_key)
+
+    def withdraw(self, key: str, start: Time | None = None, end: Time | None = None, *, backfill: bool = False) -> int:
+        """Supersedes the key's readings with event times from start to end inclusive, and returns their number."""
+        bounds = {"from": self._resolve(start, "event", key), "to": self._resolve(end, "event", key)}
+        query = {name: _time.to_text(time) for name, time in bounds.items() if time is not None}
+        return int(self.request("POST", _http.path("withdraw", key), query={**query, "backfill": backfill})["withdrawn"])
 
     # Reads.
 

@@ -8,16 +8,17 @@ import io
 import itertools
 import json
 import struct
-from collections.abc import Generator, Iterable, Iterator, Sequence
-from typing import Any
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from typing import Any, TypeVar
 
 from . import _http, _large, _objects
 from ._errors import Error, Gone, Invalid, NotFound
 from ._http import Request, Transport
 from ._objects import Object
 from ._source import Scan, Source, Unsuited, consecutive
-from ._time import Clock, to_text
+from ._time import LATEST, Clock, to_text
 
+T = TypeVar("T")
 PAGE_MAX = 10_000
 RANGE_CHARACTERS = 2_800  # keeps a request with the longest key within the gateway's 6 KiB
 SCAN_ROWS = 100_000
@@ -60,13 +61,24 @@ def _scanned(response: _http.Response) -> tuple[memoryview, str]:
 class RemoteSource(Source):
     remote = True
 
-    def __init__(self, transport: Transport) -> None:
+    def __init__(self, transport: Transport, known: int = LATEST) -> None:
         self.origin = self._transport = transport
+        self._known = known
+
+    def as_known(self, cut: int) -> RemoteSource:
+        return RemoteSource(self._transport, cut)
+
+    def _get(self, path: str, query: dict[str, Any], headers: dict[str, str], read: Callable[[_http.Response], T]) -> T:
+        """An earlier release refuses `known`, and has no corrections."""
+        if self._known != LATEST and query.get("clock"):
+            with contextlib.suppress(Invalid):
+                return self._transport.call(Request("GET", path, {**query, "known": to_text(self._known)}, headers), read)
+        return self._transport.call(Request("GET", path, query, headers), read)
 
     def _page(self, path: str, query: dict[str, object], gaps: bool) -> dict[str, Any]:
         """Asks for gaps only after a 410, because a gateway of an earlier release refuses the option."""
         try:
-            page: dict[str, Any] = self._transport.call(Request("GET", path, query), _http.read_json)
+            page: dict[str, Any] = self._get(path, query, {}, _http.read_json)
         except Gone:
             if gaps:
                 with contextlib.suppress(Invalid):
@@ -103,9 +115,8 @@ class RemoteSource(Source):
 
     def sample(self, key: str, clock: Clock, instants: range) -> list[Object]:
         query = {"clock": API_CLOCK[clock], "from": to_text(instants[0]), "to": to_text(instants[-1]), "step": min(instants.step, 2**63 - 1)}
-        request = Request("GET", _http.path("history", key), query, {"Accept": "application/x-ndjson"})
         try:
-            lines = self._transport.call(request, _http.read_body).splitlines()
+            lines = self._get(_http.path("history", key), query, {"Accept": "application/x-ndjson"}, _http.read_body).splitlines()
         except NotFound:
             return []
         return [_objects.from_json(json.loads(line)) for line in lines]

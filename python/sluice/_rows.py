@@ -78,7 +78,7 @@ class History:
         return self._from(low, lambda start: _columns.read(self.source, scan._replace(start=start), row_bytes_max)).without_deletions()
 
     def versions(self, low: int, high: int) -> list[Object]:
-        found = self._from(low, lambda start: list(self.source.history(self.scan.key, self.scan.clock, start, high)))
+        found = self._from(low, lambda start: list(self.source.as_known(self.scan.cut).history(self.scan.key, self.scan.clock, start, high)))
         horizon = self.source.horizon(self.scan.clock, self.scan.cut)
         return [each for each in found if each.time_ns <= horizon and not each.deleted]
 

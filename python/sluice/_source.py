@@ -50,6 +50,10 @@ class Source(abc.ABC):
         """The last commit timestamp that a read at this cut shows."""
         return cut
 
+    def as_known(self, cut: int) -> Source:
+        """A source whose histories and samples by event time ignore the corrections after this commit timestamp."""
+        return self
+
     @abc.abstractmethod
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None) -> Iterator[Object]:
@@ -110,6 +114,10 @@ class Cut:
         adopted = Cut(self.source, self._prefix, None)
         adopted._leader = other
         return adopted
+
+
+def is_reading(version: Object) -> bool:
+    return not version.deleted and "sluice/superseded" not in version.labels
 
 
 def time_of(found: Any, clock: Clock) -> int:

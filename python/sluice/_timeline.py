@@ -12,7 +12,7 @@ from . import _time
 from ._objects import Object
 from ._rows import Rows as Rows
 from ._rows import packed
-from ._source import Cut, Scan, Source, Unsuited, time_of
+from ._source import Cut, Scan, Source, Unsuited, is_reading, time_of
 from ._time import Clock
 from .video import _groups
 
@@ -83,7 +83,7 @@ class Timeline:
         if self.clock == "commit":
             end = cut if end is None else min(end, cut)
         if end is None or end >= (start or 1):
-            yield from (each for each in self.source.history(self.key, self.clock, start or None, end) if each.time_ns <= cut)
+            yield from (each for each in self.source.as_known(cut).history(self.key, self.clock, start or None, end) if each.time_ns <= cut)
 
     def edge(self, end: int | None, cut: int, *, last: bool) -> Object | None:
         """The first or last version up to `end`, which may be a deletion."""
@@ -92,10 +92,10 @@ class Timeline:
         if end is not None and end < 1:
             return None
         cut = self.source.horizon(self.clock, cut)
-        found = next(self.source.history(self.key, self.clock, None, end, descending=last, limit=1), None)
+        found = next(self.source.as_known(cut).history(self.key, self.clock, None, end, descending=last, limit=1), None)
         if found is None or found.time_ns <= cut:
             return found
-        return next((each for each in self.source.history(self.key, self.clock, None, end, descending=last) if each.time_ns <= cut), None)
+        return next((each for each in self.source.as_known(cut).history(self.key, self.clock, None, end, descending=last) if each.time_ns <= cut), None)
 
     def refuse_positions(self, *indexes: Any) -> None:
         """Small numbers are valid event times, but for a key whose times are dates they are meant as row numbers."""
@@ -112,7 +112,7 @@ class Timeline:
         else:
             yield rows if stride == 1 else rows.pick(range(0, len(rows.times), stride))
             return
-        shown = _groups.displayed((each for each in self._changes(start, end, cut) if not each.deleted), from_oldest=start is None)
+        shown = _groups.displayed((each for each in self._changes(start, end, cut) if is_reading(each)), from_oldest=start is None)
         chosen = itertools.islice(shown, 0, None, stride)
         yield self._rows(list(itertools.islice(chosen, page_rows)))
         while page := list(itertools.islice(chosen, page_rows)):
@@ -125,6 +125,11 @@ class Timeline:
         time = max(1, time if self.clock == "event" else min(time, cut))
         list(self.source.history(self.key, self.clock, time, time, limit=1))
 
+    def _has_every_state(self, rows: Rows, before: list[Object], end: int, cut: int) -> bool:
+        """A scan leaves out superseded readings, which were still the key's value at their own commit timestamps."""
+        first, last = before[0] if before else self.edge(end, cut, last=False), self.edge(end, cut, last=True)
+        return first is None or last is None or len(rows.times) == last.version - first.version + 1
+
     def at(self, times: Sequence[int], cut: int) -> Rows:
         seeks = sorted(times) if len(times) <= SEEKS_MAX else [min(times)]
         found = [each for each in (self.edge(time, cut, last=True) for time in seeks) if each is not None]
@@ -133,7 +138,9 @@ class Timeline:
         if len(times) > SEEKS_MAX:
             with contextlib.suppress(Unsuited, LookupError):
                 start = time_of(found[0], self.clock) if found else seeks[0]
-                return packed(self.source, Scan(self.key, self.clock, start, max(times), cut), deletions=True).as_of(times)
+                rows = packed(self.source, Scan(self.key, self.clock, start, max(times), cut), deletions=True)
+                if self.clock == "event" or self._has_every_state(rows, found, max(times), cut):
+                    return rows.as_of(times)
             found += self._changes(seeks[0] + 1, max(times), cut)
         return self._rows(found).as_of(times)
 
@@ -147,7 +154,7 @@ class Timeline:
             if not from_oldest:
                 raise
             return self._rows(list(self._changes(None, instants[-1], cut))).as_of(instants)
-        found = self.source.sample(self.key, self.clock, instants)
+        found = self.source.as_known(cut).sample(self.key, self.clock, instants)
         # By event time, a version that arrived after the cut can hide the one that the cut shows.
         return self.at(instants, cut) if any(each.time_ns > cut for each in found) else self._rows(found).as_of(instants)
 

@@ -38,8 +38,9 @@ uint64_t machine__affected_time(const struct machine *self, const struct wire_op
 
 uint32_t machine__corrected_flag(const struct machine *self, const struct version *latest, const struct version *next)
 {
-    const bool corrected = (latest->flags & VERSION_CORRECTED) != 0 ||
-                           (machine_has_corrections(self) && type_corrects(next->content_type, next->content_type_size));
+    const bool corrected =
+        (latest->flags & VERSION_CORRECTED) != 0 ||
+        (machine_has_corrections(self) && type_corrects(next->content_type, next->content_type_size));
     return corrected ? VERSION_CORRECTED : 0;
 }
 
@@ -54,7 +55,8 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
     if ((put->flags & WIRE_OBJECT_TIME) != 0)
         status = versions_count_ties(self->versions, key, put->object_time, allowed + 1, &ties);
     /* Withdrawals are no readings, and this condition limits their number. */
-    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded && !is_withdrawal(self, put, &(struct withdrawn_range){0}))
+    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded &&
+        !is_withdrawal(self, put, &(struct withdrawn_range){0}))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
     return status;
@@ -148,7 +150,9 @@ bool machine_has_corrections(const struct machine *self)
 
 static void note_import(struct machine *self, const struct wire_operation_view *view, struct facts *facts)
 {
-    const uint8_t kind = type_corrects(view->content_type, view->operation->content_type_size) ? IMPORTS_CORRECTED : self->imports == IMPORTS_BACKDATED || machine_is_backdated(view) ? IMPORTS_BACKDATED : IMPORTS_GUARDED;
+    const uint8_t kind = type_corrects(view->content_type, view->operation->content_type_size) ? IMPORTS_CORRECTED
+                         : self->imports == IMPORTS_BACKDATED || machine_is_backdated(view)    ? IMPORTS_BACKDATED
+                                                                                               : IMPORTS_GUARDED;
     if (kind <= self->imports)
         return;
     self->imports = kind;

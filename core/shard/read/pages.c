@@ -27,8 +27,8 @@ struct page {
     struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
     const struct wire_query *query;
     struct corrections *corrections; /* of a history's key */
-    versions_visit visit; /* behind current_visit or reading_visit */
-    char *passed;         /* by object time: the last key that was skipped */
+    versions_visit visit;            /* behind current_visit or reading_visit */
+    char *passed;                    /* by object time: the last key that was skipped */
     size_t passed_size;
     bool waited;                /* for a repair already */
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
@@ -377,9 +377,9 @@ void pages__serve_history(struct replica *self, void *link, const struct wire_he
     if (status != SLUICE_OK)
         page.with_values = false; /* no value is to blame */
     else
- status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
-                                    ? walk_history(self, query, false, sparse_visit, &page)
-                                    : walk_history(self, query, page.with_values, page_visit, &page);
+        status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
+                     ? walk_history(self, query, false, sparse_visit, &page)
+                     : walk_history(self, query, page.with_values, page_visit, &page);
     if (status == SLUICE_CORRUPT && page.with_values) {
         page_restart(&page);
         status = walk_history(self, query, false, sparse_visit, &page);

@@ -95,7 +95,7 @@ static enum sluice_status check_repeated(const struct range *self, const struct 
 {
     *out = false;
     return !copies(self) && version_is_restated(version) ? versions_repeats(self->replica->versions, version, out)
-                                                   : SLUICE_OK;
+                                                         : SLUICE_OK;
 }
 
 static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "core/shard/read/read_cut.h"
+#include "core/shard/read/superseded.h"
 #include "core/versions/backdated.h"
 #include "protocol/series/series.h"
 #include "protocol/series/table.h"
@@ -23,6 +24,7 @@ struct scan {
     struct series_tail tail;
     size_t tail_size; /* 0: the request has none */
     struct reading_path path;
+    struct corrections *corrections;
     struct table *table; /* NULL: it aggregates */
     enum sluice_status status;
     uint64_t until_ns; /* monotonic */
@@ -215,6 +217,11 @@ static bool visit(void *arg, const struct version *version)
     if (shown && version_is_restated(version) &&
         !read_succeeded(self, version, versions_repeats(self->replica->versions, version, &repeats)))
         return false;
+    if (self->corrections != NULL && shown && !repeats) {
+        self->status = corrections_hide(self->corrections, version, &repeats);
+        if (self->status != SLUICE_OK)
+            return false;
+    }
     if (shown && !repeats && !take(self, version, time))
         return false;
     position->version = version->version;
@@ -332,7 +339,10 @@ enum sluice_status series__scan(struct replica *replica, const struct wire_query
     if (status == SLUICE_OK)
         status = bytes_append(&out->body, &self.tail, self.tail_size);
     if (status == SLUICE_OK)
+        status = superseded__open(replica, query, &self.corrections);
+    if (status == SLUICE_OK)
         status = run(&self);
+    corrections_destroy(self.corrections);
     if (status != SLUICE_OK && (status != SLUICE_AGAIN || self.visited == 0))
         out->body.size = 0;
     else if (finish_body(&self) != SLUICE_OK)

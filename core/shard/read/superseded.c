@@ -36,8 +36,8 @@ static enum sluice_status check_held(struct versions *versions, const struct ver
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     version_release(&last);
-    *out = (last.flags & VERSION_CORRECTED) != 0 && last.version > version->version &&
-           gaps__only_held(versions, version);
+    *out =
+        (last.flags & VERSION_CORRECTED) != 0 && last.version > version->version && gaps__only_held(versions, version);
     return SLUICE_OK;
 }
 

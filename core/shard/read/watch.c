@@ -225,7 +225,8 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
             missed__uncounted(reader, entry->index, entry->index);
         if (status != SLUICE_OK)
             continue;
-        bool taken = version_is_restated(&version) || version_is_withdrawal(&version) || deliver(reader, command, &version, body);
+        bool taken = version_is_restated(&version) || version_is_withdrawal(&version) ||
+                     deliver(reader, command, &version, body);
         version_release(&version);
         if (!taken) {
             reader->late = versions_deferred(reader->replica->versions);

@@ -303,8 +303,9 @@ static enum sluice_status restate_key(struct replica *replica, struct restate_ke
     version_release(&current);
     if (status != SLUICE_OK)
         return status;
-    status = number == latest.number || withdrawn ? SLUICE_NOT_FOUND
-                                     : versions_by_version(replica->versions, name, number, true, &current);
+    status = number == latest.number || withdrawn
+                 ? SLUICE_NOT_FOUND
+                 : versions_by_version(replica->versions, name, number, true, &current);
     if (status == SLUICE_OK) {
         status = propose(replica, &current, latest.source_time);
         version_release(&current);

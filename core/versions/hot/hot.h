@@ -40,7 +40,7 @@ struct hot_version {
     struct buf *body; /* one reference */
     uint32_t value_offset, value_size;
     uint32_t key_offset : 27;
-    uint32_t tied : 1; /* VERSION_TIED */
+    uint32_t tied : 1;      /* VERSION_TIED */
     uint32_t corrected : 1; /* VERSION_CORRECTED */
     uint32_t type_offset : 27;
     uint32_t type_size_high : 5; /* see hot_type_size */

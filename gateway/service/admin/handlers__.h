@@ -13,6 +13,7 @@ void cause__find(struct service_call *call);
 
 void removal__delete_prefix(struct service_call *call);
 void removal__purge(struct service_call *call);
+void removal__withdraw(struct service_call *call);
 
 void reservation__put(struct service_call *call);
 void reservation__delete(struct service_call *call);

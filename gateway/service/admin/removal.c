@@ -1,9 +1,11 @@
-/* Delete by prefix, and purge. */
+/* Delete by prefix, purge and withdraw. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_bulk.h"
 #include "api/sluice_removal.h"
 #include "gateway/service/admin/handlers__.h"
+#include "gateway/service/times.h"
 
 /* The store's own keys refer to each other, so no caller may remove them wholesale, whatever its role. */
 static bool refused_as_internal(struct service_call *call)
@@ -55,4 +57,31 @@ void removal__purge(struct service_call *call)
     const char *key = service_text(call, "key");
     if (!refused_as_internal(call))
         sluice_purge(HANDLER_CLIENT(call), key, strlen(key), purged, call);
+}
+
+static bool read_event_time(struct service_call *call, const char *name, const char *key, uint64_t *out)
+{
+    const char *text = service_text(call, name);
+    struct timestamp time = {0};
+    return text == NULL || (times_read_text(call, name, text, strlen(text), &time) &&
+                            times_convert(call, name, time, true, key, strlen(key), out));
+}
+
+void removal__withdraw(struct service_call *call)
+{
+    const char *key = service_text(call, "key"), *why = NULL;
+    struct sluice_withdraw request = {.size = sizeof(request),
+                                      .call = call->store,
+                                      .key = key,
+                                      .key_size = strlen(key),
+                                      .backfill = service_flag(call, "backfill")};
+    call->facts.backfills = request.backfill;
+    const bool allowed =
+        !request.backfill || auth_key(call->subject, AUTH_ADMIN, key, request.key_size, &why) == SLUICE_OK ||
+        service_refuse(call, SLUICE_FORBIDDEN, "backfill changes final results, and needs the admin role for the key");
+    if (allowed && read_event_time(call, "from", key, &request.time_from_ns) &&
+        read_event_time(call, "to", key, &request.time_to_ns))
+        sluice_withdraw(call->service->client, &request, HANDLER_DONE(call));
+    else
+        service_fail(call, HANDLER_DONE(call));
 }

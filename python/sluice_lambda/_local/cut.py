@@ -56,11 +56,11 @@ class Reader:
         self._origins: dict[tuple[str, int], Origin] = {}
         self._results: dict[tuple[str, int], Iterator[Facts]] = {}
 
-    def pages(self, path: str, member: str, query: dict[str, Any]) -> Iterator[Facts]:
+    def pages(self, path: str, member: str, query: dict[str, Any], known: int = _time.LATEST) -> Iterator[Facts]:
         limit, cursor, gaps = FIRST_PAGE, None, "prefix" in query
         while True:
             try:
-                page = self.client._source._page(path, {**query, "limit": limit, "cursor": cursor}, gaps)
+                page = self.client._source.as_known(known)._page(path, {**query, "limit": limit, "cursor": cursor}, gaps)
             except sluice.NotFound:
                 if cursor is None:
                     return
@@ -74,9 +74,10 @@ class Reader:
             if cursor is None:
                 return
 
-    def history(self, key: str, start: int, end: int, *, by_event_time: bool = False, descending: bool = False) -> Iterator[Facts]:
+    def history(self, key: str, start: int, end: int, *, by_event_time: bool = False, descending: bool = False,
+                known: int = _time.LATEST) -> Iterator[Facts]:
         query = {"from": _text(start), "to": _text(end), "clock": "object" if by_event_time else None, "order": "desc" if descending else None}
-        return self.pages(_http.path("history", key), "versions", query)
+        return self.pages(_http.path("history", key), "versions", query, known)
 
     def results(self, key: str, until: int) -> Iterator[Facts]:
         """The key's versions, newest first, if a lambda wrote the newest. A run fetches each page once."""
@@ -153,6 +154,8 @@ class Cut:
     origin: Origin
 
     def sees(self, facts: Facts) -> bool:
+        if "sluice/withdraws" in facts.get("labels", ()):
+            return False
         return committed(facts) <= self.time or (committed(facts) <= self.until and self.reader.origin(facts).matches(self.origin))
 
     def earlier(self, at: int) -> Cut:
@@ -175,7 +178,7 @@ class Cut:
     def event_history(self, key: str, start: int, end: int, *, descending: bool = False) -> Iterator[Facts]:
         if end and start > end:
             return iter(())
-        on_time = filter(self.sees, self.reader.history(key, start, end, by_event_time=True, descending=descending))
+        on_time = filter(self.sees, self.reader.history(key, start, end, by_event_time=True, descending=descending, known=self.until))
         delayed = sorted(self._delayed(key, start, end or _time.LATEST), key=_event_order, reverse=descending)
         return iter(heapq.merge(on_time, delayed, key=_event_order, reverse=descending))
 
@@ -191,7 +194,7 @@ class Cut:
                     yield each
 
     def get(self, key: str, event_time: int = 0) -> Facts | None:
-        versions = self.reader.history(key, 0, event_time or self.until, by_event_time=bool(event_time), descending=True)
+        versions = self.reader.history(key, 0, event_time or self.until, by_event_time=bool(event_time), descending=True, known=self.until)
         found = next(filter(self.sees, versions), None)
         if event_time:
             self.reader.check(key, event_time=_text(event_time))

@@ -456,6 +456,9 @@ def quotas(port):
 def removal(port):
     call(port, "PUT", "/v1/objects/old/a", 201, b"x")
     call(port, "PUT", "/v1/holds/old", 200, b"{}", JSON)
+    call(port, "POST", "/v1/withdraw/old/a?to=2001-01-01T00:00Z", 200)
+    call(port, "POST", "/v1/withdraw/old/a", 400)
+    call(port, "POST", "/v1/withdraw/old/none?to=2001-01-01T00:00Z", 404)
     call(port, "POST", "/v1/delete-prefix?prefix=old/", 200)
     call(port, "POST", "/v1/delete-prefix?prefix=", 400)
     call(port, "POST", "/v1/purge/old/a", 409)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_bulk.h"
+#include "client/objects/reads.h"
 #include "core/base/panic.h"
 #include "tests/unit/gateway/fake_sluice.h"
 
@@ -45,6 +46,20 @@ static void respond(void *arg, const struct sluice_answer *queued)
     answer.detail = sluice_status_text(answer.status);
     self->done(self->arg, &answer);
     free(self);
+}
+
+void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg)
+{
+    (void)request;
+    fake_refuse(client, SLUICE_INVALID, done, arg);
+}
+
+void sluice__history_known(struct sluice_client *client, const struct sluice_history *request, uint64_t known,
+                           sluice_done done, void *arg)
+{
+    (void)request;
+    (void)known;
+    fake_refuse(client, SLUICE_INVALID, done, arg);
 }
 
 void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,

@@ -19,6 +19,7 @@ BY_OPERATION = {
     "expireToken": {"id": "0" * 20},
     "revokeToken": {"id": "0" * 20},
     "transferLead": {"from": 63},
+    "withdraw": {"to": "2001-01-01T00:00:00Z"},
 }
 
 

@@ -1,0 +1,244 @@
+/* Withdraws a range of readings, in these steps:
+ *
+ * 1. Count them.
+ * 2. Store the withdrawal as a backdated version. It copies the current value, so that it passes the same filters of
+ *    mirrors.
+ * 3. Restate the current value. If that is withdrawn, reinstate the newest remaining reading, or delete the key. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "api/sluice_series.h"
+#include "client/bulk/bulk__.h"
+
+struct withdrawal {
+    struct task task;
+    struct withdrawn_range range;
+    bool backfill;
+    uint64_t count;
+    uint64_t number, latest; /* of the withdrawal's version, and of the key's latest one */
+    size_t key_size;
+    char key[WIRE_KEY_BYTES_MAX];
+};
+
+static void fail(struct withdrawal *self, enum sluice_status status, const char *why)
+{
+    char detail[CLIENT_DETAIL_BYTES];
+    (void)snprintf(detail, sizeof(detail), "%s%s",
+                   self->number != 0 ? "the readings are withdrawn, but repeat that to update the current value: " : "",
+                   why);
+    task__answer(&self->task, &(struct sluice_answer){.status = status, .detail = detail});
+}
+
+static void succeed(struct withdrawal *self)
+{
+    char json[48];
+    (void)snprintf(json, sizeof(json), "{\"withdrawn\":%" PRIu64 "}", self->count);
+    task__answer(&self->task,
+                 &(struct sluice_answer){
+                     .status = SLUICE_OK, .detail = "", .json = json, .at_ns = self->task.client->seen_time});
+}
+
+/* False: the withdrawal has failed and is freed. */
+static bool passed(struct withdrawal *self, const struct sluice_answer *answer)
+{
+    if (answer->status != SLUICE_OK)
+        fail(self, answer->status, answer->detail);
+    return answer->status == SLUICE_OK;
+}
+
+static void read_current(struct withdrawal *self, sluice_done done)
+{
+    const struct sluice_get get = {.call = self->task.call, .key = self->key, .key_size = self->key_size};
+    sluice_get(self->task.client, &get, done, self);
+}
+
+static void read_last(struct withdrawal *self, bool by_event_time, sluice_done done)
+{
+    const struct sluice_history history = {.call = self->task.call,
+                                           .key = self->key,
+                                           .key_size = self->key_size,
+                                           .limit = 1,
+                                           .descending = true,
+                                           .values = by_event_time,
+                                           .by_object_time = by_event_time};
+    sluice_history(self->task.client, &history, done, self);
+}
+
+static void put_copy(struct withdrawal *self, const struct sluice_object *source, const char *mark,
+                     struct bulk_condition condition, sluice_done done)
+{
+    struct sluice_labels labels;
+    const uint64_t value = strcmp(mark, RESTATED_LABEL) == 0 ? source->object_time_ns : 0;
+    if (source->large != NULL || !labels_mark(source->labels, source->labels_size, mark, value, &labels) ||
+        (!condition.restates && !labels_add_withdrawal(&labels, self->range)))
+        fail(self, SLUICE_UNPROCESSABLE,
+             "the key's current value must have at most 64 MiB, and 30 labels with 900 bytes");
+    else if (!bulk__put_copy(&self->task, source, &labels, condition, done, self))
+        fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
+}
+
+/* --- The current value --- */
+
+static void on_latest(void *arg, const struct sluice_answer *answer);
+
+/* The leader restates the value if this has failed. */
+static void on_restated(void *arg, const struct sluice_answer *answer)
+{
+    (void)answer;
+    succeed(arg);
+}
+
+static void on_reinstated(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    const bool overtaken = answer->status == BULK_NOT_CURRENT || answer->status == SLUICE_CONDITION_FAILED;
+    if (overtaken && clock_monotonic_ns() < self->task.deadline_ns)
+        read_last(self, false, on_latest);
+    else if (overtaken)
+        fail(self, SLUICE_BUSY, "an import keeps changing the key");
+    else if (answer->status == SLUICE_GONE || passed(self, answer))
+        succeed(self);
+}
+
+static void on_remaining(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    if (!passed(self, answer))
+        return;
+    if (answer->object_count > 0 && !answer->objects->deleted) {
+        const struct bulk_condition condition = {
+            .guarded = true, .restates = true, .follows = self->latest, .backfill = true};
+        put_copy(self, answer->objects, REINSTATED_LABEL, condition, on_reinstated);
+        return;
+    }
+    /* At any other event time, the tombstone would hide readings that are imported later. */
+    const struct sluice_operation delete = {.kind = SLUICE_DELETE,
+                                            .key = self->key,
+                                            .key_size = self->key_size,
+                                            .if_match = true,
+                                            .if_version = self->latest,
+                                            .has_object_time = true,
+                                            .object_time_ns = WITHDRAWAL_TIME};
+    const struct sluice_write write = {.call = self->task.call, .operations = &delete, .operation_count = 1};
+    sluice_write(self->task.client, &write, on_reinstated, self);
+}
+
+static void on_current(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    const struct sluice_object *current = answer->objects;
+    if (answer->status != SLUICE_DELETED && !passed(self, answer))
+        return;
+    if (answer->status == SLUICE_DELETED || current->version > self->number)
+        succeed(self);
+    else if (withdrawn_range_has(self->range, current->object_time_ns))
+        read_last(self, true, on_remaining);
+    else
+        put_copy(self, current, RESTATED_LABEL, bulk__restatement(current), on_restated);
+}
+
+static void on_latest(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    if (!passed(self, answer))
+        return;
+    self->latest = answer->object_count > 0 ? answer->objects->version : self->number;
+    read_current(self, on_current);
+}
+
+/* --- The withdrawal --- */
+
+static void on_withdrawn(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    if (answer->status == BULK_LATE) {
+        fail(self, SLUICE_UNPROCESSABLE,
+             "the range begins earlier than the pool's lateness allows; the option backfill withdraws it all the same, "
+             "and changes results that were final");
+    } else if (answer->status == BULK_TIME_TAKEN) {
+        fail(self, SLUICE_UNPROCESSABLE, "the key's history has reached its limit of 1024 withdrawals");
+    } else if (answer->status == BULK_NOT_CURRENT) {
+        fail(self, SLUICE_CONFLICT, "the key has just been deleted");
+    } else if (passed(self, answer)) {
+        self->number = self->latest = answer->objects->version;
+        task__renew(&self->task);
+        read_current(self, on_current);
+    }
+}
+
+/* It is stored even if the range is empty here, because a mirror's target may retain more. */
+static void store(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    if (answer->status == SLUICE_DELETED && self->count == 0) {
+        succeed(self);
+    } else if (answer->status == SLUICE_DELETED) {
+        fail(self, SLUICE_CONFLICT, "the key is deleted; purge it, or write a value first");
+    } else if (passed(self, answer)) {
+        const struct bulk_condition condition = {
+            .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = BULK_ROOM_ANY};
+        struct sluice_object copy = *answer->objects;
+        copy.object_time_ns = WITHDRAWAL_TIME;
+        put_copy(self, &copy, BACKDATED_LABEL, condition, on_withdrawn);
+    }
+}
+
+static void on_counted(void *arg, const struct sluice_answer *answer);
+
+static void count_page(void *arg, const struct sluice_answer *previous)
+{
+    struct withdrawal *self = arg;
+    const struct sluice_series series = {.call = self->task.call,
+                                         .key = self->key,
+                                         .key_size = self->key_size,
+                                         .time_from_ns = self->range.from,
+                                         .time_to_ns = self->range.to,
+                                         .step_ns = INT64_MAX,
+                                         .cursor = previous->cursor,
+                                         .by_object_time = true,
+                                         .gaps = true};
+    if (passed(self, previous))
+        sluice_series(self->task.client, &series, on_counted, self);
+}
+
+static void on_counted(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    struct sluice_step step;
+    if (!passed(self, answer))
+        return;
+    for (size_t at = 0; answer->object_count > 0 && at < answer->objects->data_size; at += sizeof(step)) {
+        memcpy(&step, (const char *)answer->objects->data + at, sizeof(step));
+        self->count += step.count + step.skipped;
+    }
+    if (answer->cursor != NULL)
+        count_page(self, answer);
+    else
+        read_current(self, store);
+}
+
+void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg)
+{
+    struct withdrawal *self = task__create(client, sizeof(*self), &request->call, done, arg);
+    if (self == NULL)
+        return;
+    self->range =
+        (struct withdrawn_range){request->time_from_ns, request->time_to_ns != 0 ? request->time_to_ns : UINT64_MAX};
+    self->backfill = request->backfill;
+    const char *why = NULL;
+    const enum sluice_status status = query__check_key(request->key, request->key_size, false, &why);
+    if (status != SLUICE_OK) {
+        task__refuse(&self->task, status, why);
+    } else if (request->time_from_ns == 0 && request->time_to_ns == 0) {
+        task__refuse(&self->task, SLUICE_INVALID, "a withdrawal needs the start of its range, the end, or both");
+    } else if (self->range.from > self->range.to) {
+        task__refuse(&self->task, SLUICE_INVALID, "the start of the range is later than its end");
+    } else {
+        memcpy(self->key, request->key, request->key_size);
+        self->key_size = request->key_size;
+        struct job *job = job__create(client, sizeof(*job), &request->call, count_page, self, NULL);
+        if (job != NULL)
+            job__later(job, bulk__check_corrections);
+    }
+}

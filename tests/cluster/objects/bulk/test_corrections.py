@@ -1,0 +1,162 @@
+"""Readings can be replaced and withdrawn."""
+
+import json
+import time
+
+import numpy
+import pytest
+import sluice
+from harness import Cluster, Empty
+
+PAST, MINUTE = 1_700_000_000 * 10**9, 60 * 10**9
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", "1000")) as running:
+        yield running
+
+
+@pytest.fixture
+def client(cluster):
+    with sluice.Client(cluster.url, timeout=60) as opened:
+        yield opened
+
+
+def minute(number):
+    return PAST + number * MINUTE
+
+
+def rows(key, values, first=0):
+    return [(key, value, minute(number)) for number, value in enumerate(values, first)]
+
+
+def readings(site, key, at=None):
+    with sluice.Client(site.url, timeout=60) as client:
+        return numpy.asarray(client.tensor(key, clock="event", at=at)).tolist()
+
+
+def exported(site, source):
+    return [json.loads(line)["value"] for line in site.cli("export", source, "--json").stdout.splitlines()]
+
+
+def test_a_row_is_stored_already_only_if_reads_give_its_value(cluster, tmp_path):
+    def load(kwh, *options):
+        (tmp_path / "meter.csv").write_text("time,kwh\n" + "".join(f"2024-03-01T0{hour}:00Z,{kwh}\n" for hour in range(3)))
+        done = cluster.cli("import", tmp_path / "meter.csv", "-q", "--key", "meter", "--time-column", "time", "--value-column", "kwh", "--json", *options)
+        counts = json.loads(done.stdout)
+        return counts["stored"], counts.get("replaced"), "3 rows" in done.stderr and "--replace" in done.stderr, readings(cluster, "meter")
+
+    assert load(10) == (3, None, False, [10] * 3)
+    assert load(11, "--replace") == (3, 3, False, [11] * 3)
+    assert load(11, "--replace") == (0, 0, False, [11] * 3)
+    assert load(10) == (3, None, True, [11, 10] * 3)
+    assert load(11) == (0, None, True, [11, 10] * 3)
+    assert load(10, "--replace") == (3, 6, False, [10] * 3)
+    assert cluster.cli("withdraw", "meter", "--from", "2024-03-01T01:00Z").stdout == "readings: 2 withdrawn\n"
+    assert load(10) == (2, None, False, [10] * 3)
+
+
+def test_the_commit_order_keeps_and_labels_what_is_superseded(cluster, client):
+    client.put_many(rows("audit", range(10)))
+    before = [each.time_ns for each in client.history("audit")]
+    client.put_many(rows("audit", [33], 3), replace=True)
+    history = list(client.history("audit"))
+    assert [int(each.value) for each in history if "sluice/superseded" in each.labels] == [3]
+    assert len(list(client.history("audit", labels="!sluice/superseded"))) == 10
+    assert not any(each.labels for each in client.history("audit", end=before[-1]))
+    assert numpy.asarray(client.tensor("audit").at([*before, client.get("audit").time_ns])).tolist()[:10] == list(range(10))
+    client.put("audit", 44, event_time=minute(4), labels=history[-1].labels)
+    assert readings(cluster, "audit") == [0, 1, 2, 33, 4, 44, 5, 6, 7, 8, 9]
+
+
+def test_withdrawing_every_reading_undoes_an_import(cluster, client):
+    client.put_many(rows("undo", range(5000)))
+    assert client.withdraw("undo", minute(1)) == 4999
+    assert client.get("undo").value == client.get("undo", event_time=minute(6000)).value == b"0"
+    assert [client.withdraw("undo", PAST) for _ in range(2)] == [1, 0]
+    assert (cluster.http().get("undo").status, readings(cluster, "undo"), exported(cluster, "undo")) == (404, [], [])
+    client.put_many(rows("undo", [7, 8]))
+    assert (client.get("undo", event_time=time.time_ns()).value, readings(cluster, "undo")) == (b"8", [7, 8])
+
+
+def test_readings_without_event_times_and_on_relative_clocks(cluster, client):
+    times = [client.put("plain", value).time_ns for value in range(5)]
+    assert client.withdraw("plain", times[1], times[2]) == 2
+    client.put_many([("plain", 33, times[3])], replace=True)
+    assert (readings(cluster, "plain"), client.get("plain", event_time=times[2]).value) == ([0, 33, 4], b"0")
+    client.put_many(("relative", n, f"{n}ns") for n in range(1, 5))
+    client.put_many([("relative", 22, "2ns")], replace=True)
+    assert client.withdraw("relative", "3ns", "3ns") == 1
+    assert (readings(cluster, "relative"), client.get("relative").value) == ([1, 22, 4], b"4")
+
+
+def test_final_results_change_only_with_backfill(cluster, client):
+    cluster.cli("pool", "put", "final", "--lateness", "1h", "--shards", 1)
+    client.put_many(rows("final/a", [1, 2]), backfill=True)
+    recent = client.put("final/a", 3).time_ns
+    for change in lambda: client.withdraw("final/a", PAST), lambda: client.put_many(rows("final/a", [5]), replace=True):
+        with pytest.raises(sluice.Error, match="backfill"):
+            change()
+    assert client.withdraw("final/a", recent) == client.withdraw("final/a", end=PAST, backfill=True) == 1
+    assert readings(cluster, "final/a") == exported(cluster, "final/") == [2]
+
+
+def test_bad_corrections_are_refused(client):
+    client.put_many(rows("bad", [1]))
+    client.delete("bad")
+    for bounds, why in ((), "needs the start"), ((minute(1), PAST), "later than"), ((PAST,), "deleted"):
+        with pytest.raises(sluice.Error, match=why):
+            client.withdraw("bad", *bounds)
+    with pytest.raises(sluice.Error, match="event times"):
+        client.put_many([("bad", 1)], replace=True)
+
+
+@pytest.mark.deep
+@pytest.mark.filterwarnings("ignore:.*exceed their pools")
+def test_a_full_key_can_be_corrected_and_a_hold_brings_nothing_back(cluster, client):
+    def wait_until_gone(version):
+        cluster.wait_for(lambda: cluster.http().get("full/a", f"?version={version}").status == 410, 90, "nothing is removed")
+
+    cluster.cli("pool", "put", "full", "--policy", json.dumps({"retention": {"count": 20}}), "--shards", 1)
+    client.put_many(rows("full/a", range(20)))
+    cluster.cli("hold", "put", "wrong")
+    assert client.put_many(rows("full/a", range(100, 120)), replace=True).replaced == 20
+    wait_until_gone(19)
+    assert readings(cluster, "full/a") == exported(cluster, "full/") == list(range(100, 120))
+    client.put_many(rows("full/a", range(200, 220), 20))
+    wait_until_gone(40)
+    assert readings(cluster, "full/a") == list(range(200, 220))
+    assert [each.version for each in client.history(prefix="full/", values=False) if "sluice/superseded" in each.labels] == [20]
+    cluster.cli("hold", "rm", "wrong")
+
+
+@pytest.mark.deep
+def test_lambdas_mirrors_and_backups_follow_corrections(tmp_path):
+    (tmp_path / "seen.py").write_text("""from sluice_lambda import on_prefix
+@on_prefix("farm/")
+def seen(event, context):
+    context.put("seen/a", {"values": [int(bytes(each.value)) for each in context.range(event.key, clock="event")]})
+""")
+    with Cluster(nodes=1) as source, Cluster(nodes=1) as target, sluice.Client(source.url) as client:
+        source.cli("mirror", "add", "out", "--prefix", "farm/", "--to", target.url, "--into", "site/")
+        source.cli("lambda", "put", tmp_path / "seen.py")
+        client.put_many(rows("farm/a", [1, 2, 3]))
+        before = client.get("farm/a").time_ns
+        client.put_many(rows("farm/a", [22], 1), replace=True)
+        client.withdraw("farm/a", minute(2))
+        target.wait_for(lambda: target.http().get("site/a").body == b"22", 90, "the mirror lags")
+        assert readings(target, "site/a") == exported(target, "site/") == [1, 22]
+        assert readings(target, "site/a", target.http().get("site/a", "?version=3").headers["Sluice-Time"]) == [1, 2, 3]
+        assert target.http().get("site/a", f"?clock=source&at={before}").body == b"3"
+        source.wait_for(lambda: source.http().get("seen/a", "?version=5").status == 200, 90, "the lambda lags")
+        assert [json.loads(each.value)["values"] for each in client.history("seen/a")] == [[1], [1, 2], [1, 2, 3], [1, 22, 3], [1, 22]]
+        source.cli("backup", "--history", tmp_path / "history")
+        source.cli("backup", tmp_path / "state")
+    with Empty(nodes=1) as restored:
+        restored.cli("restore", tmp_path / "history", "--no-lambdas")
+        assert readings(restored, "farm/a") == exported(restored, "farm/") == [1, 22]
+        assert readings(restored, "farm/a", before) == [1, 2, 3]
+    with Empty(nodes=1) as restored:
+        restored.cli("restore", tmp_path / "state", "--no-lambdas")
+        assert exported(restored, "farm/a") == [22]
