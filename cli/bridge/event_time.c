@@ -74,6 +74,13 @@ size_t event_time_instants(uint64_t wall_ns, uint64_t out_ns[2])
     return count;
 }
 
+bool event_time_zone_is(uint64_t instant_ns, const char *abbreviation)
+{
+    const time_t instant = (time_t)(instant_ns / NS_PER_S);
+    struct tm local;
+    return localtime_r(&instant, &local) != NULL && strcmp(local.tm_zone, abbreviation) == 0;
+}
+
 static const char *read_local(uint64_t wall_ns, uint64_t now_ns, uint64_t *out_ns)
 {
     if (!is_plausible(wall_ns))

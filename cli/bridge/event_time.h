@@ -13,6 +13,8 @@
 bool event_time_set_zone(const char *zone);
 /* The instants at which that zone's clocks show `wall_ns`, a local time read as UTC: none, one, or two in order. */
 size_t event_time_instants(uint64_t wall_ns, uint64_t out_ns[2]);
+/* Is this the zone's abbreviation at that instant, such as CEST? */
+bool event_time_zone_is(uint64_t instant_ns, const char *abbreviation);
 /* Reads a JSON string or number. `now_ns` decides a local time that occurs twice. Returns NULL, or a static error. */
 const char *event_time_read(const json_t *value, uint64_t now_ns, uint64_t *out_ns);
 

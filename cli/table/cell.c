@@ -47,7 +47,7 @@ static bool copy_whole_part(const char **text, char mark, char **out)
         *out = mempcpy(*out - first, start + zeros, first - zeros);
         return first == 1 || (**text == mark && isdigit((unsigned char)(*text)[1]));
     }
-    for (; first <= 3 && skip_group_separator(text, mark); groups++)
+    for (; first <= 3 && **text == start[first] && skip_group_separator(text, mark); groups++)
         if (copy_digits(text, out) != 3)
             return false;
     const bool ip_address = groups == 3 && start[first] == '.' && **text == '\0';
@@ -88,6 +88,31 @@ bool cell_number(const char *text, char mark, char out[CELL_NUMBER_BYTES])
     return *text == '\0';
 }
 
+bool cell_padded_number(const char *text, char out[CELL_NUMBER_BYTES])
+{
+    const bool negative = !skip(&text, "+") && (skip(&text, "-") || skip(&text, "\u2212"));
+    const size_t digits = text[0] == '0' ? strspn(text, DIGITS) : 0;
+    if (digits < 2 || digits > CELL_NUMBER_BYTES - 2 || text[digits] != '\0')
+        return false;
+    (void)stpcpy(stpcpy(out, negative ? "-" : ""), text + MIN(strspn(text, "0"), digits - 1));
+    return true;
+}
+
+size_t cell_plain_size(const char *text, char *mark)
+{
+    const char *first = text + (text[0] == '-'), *at = first;
+    while (*at >= '0' && *at <= '9')
+        at++;
+    if (at == first || (*first == '0' && at > first + 1))
+        return 0;
+    const char *end = at;
+    *mark = *at;
+    if (*at == '.' || *at == ',')
+        for (at++; *at >= '0' && *at <= '9'; at++)
+            end = *at != '0' ? at + 1 : end;
+    return *at == '\0' && at - text <= CELL_NUMBER_BYTES - 2 ? (size_t)(end - text) : 0;
+}
+
 bool cell_is_one_of(const char *text, const char *const *words)
 {
     while (*words != NULL && strcasecmp(text, *words) != 0)
@@ -98,7 +123,7 @@ bool cell_is_one_of(const char *text, const char *const *words)
 bool cell_is_missing(const char *text)
 {
     static const char *const markers[] = {"NaN", "NA", "N/A", "#N/A", "#NV", "null", "None", "-", "--", "---", NULL};
-    return cell_is_one_of(text, markers);
+    return strchr("Nn#-", text[0]) != NULL && cell_is_one_of(text, markers);
 }
 
 const char *cell_boolean(const char *text)
@@ -122,16 +147,6 @@ bool cell_needs_guard(const char *text)
 const char *cell_unguarded(const char *text)
 {
     return text + (text[0] == '\'' && cell_needs_guard(text + 1));
-}
-
-void append_text(struct bytes *out, const char *text)
-{
-    cli_must_status(bytes_append(out, text, strlen(text)));
-}
-
-void append_json(struct bytes *out, struct json_text text)
-{
-    cli_must_status(bytes_append(out, text.data, text.size));
 }
 
 void append_quoted(struct bytes *out, const char *text, size_t size)

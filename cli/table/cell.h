@@ -2,6 +2,8 @@
 #ifndef CLI_TABLE_CELL_H
 #define CLI_TABLE_CELL_H
 
+#include <string.h>
+
 #include "cli/common/cli.h"
 #include "protocol/json_scan.h"
 
@@ -9,6 +11,11 @@
 
 /* Writes the cell as a JSON number, given its decimal mark. False: it is not a number; 007 is an identifier. */
 bool cell_number(const char *text, char mark, char out[CELL_NUMBER_BYTES]);
+/* The same for a whole number with leading zeros. */
+bool cell_padded_number(const char *text, char out[CELL_NUMBER_BYTES]);
+/* A shortcut for cells like 12 or -3.50: their size without trailing zeros, and their mark or 0. Returns 0 for others.
+ */
+size_t cell_plain_size(const char *text, char *mark);
 /* Is it one of `words`, which end with NULL, in any letter case? */
 bool cell_is_one_of(const char *text, const char *const *words);
 /* Such as NaN or #N/A. */
@@ -20,8 +27,21 @@ bool cell_needs_guard(const char *text);
 /* Without such an apostrophe. */
 const char *cell_unguarded(const char *text);
 
-void append_text(struct bytes *out, const char *text);
-void append_json(struct bytes *out, struct json_text text);
+static inline void append_json(struct bytes *out, struct json_text text)
+{
+    if (text.size == 0)
+        return;
+    if (text.size > out->capacity - out->size)
+        cli_must_status(bytes_reserve(out, text.size));
+    memcpy(out->data + out->size, text.data, text.size);
+    out->size += text.size;
+}
+
+static inline void append_text(struct bytes *out, const char *text)
+{
+    append_json(out, (struct json_text){text, strlen(text)});
+}
+
 /* As a JSON string. */
 void append_quoted(struct bytes *out, const char *text, size_t size);
 /* Without the white space between its tokens. */

@@ -1,10 +1,10 @@
 #include "cli/table/convert.h"
 
 #include <ctype.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/bridge/event_time.h"
 #include "core/base/text.h"
 
 #define REPORTS_MAX 10 /* of rows that are left out */
@@ -75,14 +75,13 @@ const char *conversion__time_text(struct conversion *self)
     return text + strspn(text, " \t\r\n");
 }
 
-/* The functions that read a row return NULL, or what is wrong with it. */
-static const char *problem(struct conversion *self, const char *what, const char *text, const char *why)
+const char *conversion__problem(struct conversion *self, const char *what, const char *text, const char *why)
 {
     (void)snprintf(self->problem, sizeof(self->problem), "%s \"%.100s\": %s", what, text, why);
     return self->problem;
 }
 
-static const char *read_key(struct conversion *self)
+const char *conversion__read_key(struct conversion *self)
 {
     self->key.size = 0;
     append_text(&self->key, self->key_parts);
@@ -92,93 +91,92 @@ static const char *read_key(struct conversion *self)
             continue;
         const struct json_text part = plain_text(self, named->column);
         if (part.size == 0)
-            return problem(self, "the column", named->name, "it is empty, but the key needs it");
+            return conversion__problem(self, "the column", named->name, "it is empty, but the key needs it");
         append_json(&self->key, part);
         append_text(&self->key, named->name + strlen(named->name) + 1);
     }
     const char *key = cli_text(&self->key), *why = text_key_error(key, self->key.size);
-    return why == NULL ? NULL : problem(self, "the key", key, why);
+    return why == NULL ? NULL : conversion__problem(self, "the key", key, why);
 }
 
-/* A key's second pass through the hour begins where its time stops rising. */
-static const char *choose_by_order(struct conversion *self, const uint64_t instants[2], uint64_t *out)
+/* With either decimal mark; NaN if it is no number. */
+static double number_of(const char *text)
 {
-    if (self->repeated == NULL)
-        self->repeated = cli_must(json_object());
-    const uint64_t latest = (uint64_t)json_integer_value(json_object_get(self->repeated, cli_text(&self->key)));
-    *out = instants[instants[0] <= latest];
-    if (*out <= latest || self->falls > self->rises + 1 || (self->falls > 0 && self->rises == 0))
-        return "it occurs twice, and the key's rows do not rise in time; give --repeated-hour first or second";
-    if (json_object_set_new(self->repeated, cli_text(&self->key), json_integer((json_int_t)*out)) != 0)
-        cli_must_status(SLUICE_MEMORY);
+    char number[CELL_NUMBER_BYTES];
+    const bool good =
+        cell_number(text, strchr(text, '.') != NULL ? '.' : ',', number) || cell_padded_number(text, number);
+    return good ? strtod(number, NULL) : (double)NAN;
+}
+
+const char *conversion_add_missing(struct conversion *self, const char *value)
+{
+    if (self->missing_count == MISSING_VALUES_MAX)
+        return "--missing can be given at most 32 times";
+    self->missing[self->missing_count++] = (struct missing_value){value, number_of(value)};
     return NULL;
 }
 
-static const char *apply_zone(struct conversion *self, uint64_t *time_ns)
+bool conversion__is_missing(struct conversion *self, const struct column *column)
 {
-    uint64_t instants[2];
-    if (!self->has_zone)
-        return "it has no time zone; give --time-zone, such as UTC, Europe/Berlin or +01:00";
-    const size_t count = event_time_instants(*time_ns, instants);
-    if (count == 0)
-        return "the zone's clocks skip that time; if the logger ignores daylight saving time, give --time-zone as an "
-               "offset";
-    if (count == 2 && self->repeated_hour == REPEATED_REFUSE)
-        return "it occurs twice, as daylight saving time ends; give --repeated-hour order, first or second";
-    if (count == 2 && self->repeated_hour == REPEATED_ORDER)
-        return choose_by_order(self, instants, time_ns);
-    *time_ns = instants[count == 2 && self->repeated_hour == REPEATED_SECOND];
-    return NULL;
+    char json[CELL_NUMBER_BYTES];
+    if (self->missing_count == 0)
+        return false;
+    const char *text = plain_text(self, column).data;
+    const bool decided = column->decimal_mark != '\0' && cell_number(text, column->decimal_mark, json);
+    const double number = decided ? strtod(json, NULL) : number_of(text);
+    for (size_t i = 0; text[0] != '\0' && i < self->missing_count; i++)
+        if (number == self->missing[i].number || strcmp(text, self->missing[i].text) == 0)
+            return true;
+    return false;
 }
 
-static const char *read_time(struct conversion *self, uint64_t *out)
+/* False: the cell is neither a number nor a Boolean. */
+static bool append_typed(struct bytes *out, const struct column *column)
 {
-    struct date date;
-    const char *text = conversion__time_text(self), *why = date_read(text, &self->dates, &date);
-    if (text[0] == '\0')
-        return "the row has no time";
-    if (why == NULL && date.year_guessed && !self->warned_of_year) {
-        (void)table_complain(&self->table, self->table.line,
-                             "warning: \"%s\" is read with the year last; give --date-order if that is wrong", text);
-        self->warned_of_year = true;
+    char number[CELL_NUMBER_BYTES], mark = '\0';
+    const char *cell = column->cell;
+    const size_t size = cell_plain_size(cell, &mark);
+    if (size > 0 && (mark == '\0' || (mark == '.' && column->decimal_mark == '.'))) {
+        append_json(out, (struct json_text){cell, size});
+        return true;
     }
-    if (why == NULL && date.local)
-        why = apply_zone(self, &date.ns);
-    if (why == NULL && (date.ns == 0 || date.ns > INT64_MAX))
-        why = "it must be after the start of 1970, and before 2262";
-    *out = date.ns;
-    return why == NULL ? NULL : problem(self, "the time", text, why);
+    const bool numeric =
+        cell_number(cell, column->decimal_mark, number) || (column->reads_padded && cell_padded_number(cell, number));
+    const char *json = numeric ? number : cell_boolean(cell);
+    if (json != NULL)
+        append_text(out, json);
+    return json != NULL;
 }
 
 /* False: the value is missing. */
 static bool append_cell(struct conversion *self, struct column *column)
 {
-    char number[CELL_NUMBER_BYTES];
-    const char *cell = column->cell, *json = cell;
-    if (cell == NULL || cell[0] == '\0')
+    const char *cell = column->cell;
+    const bool verbatim = (column->roles & ROLE_TEXT) != 0, typed = !verbatim && !column->is_text;
+    if (cell == NULL || cell[0] == '\0' || conversion__is_missing(self, column))
         return false;
-    if (self->table.format == TABLE_CSV && (column->roles & ROLE_TEXT) != 0)
-        json = NULL;
-    else if (self->table.format == TABLE_CSV)
-        json = cell_number(cell, column->decimal_mark, number) ? number : cell_boolean(cell);
-    if (json != NULL) {
-        append_text(&self->record, json);
+    if (self->table.format == TABLE_LINES) {
+        append_text(&self->record, cell);
         return true;
     }
+    if (typed && append_typed(&self->record, column))
+        return true;
     /* Whatever the other rows have, or a row would change when its file grows, and be stored twice. */
-    const bool missing = (column->roles & ROLE_TEXT) == 0 && cell_is_missing(cell);
-    if (missing && !column->has_numbers && !column->has_markers)
+    const bool missing = !verbatim && cell_is_missing(cell);
+    const bool numeric = typed && (column->numbers > 0 || column->reads_padded);
+    if (missing && !numeric && !column->warned_of_markers)
         (void)table_complain(&self->table, self->table.line,
                              "warning: cells such as \"%s\" count as empty; --text-column '%s' would keep them", cell,
                              column->name);
-    column->has_markers |= missing;
+    column->warned_of_markers |= missing;
     if (missing)
         return false;
-    if (column->has_numbers && !column->has_text)
+    if (numeric && !column->warned_of_text)
         (void)table_complain(&self->table, self->table.line,
-                             "warning: the column \"%s\" has numbers, but cells such as \"%.40s\" stay text",
+                             "warning: the column \"%s\" has numbers, but cells such as \"%.40s\" stay text; --missing "
+                             "leaves them out, and --text-column makes all cells text",
                              column->name, cell);
-    column->has_text = true;
+    column->warned_of_text = true;
     cell = cell_unguarded(cell);
     append_quoted(&self->record, cell, strlen(cell));
     return true;
@@ -193,9 +191,13 @@ static void append_object(struct conversion *self)
         const size_t before = out->size;
         if (!conversion__stores(self, column))
             continue;
-        append_text(out, before > start ? "," : "");
-        append_quoted(out, column->name, strlen(column->name));
-        append_text(out, ":");
+        if (column->member.size == 0) {
+            append_quoted(&column->member, column->name, strlen(column->name));
+            append_text(&column->member, ":");
+        }
+        if (before > start)
+            append_text(out, ",");
+        append_json(out, (struct json_text){(const char *)column->member.data, column->member.size});
         if (!append_cell(self, column))
             out->size = before;
     }
@@ -270,15 +272,22 @@ static bool leave_out(struct conversion *self, const char *why)
 {
     const struct table *table = &self->table;
     if (self->rows > 0 && is_other_header(table))
-        return table_complain(table, table->line, "the header changes here; split the file, and import each part");
+        return table_complain(table, table->line, "the header changes here; import each part with --lines");
     const bool decoration = is_decoration(self), option_helps = strstr(why, "give --") != NULL;
-    const bool valid = strstr(why, "--date-order") != NULL || strstr(why, "--repeated-hour") != NULL;
+    const bool valid = strstr(why, "give --date-order") != NULL || strstr(why, "abbreviation") != NULL ||
+                       strstr(why, "give --lines") != NULL || strstr(why, "--repeated-hour") != NULL;
     if (!decoration && (valid || !self->skip_invalid))
-        return table_complain(table, table->line, "%s%s", why,
-                              option_helps ? "" : "; --skip-invalid leaves such rows out");
+        return table_complain(
+            table, table->line, "%s%s", why,
+            option_helps ? "" : "; --skip-invalid leaves such rows out, and --lines selects a part of the file");
     if (self->ignored++ < REPORTS_MAX)
         (void)table_complain(table, table->line, "left out: %s", decoration ? "the row is not a reading" : why);
     return true;
+}
+
+bool conversion__is_partial(const struct conversion *self)
+{
+    return self->table.row_end != ROW_ENDED && self->last_line == LAST_LINE_PARTIAL;
 }
 
 static bool convert_row(void *arg)
@@ -286,9 +295,16 @@ static bool convert_row(void *arg)
     struct conversion *self = arg;
     const struct table *table = &self->table;
     uint64_t time_ns = 0;
-    const char *why = table->defect != NULL ? table->defect : read_key(self);
+    if (conversion__is_partial(self) && !is_decoration(self)) {
+        self->ignored++;
+        (void)table_complain(
+            table, table->line,
+            "left out: the last line has no line ending, and seems half written; --last-line keep stores it");
+        return true;
+    }
+    const char *why = table->defect != NULL ? table->defect : conversion__read_key(self);
     if (why == NULL)
-        why = read_time(self, &time_ns);
+        why = conversion__read_time(self, &time_ns);
     if (why != NULL)
         return leave_out(self, why);
     if (table->format == TABLE_CSV && table->row_size < table->column_count && !self->warned_of_short_row) {
@@ -296,6 +312,10 @@ static bool convert_row(void *arg)
                              "warning: the row has fewer cells than the header; its last columns count as empty");
         self->warned_of_short_row = true;
     }
+    if (table->row_end != ROW_ENDED && self->last_line == LAST_LINE_UNKNOWN)
+        (void)table_complain(
+            table, table->line,
+            "warning: the last line has no line ending; if the file still grows, give --last-line skip");
     return emit_record(self, time_ns);
 }
 
@@ -311,7 +331,7 @@ void conversion_deinit(struct conversion *self)
     bytes_free(&self->record);
     bytes_free(&self->key);
     bytes_free(&self->time);
-    json_decref(self->repeated);
+    repeated_hours_deinit(&self->repeated);
     free(self->key_parts);
     table_deinit(&self->table);
 }

@@ -2,16 +2,23 @@
 #ifndef CLI_TABLE_CONVERT_H
 #define CLI_TABLE_CONVERT_H
 
-#include "cli/table/date.h"
-#include "cli/table/table.h"
+#include "cli/dates/pattern.h"
+#include "cli/dates/repeated.h"
+#include "cli/table/last_line.h"
+
+#define MISSING_VALUES_MAX 32
 
 enum repeated_hour { REPEATED_REFUSE, REPEATED_FIRST, REPEATED_SECOND, REPEATED_ORDER };
 
 struct conversion {
     struct table table;
     struct date_format dates;
-    char decimal_mark; /* 0: detect it */
-    bool has_zone;     /* see event_time_set_zone */
+    struct date_pattern pattern; /* replaces `dates` if it has a text */
+    const char *start_text;
+    uint64_t start_ns;              /* of relative times; 0: they are absolute */
+    enum last_line_state last_line; /* the survey judges an unknown one */
+    char decimal_mark;              /* 0: detect it */
+    bool has_zone;                  /* see event_time_set_zone */
     enum repeated_hour repeated_hour;
     bool skip_invalid;
     /* Takes one line of JSON. */
@@ -23,23 +30,41 @@ struct conversion {
 
     char *key_parts;                  /* the key's literal parts and column names in turn, each with a zero byte */
     const struct named_column *value; /* NULL: a row becomes an object */
-    struct example day_first, month_first;
+    struct missing_value {
+        const char *text;
+        double number; /* or NaN */
+    } missing[MISSING_VALUES_MAX];
+    size_t missing_count;
     uint64_t previous_ns;
     bool warned_of_short_row, warned_of_year;
-    json_t *repeated; /* by key: its latest time in an hour that occurs twice */
+    struct repeated_hours repeated;
     struct bytes time, key, record, scratch;
     char problem[512];
 };
 
-/* These two return NULL, or a static error message. `name` is borrowed. */
+/* These return NULL, or a static error message. `name` and `value` are borrowed. */
 const char *conversion_name_column(struct conversion *self, const char *name, enum column_role role);
 const char *conversion_set_key(struct conversion *self, const char *pattern);
+const char *conversion_add_missing(struct conversion *self, const char *value);
+/* Call it after the zone and the pattern are set. */
+const char *conversion_set_start(struct conversion *self, const char *text);
 
 /* The first pass, which opens the table. */
 bool conversion_survey(struct conversion *self);
 bool conversion_run(struct conversion *self);
 void conversion_deinit(struct conversion *self);
 
+/* One more pass, if the order of the rows decides repeated hours. */
+bool conversion__survey_order(struct conversion *self);
+/* These two return NULL, or what is wrong with the current row. The time needs the key. */
+const char *conversion__read_key(struct conversion *self);
+const char *conversion__read_time(struct conversion *self, uint64_t *out);
+/* Formats such a message. */
+const char *conversion__problem(struct conversion *self, const char *what, const char *text, const char *why);
+/* Is the current row a half-written last line? */
+bool conversion__is_partial(const struct conversion *self);
+/* Does the column's cell have a value that the user calls missing? */
+bool conversion__is_missing(struct conversion *self, const struct column *column);
 /* The time columns of the current row, joined. */
 const char *conversion__time_text(struct conversion *self);
 /* Is the column part of the value? */

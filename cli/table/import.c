@@ -3,13 +3,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/bridge/event_time.h"
 #include "cli/common/http.h"
 #include "cli/table/command.h"
 #include "cli/table/convert.h"
 #include "cli/table/input.h"
 #include "cli/table/keys.h"
-#include "cli/table/options.h"
+#include "cli/table/layout_options.h"
 #include "cli/table/spool.h"
 #include "core/base/clock.h"
 
@@ -30,14 +29,6 @@ enum {
     OPTION_KEY = 0x200,
     OPTION_TIME_COLUMN,
     OPTION_VALUE_COLUMN,
-    OPTION_TEXT_COLUMN,
-    OPTION_TIME_ZONE,
-    OPTION_DATE_ORDER,
-    OPTION_TIME_UNIT,
-    OPTION_REPEATED_HOUR,
-    OPTION_FORMAT,
-    OPTION_DELIMITER,
-    OPTION_DECIMAL,
     OPTION_ENCODING,
     OPTION_SKIP_INVALID,
     OPTION_BACKFILL,
@@ -51,15 +42,6 @@ static const struct argp_option options[] = {
     {"time-column", OPTION_TIME_COLUMN, "NAME", 0, "Column with the event time; repeat it for a date and a time of day",
      1},
     {"value-column", OPTION_VALUE_COLUMN, "NAME", 0, "Store only this column's value, instead of an object", 1},
-    {"text-column", OPTION_TEXT_COLUMN, "NAME", 0, "Keep this CSV column as text; may be repeated", 1},
-    {"time-zone", OPTION_TIME_ZONE, "ZONE", 0, "Zone of times that have none: Europe/Berlin, UTC, +01:00", 2},
-    {"date-order", OPTION_DATE_ORDER, "ORDER", 0, "dmy, mdy or ymd, if the dates do not show it", 2},
-    {"time-unit", OPTION_TIME_UNIT, "UNIT", 0, "Unit of numeric times: s, ms, us, ns, or excel for days since 1900", 2},
-    {"repeated-hour", OPTION_REPEATED_HOUR, "RULE", 0,
-     "For local times that occur twice: first, second, or order (of the rows)", 2},
-    {"format", OPTION_FORMAT, "FORMAT", 0, "csv or jsonl (default: detected)", 3},
-    {"delimiter", OPTION_DELIMITER, "CHAR", 0, "Delimiter of cells (default: detected)", 3},
-    {"decimal", OPTION_DECIMAL, "MARK", 0, "point or comma (default: detected)", 3},
     {"encoding", OPTION_ENCODING, "NAME", 0, "Such as windows-1252 (default: UTF-8 or UTF-16)", 3},
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
     {"replace", OPTION_REPLACE, NULL, 0, "Rows supersede their key's other readings of the same event time", 4},
@@ -73,45 +55,15 @@ static const struct argp_option options[] = {
     {0},
 };
 
-static error_t parse_spelling(int key, const char *arg, const struct argp_state *state, struct conversion *out)
-{
-    switch (key) {
-    case OPTION_TIME_ZONE:
-        out->has_zone = event_time_set_zone(arg);
-        if (!out->has_zone)
-            argp_error(state, "--time-zone must be an offset such as +01:00, or a zone of the package tzdata; got: %s",
-                       arg);
-        return 0;
-    case OPTION_DATE_ORDER:
-        out->dates.order = table_option_choice(state, "--date-order", arg, "dmy, mdy, ymd");
-        return 0;
-    case OPTION_TIME_UNIT:
-        (void)table_option_choice(state, "--time-unit", arg, "s, ms, us, ns, excel");
-        out->dates.unit = arg;
-        return 0;
-    case OPTION_REPEATED_HOUR:
-        out->repeated_hour = table_option_choice(state, "--repeated-hour", arg, "first, second, order");
-        return 0;
-    case OPTION_FORMAT:
-        out->table.format = table_option_format(state, arg);
-        return 0;
-    case OPTION_DELIMITER:
-        out->table.delimiter = table_option_delimiter(state, arg);
-        return 0;
-    case OPTION_DECIMAL:
-        out->decimal_mark = table_option_decimal(state, arg);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
 static error_t parse_option(int key, char *arg, struct argp_state *state)
 {
     struct import *self = state->input;
     struct conversion *conversion = &self->conversion;
     const char *why = NULL;
     switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = conversion;
+        break;
     case OPTION_KEY:
         why = conversion_set_key(conversion, arg);
         break;
@@ -120,8 +72,7 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
         why = conversion_name_column(conversion, arg, ROLE_TIME);
         break;
     case OPTION_VALUE_COLUMN:
-    case OPTION_TEXT_COLUMN:
-        why = conversion_name_column(conversion, arg, key == OPTION_VALUE_COLUMN ? ROLE_VALUE : ROLE_TEXT);
+        why = conversion_name_column(conversion, arg, ROLE_VALUE);
         break;
     case OPTION_ENCODING:
         self->encoding = arg;
@@ -153,7 +104,7 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
             why = "expected a FILE, --key and --time-column";
         break;
     default:
-        return parse_spelling(key, arg, state, conversion);
+        return ARGP_ERR_UNKNOWN;
     }
     if (why != NULL)
         argp_error(state, "%s", why);
@@ -325,10 +276,11 @@ static int run(struct import *self)
 
 int cli_import(int argc, char **argv)
 {
-    static const struct argp argp = {
+    const struct argp_child children[] = {{&table_layout_argp, 0, NULL, 10}, cli_common_child[0], {0}};
+    const struct argp argp = {
         .options = options,
         .parser = parse_option,
-        .children = cli_common_child,
+        .children = children,
         .args_doc = "FILE --key KEY --time-column NAME",
         .doc =
             "Stores each row of a CSV or JSON Lines file as a version with an event time.\v"
@@ -344,7 +296,7 @@ int cli_import(int argc, char **argv)
                           .shown_ns = clock_monotonic_ns()};
     struct table *table = &self.conversion.table;
     cli_parse(&argp, argc, argv, &self);
-    table->file = input_open(&self.common, table->path, self.encoding);
+    table->file = input_open(&self.common, table->path, self.encoding, &table->has_writer);
     const int code = table->file != NULL ? run(&self) : CLI_ERROR;
     if (table->file != NULL)
         (void)fclose(table->file);

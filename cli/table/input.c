@@ -1,9 +1,13 @@
 #include "cli/table/input.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <iconv.h>
+#include <linux/magic.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #define PIECE_BYTES 16384
@@ -121,7 +125,23 @@ static FILE *copy(struct input *self)
     return NULL;
 }
 
-FILE *input_open(const struct cli_common *common, const char *path, const char *encoding)
+/* Linux grants a read lease only without writers. One that arrives meanwhile causes a signal, so choose an ignored one.
+ */
+static bool is_being_written(FILE *file)
+{
+    const int fd = fileno(file);
+    struct statfs system;
+    if ((fcntl(fd, F_GETFL) & O_ACCMODE) != O_RDONLY || fcntl(fd, F_SETSIG, SIGURG) != 0 || fstatfs(fd, &system) != 0)
+        return false;
+    if (system.f_type == NFS_SUPER_MAGIC || system.f_type == CIFS_SUPER_MAGIC || system.f_type == SMB2_SUPER_MAGIC)
+        return false; /* they refuse leases for other reasons too */
+    if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0)
+        return errno == EAGAIN;
+    (void)fcntl(fd, F_SETLEASE, F_UNLCK);
+    return false;
+}
+
+FILE *input_open(const struct cli_common *common, const char *path, const char *encoding, bool *has_writer)
 {
     struct input self = {.common = common, .path = path, .encoding = encoding};
     self.file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
@@ -129,6 +149,7 @@ FILE *input_open(const struct cli_common *common, const char *path, const char *
         (void)fail(&self, strerror(errno));
         return NULL;
     }
+    *has_writer = is_being_written(self.file);
     const bool seekable = ftello(self.file) == 0, good = fill(&self) && detect_encoding(&self);
     if (good && seekable && self.encoding == NULL)
         return self.file;

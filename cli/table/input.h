@@ -8,7 +8,8 @@
 FILE *scratch_create(const struct cli_common *common);
 /* Reports errno for such a file. */
 bool scratch_failed(const struct cli_common *common);
-/* The file, or standard input for "-", as a seekable file in UTF-8. `encoding`: NULL detects UTF-16. */
-FILE *input_open(const struct cli_common *common, const char *path, const char *encoding);
+/* The file, or standard input for "-", as a seekable file in UTF-8. `encoding`: NULL detects UTF-16.
+ * `has_writer`: a process has it open for writing. Only its owner and root can tell, on a local file system. */
+FILE *input_open(const struct cli_common *common, const char *path, const char *encoding, bool *has_writer);
 
 #endif

@@ -1,116 +1,63 @@
-/* Rows from CSV. The header is the first row that has the named columns under one of the usual delimiters. */
-#include <csv.h>
+/* Rows from CSV. Unless an option says otherwise, the header is the first row that has the named columns under one of
+ * the usual delimiters. */
 #include <ctype.h>
+#include <fnmatch.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "cli/table/date.h"
-#include "cli/table/table.h"
+#include "cli/dates/date.h"
+#include "cli/table/split.h"
 #include "core/base/clock.h"
 
 #define HEADER_LINE_MAX 200
 
-struct reader {
+struct search {
     struct table *table;
-    struct csv_parser parser;
-    bool (*take_row)(struct reader *self);
-    table_visit visit;
-    void *arg;
-    struct bytes cells; /* each ends with a zero byte */
-    size_t count, row_bytes;
-    uint64_t first_line; /* of the row */
-    bool has_zero, failed;
-    /* The row that is most like a header so far. */
-    struct {
-        struct bytes cells;
-        size_t count, matches;
-        uint64_t line;
-        char delimiter;
-    } best;
+    struct split_row best; /* the row that is most like a header so far */
+    size_t score;
+    uint64_t title_line; /* has all the names, but looks like a title */
 };
 
-static const char *first_cell(const struct bytes *cells)
+static void keep_row(struct search *self, const struct split_row *row)
 {
-    return (const char *)cells->data;
+    struct bytes cells = self->best.cells;
+    cells.size = 0;
+    cli_must_status(bytes_append(&cells, row->cells.data, row->cells.size));
+    self->best = *row;
+    self->best.cells = cells;
 }
 
-static const char *next_cell(const char *cell)
+static bool scan(struct search *self, char delimiter, bool (*take)(void *arg, const struct split_row *row))
 {
-    return cell + strlen(cell) + 1;
+    const struct table *table = self->table;
+    const uint64_t first = table->header_line != 0 ? table->header_line : MAX(table->lines.first, 1);
+    const uint64_t last = MIN(first + HEADER_LINE_MAX - 1, table->lines.last != 0 ? table->lines.last : UINT64_MAX);
+    return split_rows(self->table, &(struct split){delimiter, {first, last}, .lenient = true, take, self});
 }
 
-static void on_cell(void *data, size_t size, void *arg)
-{
-    struct reader *self = arg;
-    self->has_zero |= size > 0 && memchr(data, 0, size) != NULL;
-    cli_must_status(bytes_append(&self->cells, data, size));
-    cli_must_status(bytes_append(&self->cells, "", 1));
-    self->count++;
-}
+/* --- Finding the header by its names --- */
 
-static void on_row(int terminator, void *arg)
+static bool has_name(const struct split_row *row, const char *name)
 {
-    struct reader *self = arg;
-    (void)terminator;
-    if (self->cells.size > self->count && !self->failed)
-        self->failed = !self->take_row(self);
-    self->cells.size = self->count = self->row_bytes = 0;
-    self->has_zero = false;
-}
-
-static bool complain_of_quote(const struct reader *self)
-{
-    return table_complain(self->table, self->first_line,
-                          "a quotation mark is not closed, or the row exceeds the limit of 1 MiB");
-}
-
-static bool take_line(void *arg, struct json_text line, uint64_t number)
-{
-    struct reader *self = arg;
-    const bool searching = self->visit == NULL, continues = self->row_bytes > 0;
-    if (number < self->table->header_line)
-        return true;
-    if (!continues)
-        self->first_line = number;
-    /* A stray quotation mark is harmless within a line, but must not join rows. */
-    (void)csv_set_opts(&self->parser, CSV_REPALL_NL | (continues && !searching ? CSV_STRICT : 0));
-    self->row_bytes += line.size;
-    if (self->row_bytes > TABLE_ROW_BYTES_MAX ||
-        csv_parse(&self->parser, line.data, line.size, on_cell, on_row, self) != line.size)
-        return searching || complain_of_quote(self);
-    return !self->failed;
-}
-
-static bool parse(struct reader *self, char delimiter, uint64_t line_max)
-{
-    (void)csv_init(&self->parser, 0);
-    csv_set_delim(&self->parser, (unsigned char)delimiter);
-    csv_set_blk_size(&self->parser, 1U << 16);
-    self->cells.size = self->count = self->row_bytes = 0;
-    bool good = table__each_line(self->table, line_max, take_line, self);
-    (void)csv_set_opts(&self->parser, line_max == 0 ? CSV_STRICT | CSV_STRICT_FINI : 0);
-    good = good && (csv_fini(&self->parser, on_cell, on_row, self) == 0 || complain_of_quote(self));
-    csv_free(&self->parser);
-    bytes_free(&self->cells);
-    return good && !self->failed;
-}
-
-/* --- The header --- */
-
-static bool has_name(const struct bytes *cells, size_t count, const char *name)
-{
-    for (const char *cell = first_cell(cells); count > 0; count--, cell = next_cell(cell))
+    const char *cell = split_first_cell(row);
+    for (size_t i = 0; i < row->count; i++, cell = split_next_cell(cell))
         if (table__same_name(cell_unguarded(cell), name))
             return true;
     return false;
 }
 
-/* Such as "Date;2024-03-01" above the table. A column can be named like a serial number or a channel, though. */
-static bool is_title(const struct reader *self)
+/* Such as "Date;2024-03-01" above the table. A column can be named like a serial number or a channel, though, and
+ * several can be named by hours. */
+static bool is_title(const struct split_row *row)
 {
-    const char *second = self->count > 1 ? next_cell(first_cell(&self->cells)) : "";
+    const char *second = row->count > 1 ? split_next_cell(split_first_cell(row)) : "";
     const size_t size = strspn(second, "0123456789-/.:");
     size_t fields = 0;
+    if (row->count > 2 && fnmatch("??:?[0-9]-??:??", second, 0) == 0 &&
+        strncmp(second + 6, split_next_cell(second), 5) == 0)
+        return false;
     for (size_t i = 0; i < size; i++)
         fields += isdigit((unsigned char)second[i]) && !isdigit((unsigned char)second[i + 1]);
     struct date date;
@@ -118,87 +65,169 @@ static bool is_title(const struct reader *self)
            date_read(second, &(struct date_format){.now_ns = clock_realtime_ns()}, &date) == NULL;
 }
 
-static bool consider_header(struct reader *self)
+static bool consider_header(void *arg, const struct split_row *row)
 {
+    struct search *self = arg;
     const struct table *table = self->table;
     size_t matches = 0;
-    for (size_t i = 0; i < table->named_count; i++)
-        matches += has_name(&self->cells, self->count, table->named[i].name);
-    const bool settled = self->best.matches == table->named_count && self->best.count > 1;
-    if (settled || is_title(self) || matches < self->best.matches ||
-        (matches == self->best.matches && self->count <= self->best.count))
+    if (self->score == table->named_count && self->best.count > 1)
         return true;
-    self->best.cells.size = 0;
-    cli_must_status(bytes_append(&self->best.cells, self->cells.data, self->cells.size));
-    self->best.count = self->count;
-    self->best.matches = matches;
-    self->best.line = self->first_line;
-    self->best.delimiter = (char)csv_get_delim(&self->parser);
+    for (size_t i = 0; i < table->named_count; i++)
+        matches += has_name(row, table->named[i].name);
+    if (matches < self->score || (matches == self->score && row->count <= self->best.count))
+        return true;
+    if (!is_title(row)) {
+        keep_row(self, row);
+        self->score = matches;
+    } else if (matches == table->named_count) {
+        self->title_line = row->line;
+    }
     return true;
 }
 
-static bool complain_of_header(struct reader *self)
+static bool complain_of_header(struct search *self)
 {
+    static const char advice[] = "give the header's line with --header-line, or the names with --columns";
     const struct table *table = self->table;
     const struct named_column *missing = table->named;
-    if (self->best.count == 0)
-        return table_complain(table, 0, "the file is empty, or has no header in its first %d lines", HEADER_LINE_MAX);
-    while (has_name(&self->best.cells, self->best.count, missing->name))
+    struct split_row *best = &self->best;
+    if (self->title_line != 0)
+        return table_complain(table, self->title_line,
+                              "this looks like a title; if it is the header, give --header-line %" PRIu64,
+                              self->title_line);
+    if (best->count == 0)
+        return table_complain(table, 0, "the file is empty, or has no header in its first %d lines; %s",
+                              HEADER_LINE_MAX, advice);
+    while (has_name(best, missing->name))
         missing++;
-    for (size_t i = 0; i + 1 < self->best.cells.size; i++)
-        if (self->best.cells.data[i] == '\0')
-            self->best.cells.data[i] = (uint8_t)self->best.delimiter;
-    return table_complain(table, self->best.line, "there is no column \"%s\"; the header seems to be: %.400s",
-                          missing->name, first_cell(&self->best.cells));
+    for (size_t i = 0; i + 1 < best->cells.size; i++)
+        if (best->cells.data[i] == '\0')
+            best->cells.data[i] = (uint8_t)best->delimiter;
+    return table_complain(table, best->line, "there is no column \"%s\"; the header seems to be: %.400s; if not, %s%s",
+                          missing->name, split_first_cell(best), advice,
+                          best->count == 1 ? "; aligned columns need --delimiter spaces or --widths" : "");
 }
 
-static bool take_header(const struct reader *self)
+static bool find_by_names(struct search *self, const char *delimiters)
 {
-    struct table *table = self->table;
-    const char *cell = first_cell(&self->best.cells);
-    table->delimiter = self->best.delimiter;
-    table->line = table->header_line = self->best.line;
-    for (size_t i = 0; i < self->best.count; i++, cell = next_cell(cell)) {
-        char numbered[32];
-        (void)snprintf(numbered, sizeof(numbered), "column%zu", i + 1);
-        struct column *column = table__column(table, cell[0] != '\0' ? cell_unguarded(cell) : numbered);
-        if (column == NULL)
+    for (; *delimiters != '\0'; delimiters++)
+        if (!scan(self, *delimiters, consider_header))
             return false;
-        if (table->column_count == i)
-            return table_complain(table, table->line, "two columns have the name \"%s\"; rename one", column->name);
-        column->unnamed = cell[0] == '\0';
+    if (self->score < self->table->named_count)
+        return complain_of_header(self);
+    self->table->header_line = self->best.line;
+    return true;
+}
+
+/* --- A header whose place is given, or none --- */
+
+static bool count_row(void *arg, const struct split_row *row)
+{
+    struct search *self = arg;
+    const uint64_t header_line = self->table->header_line;
+    if (header_line != 0 ? row->line == header_line : self->score == 0)
+        keep_row(self, row);
+    self->score += row->count > 1 && self->best.count > 1;
+    return true;
+}
+
+/* The delimiter splits the most rows. Decimal commas split them too, so a later candidate needs a clear lead. */
+static bool find_by_place(struct search *self, const char *delimiters)
+{
+    bool good = true;
+    for (; good && *delimiters != '\0'; delimiters++) {
+        struct search candidate = {.table = self->table};
+        good = scan(&candidate, *delimiters, count_row);
+        if (self->best.count == 0 || candidate.score > self->score + self->score / 2) {
+            keep_row(self, &candidate.best);
+            self->score = candidate.score;
+        }
+        bytes_free(&candidate.best.cells);
     }
+    return good && (self->best.count > 0 || table_complain(self->table, self->table->header_line,
+                                                           "there is no row; check --header-line and --lines"));
+}
+
+/* --- The columns --- */
+
+static bool add_column(struct table *table, const char *heading, const char *given)
+{
+    char numbered[32];
+    const size_t before = table->column_count;
+    (void)snprintf(numbered, sizeof(numbered), "column%zu", before + 1);
+    struct column *column = table__column(table, given[0] != '\0' ? given : heading[0] != '\0' ? heading : numbered);
+    if (column == NULL)
+        return false;
+    if (table->column_count == before)
+        return table_complain(table, table->line,
+                              "two columns have the name \"%s\"; give --header-line %" PRIu64
+                              " and rename the second with --columns %zu=NAME",
+                              column->name, table->header_line, before + 1);
+    column->heading = cli_must(strdup(table->header_line != 0 ? heading : column->name));
+    return true;
+}
+
+static bool add_columns(struct table *table, const struct split_row *first)
+{
+    const size_t headings = table->header_line != 0 ? first->count : 0;
+    const size_t count = MAX(table->name_count, table->header_line != 0 || table->no_header ? first->count : 0);
+    const char *cell = split_first_cell(first);
+    table->delimiter = first->delimiter;
+    table->line = table->header_line;
+    for (size_t i = 0; i < count; i++) {
+        const char *given = i < table->name_count && table->names[i] != NULL ? table->names[i] : "";
+        if (!add_column(table, i < headings ? cell_unguarded(cell) : "", given))
+            return false;
+        cell = i < headings ? split_next_cell(cell) : cell;
+    }
+    for (size_t i = 0; i < table->named_count; i++)
+        if (table->named[i].column == NULL)
+            return table_complain(table, table->line,
+                                  "there is no column \"%s\" among the %zu from \"%.100s\" on; check --columns, "
+                                  "--header-line and --delimiter",
+                                  table->named[i].name, count, table->columns[0]->name);
     return true;
 }
 
 bool csv__find_header(struct table *self)
 {
-    struct reader reader = {.table = self, .take_row = consider_header};
+    struct search search = {.table = self};
     const char given[] = {self->delimiter, '\0'};
-    bool good = true;
-    for (const char *delimiter = given[0] != '\0' ? given : "\t;,|"; good && *delimiter != '\0'; delimiter++)
-        good = parse(&reader, *delimiter, HEADER_LINE_MAX);
-    good = good && (reader.best.matches == self->named_count ? take_header(&reader) : complain_of_header(&reader));
-    bytes_free(&reader.best.cells);
+    const bool placed = self->header_line != 0 || self->no_header || self->name_count > 0;
+    const char *delimiters = given[0] != '\0' ? given : placed ? "\t;|," : "\t;,|";
+    const bool good = (placed ? find_by_place(&search, delimiters) : find_by_names(&search, delimiters)) &&
+                      add_columns(self, &search.best);
+    bytes_free(&search.best.cells);
     return good;
 }
 
 /* --- The rows --- */
 
-static bool visit_row(struct reader *self)
+struct reader {
+    struct table *table;
+    table_visit visit;
+    void *arg;
+};
+
+static bool visit_row(void *arg, const struct split_row *row)
 {
+    const struct reader *self = arg;
     struct table *table = self->table;
-    const char *cell = first_cell(&self->cells);
+    const char *cell = split_first_cell(row);
     bool is_header = true; /* a logger repeats it after a restart */
-    table->line = self->first_line;
-    table->defect = self->has_zero ? "the row contains a zero byte" : NULL;
-    for (size_t i = 0; i < self->count; i++, cell = next_cell(cell)) {
+    table->line = row->line;
+    table->row_end = row->end == ROW_IN_CELL && row->count > table->column_count ? ROW_AFTER_CELL : row->end;
+    table->defect = row->has_zero ? "the row contains a zero byte" : NULL;
+    if (row->end == ROW_IN_QUOTES)
+        table->defect = "a quotation mark is not closed";
+    for (size_t i = 0; i < row->count; i++, cell = split_next_cell(cell)) {
         if (i < table->column_count) {
             struct column *column = table->row[table->row_size++] = table->columns[i];
             column->cell = cell;
-            is_header = is_header && table__same_name(cell_unguarded(cell), column->unnamed ? "" : column->name);
+            is_header = is_header && table__same_name(cell_unguarded(cell), column->heading);
         } else if (cell[0] != '\0') {
-            table->defect = "the row has more cells than the header; a cell with the delimiter needs quotation marks";
+            table->defect = "the row has more cells than the header; a cell with the delimiter needs quotation marks, "
+                            "and --columns can name all columns";
         }
     }
     const bool good = is_header || self->visit(self->arg);
@@ -208,6 +237,7 @@ static bool visit_row(struct reader *self)
 
 bool csv__read(struct table *self, table_visit visit, void *arg)
 {
-    struct reader reader = {.table = self, .take_row = visit_row, .visit = visit, .arg = arg};
-    return parse(&reader, self->delimiter, 0);
+    struct reader reader = {self, visit, arg};
+    const struct line_range lines = {MAX(self->header_line, self->lines.first), self->lines.last};
+    return split_rows(self, &(struct split){self->delimiter, lines, .take = visit_row, .arg = &reader});
 }

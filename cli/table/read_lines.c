@@ -39,6 +39,7 @@ static bool take_line(void *arg, struct json_text line, uint64_t number)
     if (first.size == 0 && rest.size == 0)
         return true;
     table->line = number;
+    table->row_end = table__row_end(line);
     self->cells.size = 0;
     cli_must_status(bytes_reserve(&self->cells, line.size)); /* so that the cells do not move */
     bool good = true;
@@ -54,7 +55,7 @@ static bool take_line(void *arg, struct json_text line, uint64_t number)
 bool jsonl__read(struct table *self, table_visit visit, void *arg)
 {
     struct reader reader = {.table = self, .visit = visit, .arg = arg};
-    const bool good = table__each_line(self, 0, take_line, &reader);
+    const bool good = table__each_line(self, self->lines, take_line, &reader);
     bytes_free(&reader.cells);
     bytes_free(&reader.name);
     return good;

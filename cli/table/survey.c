@@ -1,112 +1,40 @@
-/* Decides what one cell cannot show: the order of day and month, and each column's decimal mark. */
+/* The first pass over a file decides what one cell cannot show. */
 #include <ctype.h>
-#include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 
+#include "cli/table/column_type.h"
 #include "cli/table/convert.h"
 
-static void note(struct example *example, uint64_t line, const char *text)
-{
-    if (example->line != 0)
-        return;
-    example->line = line;
-    (void)snprintf(example->text, sizeof(example->text), "%s", text);
-}
+#define JSON_ADVICE "if the file is one JSON document, select its rows first, as with jq -c '.data[]'"
 
-static void survey_cell(struct column *column, uint64_t line)
-{
-    char with_point[CELL_NUMBER_BYTES], with_comma[CELL_NUMBER_BYTES];
-    const char *text = column->cell;
-    const bool point = cell_number(text, '.', with_point), comma = cell_number(text, ',', with_comma);
-    column->has_numbers |= point || comma;
-    if (point != comma)
-        note(point ? &column->point : &column->comma, line, text);
-    else if (point && strcmp(with_point, with_comma) != 0)
-        note(&column->ambiguous, line, text);
-}
+struct survey {
+    struct conversion *conversion;
+    struct date_evidence dates;
+    struct last_line last_line;
+};
 
 static bool survey_row(void *arg)
 {
-    struct conversion *self = arg;
+    struct survey *survey = arg;
+    struct conversion *self = survey->conversion;
     const struct table *table = &self->table;
     const char *time = conversion__time_text(self);
-    if (table->defect != NULL || strpbrk(time, "0123456789") == NULL)
+    if (table->row_end != ROW_ENDED && self->last_line == LAST_LINE_UNKNOWN)
+        self->last_line = last_line_judge(&survey->last_line, table);
+    if (table->defect != NULL || conversion__is_partial(self) || strpbrk(time, "0123456789") == NULL)
         return true;
-    const enum date_order order = date_order_shown(time);
-    if (order != DATE_UNKNOWN)
-        note(order == DATE_DMY ? &self->day_first : &self->month_first, table->line, time);
-    for (size_t i = 0; table->format == TABLE_CSV && i < table->row_size; i++)
-        if (conversion__stores(self, table->row[i]) && (table->row[i]->roles & ROLE_TEXT) == 0)
-            survey_cell(table->row[i], table->line);
-    return true;
-}
-
-static bool decide_date_order(struct conversion *self)
-{
-    const struct example *day = &self->day_first, *month = &self->month_first;
-    if (self->dates.order != DATE_UNKNOWN || (day->line == 0 && month->line == 0))
+    if (self->pattern.text == NULL && self->start_ns == 0)
+        date_evidence_add(&survey->dates, table->line, time);
+    if (table->format != TABLE_CSV || time[0] == '#')
         return true;
-    self->dates.order = day->line != 0 ? DATE_DMY : DATE_MDY;
-    return day->line == 0 || month->line == 0 ||
-           table_complain(&self->table, day->line,
-                          "\"%s\" has the day first, but \"%s\" in line %" PRIu64
-                          " has the month first; correct the file, or give --date-order",
-                          day->text, month->text, month->line);
-}
-
-/* Another column's mark can make the numbers a thousand times larger. Semicolons suggest decimal commas. */
-static void borrow_mark(const struct table *table, struct column *column, char usual)
-{
-    const bool thousands = strchr(column->ambiguous.text, usual) == NULL;
-    if (thousands && usual == '.' && table->delimiter == ';')
-        return;
-    column->decimal_mark = usual;
-    if (thousands)
-        (void)table_complain(
-            table, column->ambiguous.line,
-            "warning: \"%s\" in the column \"%s\" is read as thousands, because other columns have a decimal %s",
-            column->ambiguous.text, column->name, usual == '.' ? "point" : "comma");
-}
-
-/* `usual`: the mark of the other columns; 0 if they show none, or both. */
-static bool decide_mark(const struct table *table, struct column *column, char usual)
-{
-    const struct example *point = &column->point, *comma = &column->comma, *ambiguous = &column->ambiguous;
-    if (point->line != 0 && comma->line != 0)
-        return table_complain(table, comma->line,
-                              "the column \"%s\" has \"%s\" here, but \"%s\" in line %" PRIu64
-                              "; give --decimal point or comma, or --text-column",
-                              column->name, comma->text, point->text, point->line);
-    const bool plain = table->delimiter == ',' && strchr(ambiguous->text, '.') != NULL;
-    if (comma->line != 0)
-        column->decimal_mark = ',';
-    else if (point->line != 0 || ambiguous->line == 0 || (plain && usual != ','))
-        column->decimal_mark = '.';
-    else if (!plain && usual != '\0')
-        borrow_mark(table, column, usual);
-    return column->decimal_mark != '\0' ||
-           table_complain(
-               table, ambiguous->line,
-               "\"%s\" in the column \"%s\" is ambiguous: it has decimals or thousands; give --decimal point or comma",
-               ambiguous->text, column->name);
-}
-
-static bool decide_marks(const struct conversion *self)
-{
-    const struct table *table = &self->table;
-    bool points = false, commas = false;
-    char usual = '\0';
-    for (size_t i = 0; i < table->column_count; i++) {
-        points |= strchr(table->columns[i]->point.text, '.') != NULL;
-        commas |= strchr(table->columns[i]->comma.text, ',') != NULL;
-        table->columns[i]->decimal_mark = self->decimal_mark;
+    last_line_learn(&survey->last_line, table);
+    for (size_t i = 0; i < table->row_size; i++) {
+        struct column *column = table->row[i];
+        if (conversion__stores(self, column) && (column->roles & ROLE_TEXT) == 0 &&
+            !conversion__is_missing(self, column))
+            column_type_learn(column, table->line);
     }
-    if (points != commas)
-        usual = points ? '.' : ',';
-    for (size_t i = 0; self->decimal_mark == '\0' && i < table->column_count; i++)
-        if (!decide_mark(table, table->columns[i], usual))
-            return false;
     return true;
 }
 
@@ -144,13 +72,18 @@ static void follow_letter_case(const struct table *table)
 bool conversion_survey(struct conversion *self)
 {
     struct table *table = &self->table;
-    if (!table_open(table) || !table_read(table, survey_row, self))
+    struct survey survey = {.conversion = self};
+    if (!table_open(table) || !table_read(table, survey_row, &survey))
         return false;
     if (table->column_count == 0)
-        return table_complain(table, 0, "expected one valid JSON object on each line, but found none");
+        return table_complain(table, 0, "expected one valid JSON object on each line, but found none; " JSON_ADVICE);
     for (size_t i = 0; i < table->named_count; i++)
         if (table->named[i].column == NULL)
-            return table_complain(table, 0, "no row has a member \"%s\"", table->named[i].name);
+            return table_complain(table, 0, "no row has a member \"%s\"; " JSON_ADVICE, table->named[i].name);
     follow_letter_case(table);
-    return decide_date_order(self) && decide_marks(self);
+    const uint64_t line =
+        date_evidence_decide(&survey.dates, self->has_zone, &self->dates, self->problem, sizeof(self->problem));
+    if (line != 0)
+        return table_complain(table, line, "%s", self->problem);
+    return column_types_decide(table, self->decimal_mark) && conversion__survey_order(self);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "protocol/bom.h"
@@ -41,18 +42,39 @@ static size_t read_line(FILE *file, char *out)
     return size;
 }
 
-bool table__each_line(struct table *self, uint64_t line_max,
+enum row_end table__row_end(struct json_text line)
+{
+    const char last = line.size > 0 ? line.data[line.size - 1] : '\n';
+    return last == '\n' || last == '\r' ? ROW_ENDED : last == '"' ? ROW_AFTER_CELL : ROW_IN_CELL;
+}
+
+static bool is_utf8(const char *text, size_t size)
+{
+    uint64_t word = 0;
+    for (; size >= sizeof(word); text += sizeof(word), size -= sizeof(word)) {
+        memcpy(&word, text, sizeof(word));
+        if ((word & UINT64_C(0x8080808080808080)) != 0)
+            break;
+    }
+    return text_utf8_valid(text, size);
+}
+
+bool table__each_line(struct table *self, struct line_range lines,
                       bool (*take)(void *arg, struct json_text line, uint64_t number), void *arg)
 {
     char *line = cli_must(malloc(TABLE_ROW_BYTES_MAX + 2));
     bool good = fseeko(self->file, 0, SEEK_SET) == 0 || table_complain(self, 0, "%s", strerror(errno));
-    for (uint64_t number = 1; good && (line_max == 0 || number <= line_max); number++) {
-        const size_t size = read_line(self->file, line), mark = bom_size(line, size);
+    uint64_t left = self->size;
+    for (uint64_t number = 1; good && (lines.last == 0 || number <= lines.last); number++) {
+        const size_t found = read_line(self->file, line), size = MIN(found, left), mark = bom_size(line, size);
         if (size == 0)
             break;
+        left -= size;
         if (size > TABLE_ROW_BYTES_MAX)
             good = table_complain(self, number, "the line is longer than the limit of 1 MiB");
-        else if (!text_utf8_valid(line, size))
+        else if (number < lines.first)
+            continue;
+        else if (!is_utf8(line, size))
             good = table_complain(self, number,
                                   "the text is not UTF-8; give its encoding, such as --encoding windows-1252");
         else
@@ -117,10 +139,36 @@ void table__clear_row(struct table *self)
     self->defect = NULL;
 }
 
+const char *table_set_names(struct table *self, const char *list)
+{
+    size_t position = 1;
+    if (!text_utf8_valid(list, strlen(list)))
+        return "--columns must be UTF-8";
+    do {
+        list += strspn(list, " ");
+        const size_t digits = strspn(list, "0123456789");
+        if (digits > 0 && list[digits] == '=') {
+            position = strtoul(list, NULL, 10);
+            list += digits + 1;
+        }
+        if (position == 0 || position > TABLE_COLUMNS_MAX || self->names[position - 1] != NULL)
+            return "--columns can name each of the columns 1 to 4096 once";
+        const size_t size = strcspn(list, ",");
+        self->names[position - 1] = cli_must(strndup(list, size));
+        self->name_count = MAX(self->name_count, position);
+        position++;
+        list += size;
+    } while (*list++ == ',');
+    return NULL;
+}
+
 bool table_open(struct table *self)
 {
     char start[256];
     self->positions = cli_must(json_object());
+    if (fseeko(self->file, 0, SEEK_END) != 0)
+        return table_complain(self, 0, "%s", strerror(errno));
+    self->size = (uint64_t)ftello(self->file);
     const size_t size = fseeko(self->file, 0, SEEK_SET) == 0 ? fread(start, 1, sizeof(start), self->file) : 0;
     const size_t mark = bom_size(start, size);
     struct json_text rest = {start + mark, size - mark};
@@ -130,6 +178,8 @@ bool table_open(struct table *self)
                               "this is a JSON array, not one object on each line; convert it with jq -c '.[]'");
     if (self->format == TABLE_DETECT)
         self->format = first.size > 0 && first.data[0] == '{' ? TABLE_LINES : TABLE_CSV;
+    if (self->format == TABLE_LINES && (self->name_count > 0 || self->header_line > 0 || self->width_count > 0))
+        return table_complain(self, 0, "--columns, --header-line and --widths do not apply to JSON Lines");
     return self->format == TABLE_LINES || csv__find_header(self);
 }
 
@@ -142,7 +192,11 @@ void table_deinit(struct table *self)
 {
     for (size_t i = 0; i < self->column_count; i++) {
         free(self->columns[i]->name);
+        free(self->columns[i]->heading);
+        bytes_free(&self->columns[i]->member);
         free(self->columns[i]);
     }
+    for (size_t i = 0; i < self->name_count; i++)
+        free(self->names[i]);
     json_decref(self->positions);
 }

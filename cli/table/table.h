@@ -3,6 +3,7 @@
 #ifndef CLI_TABLE_TABLE_H
 #define CLI_TABLE_TABLE_H
 
+#include "cli/dates/evidence.h"
 #include "cli/table/cell.h"
 
 #define TABLE_COLUMNS_MAX   4096
@@ -10,24 +11,37 @@
 #define TABLE_NAMED_MAX     64
 
 enum table_format { TABLE_DETECT, TABLE_CSV, TABLE_LINES };
-enum column_role { ROLE_TIME = 1, ROLE_KEY = 2, ROLE_VALUE = 4, ROLE_TEXT = 8 };
+enum column_role { ROLE_TIME = 1, ROLE_KEY = 2, ROLE_VALUE = 4, ROLE_TEXT = 8, ROLE_NUMBER = 16 };
+/* A row has a line ending, or the file ends somewhere in it. */
+enum row_end { ROW_ENDED, ROW_IN_CELL, ROW_IN_QUOTES, ROW_AFTER_CELL };
 
-/* The first cell of a kind, for messages. */
-struct example {
-    uint64_t line; /* 0: none */
-    char text[44];
+struct line_range {
+    uint64_t first, last; /* 0: no bound */
+};
+
+struct cell_kind {
+    uint64_t count;
+    struct example first;
 };
 
 struct column {
     char *name;
-    bool unnamed;   /* in the file */
-    unsigned roles; /* enum column_role */
+    char *heading;       /* in a CSV file */
+    struct bytes member; /* the name in JSON, with its colon */
+    unsigned roles;      /* enum column_role */
     /* Of the current row: a CSV cell's text, or a member's JSON. It ends with a zero byte; NULL: there is none. */
     const char *cell;
     /* What the survey has found. */
-    struct example point, comma, ambiguous;
-    bool has_numbers, has_text, has_markers;
+    struct example point, comma, ambiguous, sentinel;
+    struct cell_kind padded, lists, codes; /* such as 007, 1,2,3 and 12F3 */
+    uint64_t numbers, separated, texts;    /* `separated` counts the numbers with a mark or a space */
+    size_t padded_size_max;
+    bool has_quantities, has_bare_exponent; /* such as -5 or 1.5, and 12E3 */
+    /* What it has decided. */
+    bool is_text, reads_padded;
     char decimal_mark;
+
+    bool warned_of_text, warned_of_markers;
 };
 
 /* A column that an option names. */
@@ -42,25 +56,37 @@ struct table {
     const char *path;
     FILE *file; /* seekable, and in UTF-8 */
     enum table_format format;
-    char delimiter; /* 0: detect it */
+    bool has_writer; /* a process has the file open for writing */
+    char delimiter;  /* 0: detect it */
+    bool aligned;    /* any run of spaces and tabs is a delimiter */
+    uint16_t widths[TABLE_COLUMNS_MAX];
+    size_t width_count;
+    struct line_range lines;
+    uint64_t header_line; /* 0: find it, unless there is none or `names` replace it */
+    bool no_header;
+    char *names[TABLE_COLUMNS_MAX]; /* NULL: that of the header */
+    size_t name_count;
     struct named_column named[TABLE_NAMED_MAX];
     size_t named_count;
 
     struct column *columns[TABLE_COLUMNS_MAX];
     size_t column_count;
     json_t *positions; /* of the columns, by name */
-    uint64_t header_line;
+    uint64_t size;     /* when the file was opened; every pass ends there, even if the file grows */
 
     /* The current row. */
     uint64_t line;
     struct column *row[TABLE_COLUMNS_MAX]; /* the columns for which it has cells, in its order */
     size_t row_size;
+    enum row_end row_end;
     const char *defect; /* NULL, or why the row is malformed */
 };
 
 /* False ends the reading as a failure. */
 typedef bool (*table_visit)(void *arg);
 
+/* Takes a list such as time,temp,7=rh. Returns NULL, or a static error message. */
+const char *table_set_names(struct table *self, const char *list);
 /* Finds the format, and the header of a CSV file. */
 bool table_open(struct table *self);
 bool table_read(struct table *self, table_visit visit, void *arg);
@@ -72,9 +98,10 @@ bool table_complain(const struct table *self, uint64_t line, const char *format,
 
 /* --- For the readers --- */
 
-/* Calls `take` for each line, with its line ending. `line_max`: 0, or the last line to read. */
-bool table__each_line(struct table *self, uint64_t line_max,
+/* Calls `take` for each line, with its line ending. */
+bool table__each_line(struct table *self, struct line_range lines,
                       bool (*take)(void *arg, struct json_text line, uint64_t number), void *arg);
+enum row_end table__row_end(struct json_text line);
 /* Whatever their letter case, and the spaces around them. */
 bool table__same_name(const char *a, const char *b);
 /* Finds or adds a column. NULL: there are too many. */

@@ -1,5 +1,7 @@
-/* The files of `sluice import`: every record that comes out is one that the gateway accepts. */
+/* The files of `sluice import`: every record that comes out is one that the gateway accepts. An input that begins
+ * with % has a time format in its first line. Its size chooses the other options. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "cli/bridge/event_time.h"
 #include "cli/table/convert.h"
@@ -23,6 +25,38 @@ static bool check_record(void *arg, struct json_text record, uint64_t time_ns)
     return true;
 }
 
+static void choose_layout(struct conversion *self, size_t choice)
+{
+    struct table *table = &self->table;
+    switch (choice % 11) {
+    case 1:
+        table->aligned = true;
+        table->delimiter = ' ';
+        break;
+    case 2:
+        table->widths[table->width_count++] = 10;
+        table->widths[table->width_count++] = 2;
+        table->no_header = true;
+        ASSERT(table_set_names(table, "t,k") == NULL);
+        break;
+    case 3:
+        table->header_line = 2;
+        table->lines = (struct line_range){3, 9};
+        ASSERT(table_set_names(table, "t,3=k") == NULL);
+        break;
+    case 4:
+        self->dates.unit = "min";
+        ASSERT(conversion_set_start(self, "2024-10-27") == NULL);
+        break;
+    case 5:
+        self->last_line = LAST_LINE_COMPLETE;
+        ASSERT(conversion_add_missing(self, "-99") == NULL && conversion_name_column(self, "v", ROLE_NUMBER) == NULL);
+        break;
+    default:
+        break;
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct cli_common common = {.command = "", .divert = ignore};
@@ -41,9 +75,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .skip_invalid = true,
         .emit = check_record};
     ASSERT(conversion_set_key(&self, "a/{k}") == NULL && conversion_name_column(&self, "t", ROLE_TIME) == NULL);
-    if (conversion_survey(&self) && conversion_run(&self) && self.table.format == TABLE_LINES)
+    char *format = cli_must(strndup((const char *)data, size));
+    format[strcspn(format, "\n")] = '\0';
+    const bool valid = format[0] != '%' || (date_pattern_init(&self.pattern, format) == NULL &&
+                                            conversion_set_start(&self, "2024-10-27") == NULL);
+    choose_layout(&self, size);
+    if (valid && conversion_survey(&self) && conversion_run(&self) && self.table.format == TABLE_LINES)
         (void)table_write_csv(&self.table, (struct csv_style){.delimiter = ';', .decimal_mark = ','}, nowhere);
     (void)fclose(self.table.file);
     conversion_deinit(&self);
+    free(format);
     return 0;
 }

@@ -1,7 +1,8 @@
 /* Rewrites a time in RFC 3339, and leaves the calendar to timestamp_parse. */
-#include "cli/table/date.h"
+#include "cli/dates/date.h"
 
 #include <ctype.h>
+#include <fnmatch.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +20,8 @@
 #define EXCEL_2262     132000
 
 static const char not_a_date[] =
-    "it is not a time such as 2024-03-01T06:00:00Z, 01.03.2024 06:00 or Mar 1 2024 6:00 AM";
+    "it is not a time such as 2024-03-01T06:00:00Z, 01.03.2024 06:00 or Mar 1 2024 6:00 AM; "
+    "--time-format reads others, as in '%Y%m%d %H.%M'";
 static const char *const months[] = {"january", "february",  "march",   "april",    "may",      "june", "july",
                                      "august",  "september", "october", "november", "december", NULL};
 static const char *const weekdays[] = {"monday", "tuesday",  "wednesday", "thursday",
@@ -33,6 +35,7 @@ struct fields {
     int hour;
     char minutes[TEXT_BYTES_MAX]; /* with the seconds, from the colon on */
     char zone[TEXT_BYTES_MAX];
+    char zone_name[8];
 };
 
 /* Counts from 1; 0: none. */
@@ -42,6 +45,16 @@ static int find_name(const char *word, size_t size, const char *const *names)
         if (strncasecmp(word, names[i], size) == 0)
             return i + 1;
     return 0;
+}
+
+int date__month(const char *word, size_t size)
+{
+    return find_name(word, size, months);
+}
+
+int date__weekday(const char *word, size_t size)
+{
+    return find_name(word, size, weekdays);
 }
 
 static bool is_word(const char *word, size_t size, const char *wanted)
@@ -65,12 +78,17 @@ static size_t take_word(const char *text, struct fields *out)
             out->zone[0] = 'Z';
         return size;
     }
-    if (is_word(text, size, "t") || find_name(text, size, weekdays) != 0)
+    if (is_word(text, size, "t") || date__weekday(text, size) != 0)
         return size;
-    if (out->month != 0)
+    if (out->month == 0 && date__month(text, size) != 0) {
+        out->month = date__month(text, size);
+        return size;
+    }
+    if (!out->has_clock || out->zone_name[0] != '\0' || size < 3 || size > 5 ||
+        strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != size || text[size] == '+' || text[size] == '-')
         return 0;
-    out->month = find_name(text, size, months);
-    return out->month != 0 ? size : 0;
+    memcpy(out->zone_name, text, size);
+    return size;
 }
 
 static size_t take_clock(const char *text, size_t digits, struct fields *out)
@@ -102,7 +120,7 @@ static size_t take_number(const char *text, struct fields *out)
 static size_t take_offset(const char *text, struct fields *out)
 {
     const size_t size = strspn(text + 1, DIGITS ":");
-    if (out->has_offset || size > 5)
+    if (out->has_offset || size == 0 || size > 5)
         return 0;
     out->has_offset = true;
     (void)snprintf(out->zone, sizeof(out->zone), "%c%s%.*s", text[0], strspn(text + 1, DIGITS) == 1 ? "0" : "",
@@ -129,23 +147,28 @@ static const char *split(const char *text, struct fields *out)
             size = take_offset(text, out);
         else
             size = strncmp(text, "\u202f", 3) == 0 ? 3 : strchr(" ,./-_:", *text) != NULL;
-        if (size == 0 && out->has_clock && strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") >= 3)
-            return "abbreviations of time zones are ambiguous; remove it and give --time-zone, or write an offset";
         if (size == 0)
             return not_a_date;
     }
     if (out->has_clock && out->count == 0)
-        return "the date is missing; if another column has it, give --time-column for both";
+        return "the date is missing; if another column has it, give --time-column for both, or else --time-start, with "
+               "--time-format for a time of day";
     return has_date(out) ? NULL : not_a_date;
 }
 
-enum date_order date_order_shown(const char *text)
+bool date_split(const char *text, struct date_numbers *out)
 {
     struct fields fields;
-    if (strspn(text, DIGITS) > 2 || split(text, &fields) != NULL || fields.digits[2] != 4 ||
-        (fields.numbers[0] > 12) == (fields.numbers[1] > 12))
-        return DATE_UNKNOWN;
-    return fields.numbers[0] > 12 ? DATE_DMY : DATE_MDY;
+    if (strspn(text, DIGITS) > 2 || split(text, &fields) != NULL || fields.digits[0] > 2)
+        return false;
+    const bool named = fields.month != 0;
+    *out = (struct date_numbers){.first = fields.numbers[0],
+                                 .second = named ? fields.month : fields.numbers[1],
+                                 .third = fields.numbers[fields.count - 1],
+                                 .long_year = fields.digits[fields.count - 1] == 4,
+                                 .usually_day_first = named || fields.dotted,
+                                 .named_month = named};
+    return !named || isdigit((unsigned char)text[0]);
 }
 
 static enum date_order order_of(const struct fields *fields, enum date_order given)
@@ -177,9 +200,9 @@ static const char *read_fields(const char *text, enum date_order given, struct d
         return why;
     const enum date_order order = order_of(&fields, given);
     if (order == DATE_UNKNOWN)
-        return fields.digits[2] == 4
-                   ? "the order of day and month is ambiguous; give --date-order dmy or mdy"
-                   : "the order of day, month and year is ambiguous; give --date-order dmy, mdy or ymd";
+        return fields.digits[2] == 4 ? "the order of day and month is ambiguous; give --date-order dmy or mdy"
+                                     : "the order of day, month and year is ambiguous; give --date-order dmy, mdy or "
+                                       "ymd, or --time-format";
     const int *numbers = fields.numbers, last = numbers[fields.count - 1];
     const int month = fields.month != 0 ? fields.month : numbers[order != DATE_MDY];
     const int day = order == DATE_YMD ? last : numbers[order == DATE_MDY && fields.month == 0];
@@ -193,9 +216,12 @@ static const char *read_fields(const char *text, enum date_order given, struct d
     (void)snprintf(standard, sizeof(standard), "%04d-%02d-%02dT%02d%s", year, month, day, day_end ? 0 : fields.hour,
                    fields.has_clock ? fields.minutes : ":00");
     out->local = fields.zone[0] == '\0';
+    memcpy(out->zone_name, fields.zone_name, sizeof(out->zone_name));
     why = parse_with(standard, out->local ? "Z" : fields.zone, &out->ns);
-    out->ns += day_end && out->ns <= INT64_MAX ? DAY_S * NS_PER_S : 0;
-    return why;
+    out->ns += day_end && out->ns <= INT64_MAX ? DATE_DAY_NS : 0;
+    return why == NULL
+               ? NULL
+               : "there is no such date, time of day or offset since 1970; check --date-order, or use --time-format";
 }
 
 static const char *read_excel(const char *number, struct date *out)
@@ -221,15 +247,35 @@ static bool read_compact(const char *number, struct date *out)
     return parse_with(basic, "Z", &out->ns) == NULL;
 }
 
-static const char *read_number(const char *text, const struct date_format *format, struct date *out)
+/* Writes a number with a decimal point and no exponent. Moving the digits is exact, unlike a double. */
+static bool spell_out(const char *text, char out[2 * TEXT_BYTES_MAX])
+{
+    const size_t whole = strspn(text, DIGITS);
+    const char *fraction = text + whole + (text[whole] == '.' || text[whole] == ',');
+    const size_t decimals = strspn(fraction, DIGITS);
+    const char *rest = fraction + decimals;
+    size_t shift = 0;
+    if (*rest == 'e' || *rest == 'E') {
+        rest += rest[1] == '+' ? 2 : 1;
+        shift = isdigit((unsigned char)*rest) ? strtoul(rest, NULL, 10) : SIZE_MAX;
+        rest += strspn(rest, DIGITS);
+    }
+    if (whole == 0 || *rest != '\0' || shift > 20)
+        return false;
+    char *at = mempcpy(out, text, whole);
+    for (size_t i = 0; i < shift || i < decimals; i++) {
+        if (i == shift)
+            *at++ = '.';
+        *at++ = i < decimals ? fraction[i] : '0';
+    }
+    *at = '\0';
+    return true;
+}
+
+static const char *read_number(const char *number, const struct date_format *format, struct date *out)
 {
     static const char *const units[] = {"s", "ms", "us", "ns"};
-    const uint64_t latest = format->now_ns + 366 * DAY_S * NS_PER_S;
-    char number[TEXT_BYTES_MAX];
-    (void)stpcpy(number, text);
-    char *comma = strchr(number, ',');
-    if (comma != NULL)
-        *comma = '.';
+    const uint64_t latest = format->now_ns + 366 * DATE_DAY_NS;
     if (format->unit != NULL)
         return strcasecmp(format->unit, "excel") == 0 ? read_excel(number, out)
                                                       : parse_with(number, format->unit, &out->ns);
@@ -239,22 +285,65 @@ static const char *read_number(const char *text, const struct date_format *forma
             return NULL;
     if (read_compact(number, out) && out->ns <= latest)
         return NULL;
-    return "its unit is ambiguous; give --time-unit s, ms, us or ns for Unix time, or excel for a spreadsheet's days";
+    return "its unit is ambiguous; give --time-unit s, ms, us or ns for Unix time, or excel for a spreadsheet's days; "
+           "relative times also need --time-start, and a date's digits --time-format";
+}
+
+/* timestamp_parse takes "06:00 07:00" for an offset whose plus was lost in a URL. In a file, it is an interval. */
+static bool has_unsigned_offset(const char *text)
+{
+    const char *space = strrchr(text, ' ');
+    return space != NULL && space - text > 10 && isdigit((unsigned char)space[1]);
 }
 
 const char *date_read(const char *text, const struct date_format *format, struct date *out)
 {
-    const size_t digits = strspn(text, DIGITS);
-    const char *rest = text + digits;
+    char number[2 * TEXT_BYTES_MAX];
     *out = (struct date){0};
     if (strlen(text) >= TEXT_BYTES_MAX)
         return not_a_date;
-    if (*rest == '.' || *rest == ',')
-        rest += 1 + strspn(rest + 1, DIGITS);
-    if (digits > 0 && *rest == '\0')
-        return read_number(text, format, out);
+    if (spell_out(text, number))
+        return read_number(number, format, out);
     if (parse_with(text, "", &out->ns) == NULL)
-        return NULL;
+        return has_unsigned_offset(text) ? not_a_date : NULL;
     out->local = true;
     return parse_with(text, "Z", &out->ns) == NULL ? NULL : read_fields(text, format->order, out);
+}
+
+static uint64_t unit_ns(const char *unit)
+{
+    static const struct {
+        const char *name;
+        uint64_t ns;
+    } units[] = {{"ns", 1},           {"us", NS_PER_US}, {"ms", NS_PER_MS}, {"s", NS_PER_S}, {"min", 60 * NS_PER_S},
+                 {"h", DATE_HOUR_NS}, {"d", DATE_DAY_NS}};
+    for (size_t i = 0; unit != NULL && i < sizeof(units) / sizeof(units[0]); i++)
+        if (strcasecmp(unit, units[i].name) == 0)
+            return units[i].ns;
+    return 0;
+}
+
+const char *date_read_elapsed(const char *text, const char *unit, uint64_t start_ns, uint64_t *out_ns)
+{
+    static const char not_elapsed[] = "with --time-start, it must be a number or H:MM:SS, or match a --time-format";
+    char number[TEXT_BYTES_MAX], *end = NULL;
+    if (strlen(text) >= sizeof(number) || text[strspn(text, DIGITS "+-.,:eE")] != '\0')
+        return not_elapsed;
+    (void)stpcpy(number, text);
+    char *comma = strchr(number, ',');
+    if (comma != NULL)
+        *comma = '.';
+    const bool is_clock = fnmatch(":[0-5][0-9]:[0-5][0-9]*", number + strspn(number, DIGITS), 0) == 0;
+    long double count = strtold(number, &end);
+    for (int i = 0; is_clock && i < 2; i++)
+        count = count * 60 + strtold(end + 1, &end);
+    if (end == number || *end != '\0')
+        return not_elapsed;
+    if (!is_clock && unit_ns(unit) == 0)
+        return "its unit is unknown; give --time-unit ns, us, ms, s, min, h or d";
+    const long double ns = roundl(count * (long double)(is_clock ? NS_PER_S : unit_ns(unit))) + (long double)start_ns;
+    if (!(ns > 0 && ns < (long double)INT64_MAX))
+        return "it must be after the start of 1970, and before 2262";
+    *out_ns = (uint64_t)ns;
+    return NULL;
 }

@@ -1,0 +1,210 @@
+#include "cli/table/column_type.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define DIGITS "0123456789"
+
+static bool consists_of(const char *text, const char *characters)
+{
+    return text[strspn(text, characters)] == '\0';
+}
+
+static void count(struct cell_kind *kind, uint64_t line, const char *text)
+{
+    if (kind->count++ == 0)
+        example_note(&kind->first, line, text);
+}
+
+static void learn_text(struct column *column, uint64_t line)
+{
+    char number[CELL_NUMBER_BYTES];
+    const char *text = column->cell;
+    if (cell_padded_number(text, number)) {
+        count(&column->padded, line, text);
+        column->padded_size_max = MAX(column->padded_size_max, strlen(text));
+        column->has_quantities |= text[0] == '-';
+        return;
+    }
+    if (cell_is_missing(text))
+        return;
+    column->texts++;
+    if (!isxdigit((unsigned char)text[text[0] == '-']) || strpbrk(text, DIGITS) == NULL)
+        return;
+    if (consists_of(text + 1, DIGITS ",. ") && !isalpha((unsigned char)text[0]))
+        count(&column->lists, line, text);
+    else if (consists_of(text, DIGITS "abcdefABCDEF"))
+        count(&column->codes, line, text);
+}
+
+/* Most cells are like 12 or -3.5, and say nothing new about the decimal mark. */
+static bool learn_plain(struct column *column)
+{
+    char mark = '\0';
+    if (cell_plain_size(column->cell, &mark) == 0)
+        return false;
+    const struct example *same = mark == '.' ? &column->point : &column->comma;
+    if (mark != '\0' && same->line == 0)
+        return false;
+    column->numbers++;
+    column->separated += mark != '\0';
+    column->has_quantities |= column->cell[0] == '-';
+    return true;
+}
+
+void column_type_learn(struct column *column, uint64_t line)
+{
+    char with_point[CELL_NUMBER_BYTES], with_comma[CELL_NUMBER_BYTES];
+    const char *text = column->cell;
+    if (text[0] == '-' && text[1] == '9' && strspn(text + 1, "9") >= 3 && consists_of(text + 1, "9.,0"))
+        example_note(&column->sentinel, line, text);
+    if (text[0] == '\0' || learn_plain(column))
+        return;
+    const bool point = cell_number(text, '.', with_point), comma = cell_number(text, ',', with_comma);
+    if (!point && !comma) {
+        learn_text(column, line);
+        return;
+    }
+    column->numbers++;
+    column->separated += strpbrk(text, ",. ") != NULL;
+    column->has_quantities |= strpbrk(text, "-.,") != NULL;
+    column->has_bare_exponent |= strpbrk(text, "eE") != NULL && consists_of(text, DIGITS "eE");
+    if (point != comma)
+        example_note(point ? &column->point : &column->comma, line, text);
+    else if (strcmp(with_point, with_comma) != 0)
+        example_note(&column->ambiguous, line, text);
+}
+
+/* --- Numbers or text --- */
+
+static bool ask_for_type(const struct table *table, const struct column *column, const struct example *example)
+{
+    return table_complain(table, example->line,
+                          "with cells such as \"%s\", the column \"%s\" can be numbers or text; give --number-column "
+                          "'%s' or --text-column '%s'",
+                          example->text, column->name, column->name, column->name);
+}
+
+static bool keep_as_text(const struct table *table, struct column *column, const struct example *example)
+{
+    (void)table_complain(table, example->line,
+                         "warning: because of \"%s\", the whole column is text; --number-column '%s' reads its numbers",
+                         example->text, column->name);
+    column->is_text = true;
+    column->point = column->comma = column->ambiguous = (struct example){0};
+    return true;
+}
+
+/* 08 is a number beside 12 or -5. 007 is a name beside 008 or among words, and beside 120 it can be either. */
+static bool decide_padding(const struct table *table, struct column *column)
+{
+    const struct example *padded = &column->padded.first;
+    const bool wordy = 4 * column->texts >= column->numbers + column->padded.count;
+    const bool has_sign = padded->text[0] != '0' && (column->padded_size_max <= 6 || column->has_quantities);
+    if (!has_sign && (wordy || (column->numbers == 0 && !column->has_quantities))) {
+        (void)table_complain(table, padded->line,
+                             "warning: cells such as \"%s\" stay text; --number-column '%s' makes them numbers",
+                             padded->text, column->name);
+        return true;
+    }
+    column->reads_padded = has_sign || column->has_quantities || column->padded_size_max == 2;
+    return column->reads_padded || ask_for_type(table, column, padded);
+}
+
+/* 4,5 is a list beside 1,2,3, and 12E3 is a code beside 12F3. A few garbled cells do not make a column text. */
+static bool decide_type(const struct table *table, struct column *column)
+{
+    const struct cell_kind *lists = &column->lists;
+    column->reads_padded = (column->roles & ROLE_NUMBER) != 0;
+    if (column->reads_padded)
+        return true;
+    if (column->codes.count > 0 && column->has_bare_exponent && !column->has_quantities)
+        return keep_as_text(table, column, &column->codes.first);
+    if (lists->count > 0 && column->separated > 0) {
+        const bool quoted = table->delimiter == ',' && strchr(lists->first.text, ',') != NULL;
+        if (lists->count >= column->separated && 4 * lists->count >= column->numbers)
+            return keep_as_text(table, column, &lists->first);
+        if ((quoted && column->point.line == 0) || 4 * lists->count >= column->separated + 1)
+            return ask_for_type(table, column, &lists->first);
+    }
+    return column->padded.count == 0 || decide_padding(table, column);
+}
+
+/* --- The decimal mark --- */
+
+/* Another column's mark can make the numbers a thousand times larger. Semicolons suggest decimal commas. */
+static void borrow_mark(const struct table *table, struct column *column, char usual)
+{
+    const bool thousands = strchr(column->ambiguous.text, usual) == NULL;
+    if (thousands && usual == '.' && table->delimiter == ';')
+        return;
+    column->decimal_mark = usual;
+    if (thousands)
+        (void)table_complain(
+            table, column->ambiguous.line,
+            "warning: \"%s\" in the column \"%s\" is read as thousands, because other columns have a decimal %s",
+            column->ambiguous.text, column->name, usual == '.' ? "point" : "comma");
+}
+
+/* `usual`: the mark of the other columns; 0 if they show none, or both. */
+static bool decide_mark(const struct table *table, struct column *column, char usual)
+{
+    const struct example *point = &column->point, *comma = &column->comma, *ambiguous = &column->ambiguous;
+    if (point->line != 0 && comma->line != 0)
+        return table_complain(table, comma->line,
+                              "the column \"%s\" has \"%s\" here, but \"%s\" in line %" PRIu64
+                              "; give --decimal point or comma, or --text-column",
+                              column->name, comma->text, point->text, point->line);
+    const bool plain = table->delimiter == ',' && strchr(ambiguous->text, '.') != NULL;
+    if (comma->line != 0)
+        column->decimal_mark = ',';
+    else if (point->line != 0 || ambiguous->line == 0 || (plain && usual != ','))
+        column->decimal_mark = '.';
+    else if (!plain && usual != '\0')
+        borrow_mark(table, column, usual);
+    return column->decimal_mark != '\0' ||
+           table_complain(
+               table, ambiguous->line,
+               "\"%s\" in the column \"%s\" is ambiguous: it has decimals or thousands; give --decimal point or comma",
+               ambiguous->text, column->name);
+}
+
+static bool decide_marks(const struct table *table)
+{
+    bool points = false, commas = false;
+    char usual = '\0';
+    for (size_t i = 0; i < table->column_count; i++) {
+        points |= strchr(table->columns[i]->point.text, '.') != NULL;
+        commas |= strchr(table->columns[i]->comma.text, ',') != NULL;
+    }
+    if (points != commas)
+        usual = points ? '.' : ',';
+    for (size_t i = 0; i < table->column_count; i++) {
+        struct column *column = table->columns[i];
+        if (!decide_mark(table, column, usual))
+            return false;
+        /* Between commas, and beside decimal points, "1,2" is more often a list than a number. */
+        if (points && table->delimiter == ',' && column->comma.line != 0 && (column->roles & ROLE_NUMBER) == 0)
+            return ask_for_type(table, column, &column->comma);
+    }
+    return true;
+}
+
+bool column_types_decide(const struct table *table, char mark)
+{
+    bool good = true, warned = false;
+    for (size_t i = 0; i < table->column_count; i++) {
+        struct column *column = table->columns[i];
+        const struct example *sentinel = &column->sentinel;
+        column->decimal_mark = mark;
+        good &= decide_type(table, column);
+        if (sentinel->line != 0 && !warned)
+            (void)table_complain(table, sentinel->line,
+                                 "warning: %s in the column \"%s\" counts as a reading; --missing=%s leaves it out",
+                                 sentinel->text, column->name, sentinel->text);
+        warned |= sentinel->line != 0;
+    }
+    return good && (mark != '\0' || decide_marks(table));
+}

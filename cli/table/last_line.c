@@ -1,0 +1,64 @@
+#include "cli/table/last_line.h"
+
+#include <ctype.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define WRITE_BUFFER_BYTES 4096
+
+static size_t count_decimals(const char *cell, size_t size)
+{
+    size_t start = size;
+    while (start > 0 && isdigit((unsigned char)cell[start - 1]))
+        start--;
+    return start > 0 && (cell[start - 1] == '.' || cell[start - 1] == ',') ? size - start : 0;
+}
+
+void last_line_learn(struct last_line *self, const struct table *table)
+{
+    const char *cell = table->row[table->row_size - 1]->cell;
+    const size_t size = strlen(cell), decimals = count_decimals(cell, size);
+    self->cells_min = self->cells_min == 0 ? table->row_size : MIN(self->cells_min, table->row_size);
+    self->has_empty |= size == 0;
+    if (size == 0 || cell_is_missing(cell))
+        return;
+    self->size_min = self->count == 0 ? size : MIN(self->size_min, size);
+    self->decimals_min = self->count == 0 ? decimals : MIN(self->decimals_min, decimals);
+    self->decimals_max = MAX(self->decimals_max, decimals);
+    if (self->count < LAST_LINE_SAMPLES)
+        (void)snprintf(self->samples[self->count], CELL_NUMBER_BYTES, "%s", cell);
+    self->count++;
+}
+
+/* Among a few rows, the last one is often the shortest by chance. It must then also begin like another one. */
+static bool is_fragment(const struct last_line *self, const char *cell)
+{
+    const size_t size = strlen(cell);
+    if (size == 0)
+        return !self->has_empty && self->count > 2;
+    if (cell_is_missing(cell) && cell[0] != '-')
+        return false;
+    if (self->decimals_min > 0 ? count_decimals(cell, size) >= self->decimals_min : size >= self->size_min)
+        return false;
+    for (size_t i = 0; i < MIN(self->count, LAST_LINE_SAMPLES); i++)
+        if (strncmp(self->samples[i], cell, size) == 0)
+            return true;
+    return self->count >= LAST_LINE_SAMPLES;
+}
+
+enum last_line_state last_line_judge(const struct last_line *self, const struct table *table)
+{
+    if (table->format == TABLE_LINES)
+        return table->defect != NULL ? LAST_LINE_PARTIAL : LAST_LINE_COMPLETE;
+    if (table->row_end == ROW_IN_QUOTES || table->row_size < self->cells_min)
+        return LAST_LINE_PARTIAL;
+    const char *cell = table->row[table->row_size - 1]->cell;
+    const bool full = table->row_size == table->column_count;
+    const bool fixed = self->decimals_min > 0 && self->decimals_min == self->decimals_max;
+    if (full &&
+        (table->row_end == ROW_AFTER_CELL || (fixed && count_decimals(cell, strlen(cell)) == self->decimals_max)))
+        return LAST_LINE_COMPLETE;
+    const bool partial = table->has_writer || table->size % WRITE_BUFFER_BYTES == 0 || is_fragment(self, cell) ||
+                         (!full && self->cells_min == 0);
+    return partial ? LAST_LINE_PARTIAL : LAST_LINE_UNKNOWN;
+}

@@ -1,0 +1,24 @@
+/* A last line without a line ending is complete in many exports, but half written in a logger's growing file. */
+#ifndef CLI_TABLE_LAST_LINE_H
+#define CLI_TABLE_LAST_LINE_H
+
+#include "cli/table/table.h"
+
+#define LAST_LINE_SAMPLES 20
+
+enum last_line_state { LAST_LINE_UNKNOWN, LAST_LINE_COMPLETE, LAST_LINE_PARTIAL };
+
+/* How the earlier rows end. */
+struct last_line {
+    size_t cells_min; /* 0: there was no row */
+    bool has_empty;
+    /* Of their last cells that have a value. */
+    size_t count, size_min, decimals_min, decimals_max;
+    char samples[LAST_LINE_SAMPLES][CELL_NUMBER_BYTES];
+};
+
+/* These two take the table's current row. */
+void last_line_learn(struct last_line *self, const struct table *table);
+enum last_line_state last_line_judge(const struct last_line *self, const struct table *table);
+
+#endif
