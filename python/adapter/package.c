@@ -5,9 +5,12 @@
 
 /* All of python/sluice, except for the fsspec file system and what only tests use. */
 #define PACKAGE_MODULES                                                                                                \
-    "__init__ _align _async _bulk _client _columns _context _dask _errors _frames _http _json _labels _large "         \
-    "_objects "                                                                                                        \
+    "__init__ _align _async _bulk _calendar _client _columns _context _dask _errors _frames _http _json _labels "      \
+    "_large _objects "                                                                                                 \
     "_pickle _proxy _query _register _remote _resample _rows _source _tensor _time _timeline _values _watch _writes"
+
+#define ARROW_MODULES                                                                                                  \
+    "arrow/__init__ arrow/_batches arrow/_history arrow/_library arrow/_records arrow/_stream arrow/_types"
 
 #define VIDEO_MODULES                                                                                                  \
     "video/__init__ video/_clip video/_decoder video/_groups video/_hevc video/_lambdas "                              \
@@ -15,7 +18,7 @@
 
 /* Pairs of a module's name and its source, each NUL-terminated. An empty name ends them. */
 __asm__(".section .rodata\n.global python_package\n.hidden python_package\npython_package:\n"
-        ".irp module," PACKAGE_MODULES " " VIDEO_MODULES "\n"
+        ".irp module," PACKAGE_MODULES " " ARROW_MODULES " " VIDEO_MODULES "\n"
         ".asciz \"\\module\"\n.incbin \"python/sluice/\\module\\().py\"\n.byte 0\n"
         ".endr\n.byte 0\n.previous\n");
 extern const char python_package[] __attribute__((visibility("hidden")));

@@ -78,6 +78,12 @@ class Aligned:
     def torch(self, *, fill: Any = None) -> dict[str, Any]:
         return {name: tensor.torch(fill=fill) for name, tensor in self._columns().items()}
 
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """For DuckDB, Polars and PyArrow. The columns are `time`, and `name` or `name.member` for each tensor."""
+        from .arrow import _batches
+
+        return _batches.export_tensors(self, self._axis, self._columns())
+
     def pandas(self) -> Any:
         """A DataFrame indexed by time. A tensor of JSON objects or vectors has the columns `name.member`."""
         parts = [(name, tensor.pandas()) for name, tensor in self._columns().items()]

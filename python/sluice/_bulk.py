@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, TypeAlias
 
 from . import _errors, _http, _json, _time
+from ._tensor import Tensor
 from ._writes import Put
 
 Record: TypeAlias = "Put | tuple[str, Any] | tuple[str, Any, _time.Time | None]"
@@ -176,8 +177,14 @@ def _frame_records(frame: Any, key: str, time_column: str | None, bare: bool) ->
 def records_of(source: Any, key: str | None, time_column: str | None) -> Iterable[Record]:
     pandas = sys.modules.get("pandas")
     if pandas is None or not isinstance(source, pandas.DataFrame | pandas.Series):
+        if hasattr(source, "__arrow_c_stream__") and key is not None:
+            from .arrow import _records
+
+            return _records.records(source, key, time_column)
+        if hasattr(source, "__arrow_c_stream__") and not isinstance(source, Tensor):  # whose frames may be records
+            raise TypeError('an Arrow stream needs a key, such as key="barn/{sensor}"')
         if key is not None or time_column is not None:
-            raise TypeError("key and time_column are for a DataFrame or a Series; other records have their own")
+            raise TypeError("key and time_column are for a DataFrame, a Series or an Arrow stream; other records have their own")
         records: Iterable[Record] = source.items() if isinstance(source, dict) else source
         return records
     if key is None:

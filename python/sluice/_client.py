@@ -11,7 +11,7 @@ import urllib.parse
 import uuid
 import warnings
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import IO, TYPE_CHECKING, Any, Literal, TypeAlias, TypeVar, overload
 
@@ -25,6 +25,7 @@ from ._source import portions
 from ._time import Clock, Time
 from ._watch import Watch
 from ._writes import Ack, Copy, Delete, Match, Patch, PatchFormat, Put, Write
+from .arrow._history import History
 from .video import _reader
 
 if TYPE_CHECKING:
@@ -214,7 +215,7 @@ class Client:
                  replace: bool = False, backfill: bool = False, evict: bool = False, idempotency_key: str | None = None) -> _bulk.BulkResult:
         """Writes many versions, in order for each key, and skips those whose key, event time and value are stored.
 
-        A record is `(key, value)`, `(key, value, event_time)` or a `Put`. A DataFrame or Series needs a `key`, which may
+        A record is `(key, value)`, `(key, value, event_time)` or a `Put`. A DataFrame, a Series or an Arrow stream needs a `key`, which may
         name columns, as in "barn/{sensor}". Its index or `time_column` has the event times, and the other columns of a
         row become a JSON object. `backfill` overrides the pool's lateness, which changes final results.
 
@@ -311,8 +312,14 @@ class Client:
 
     def history(self, key: str | None = None, start: Time | None = None, end: Time | None = None, *, prefix: str | None = None,
                 clock: Clock = "commit", descending: bool = False, limit: int | None = None, values: bool = True,
-                labels: _labels.Filter | None = None) -> Iterator[Object]:
-        """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions."""
+                labels: _labels.Filter | None = None) -> History:
+        """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions.
+
+        The result is an iterator, and an Arrow stream for DuckDB, Polars and PyArrow."""
+        return History(lambda: self._history(key, start, end, prefix, clock, descending, limit, values, labels))
+
+    def _history(self, key: str | None, start: Time | None, end: Time | None, prefix: str | None, clock: Clock, descending: bool,
+                 limit: int | None, values: bool, labels: _labels.Filter | None) -> Generator[Object, None, None]:
         clock = _time.check_clock(clock)
         if (key is None) == (prefix is None):
             raise TypeError("history takes either a key or a prefix")

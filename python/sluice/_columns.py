@@ -6,7 +6,7 @@ import dataclasses
 import json
 import math
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from ._source import Scan, Source, Unsuited
@@ -165,9 +165,13 @@ def _join(parts: list[_Part], rows: int) -> Column:
 
 
 def read(source: Source, scan: Scan, row_bytes_max: float = math.inf) -> Table:
+    return parse(() if scan.is_empty else source.scan(scan), row_bytes_max)
+
+
+def parse(pages: Iterable[bytes | memoryview], row_bytes_max: float = math.inf) -> Table:
     times = bytearray()
     parts: dict[bytes, list[_Part]] = {b"": []}
-    for page in () if scan.is_empty else source.scan(scan):
+    for page in pages:
         before = len(times) // 8
         times += b"".join(_blocks(memoryview(page), before, parts))
         if len(parts) > MEMBERS_MAX or len(page) > row_bytes_max * (len(times) // 8 - before + 1):

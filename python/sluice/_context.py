@@ -65,6 +65,8 @@ class ContextSource(Source):
         return found[::-1]
 
     def scan(self, scan: Scan) -> Iterator[bytes]:
+        if scan.calendar_step or scan.increase:
+            raise Unsuited
         try:
             yield from self._context._series(scan._replace(cut=self.horizon(scan.clock, scan.cut)))
         except (ValueError, AttributeError):  # the second in the runtime of an earlier release

@@ -7,15 +7,15 @@ import dataclasses
 import json
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from . import _errors, _time
+from . import _errors
+from ._calendar import Steps
 from ._columns import FLOAT, MISSING, OBJECT, Column, Member, Table
 from ._frames import Frames, Identity, identity
 from ._objects import Object
 from ._rows import Packed, Rows
 from ._source import Cut, Scan, Unsuited
-from ._timeline import grid
 from ._values import JSON, need
 
 if TYPE_CHECKING:
@@ -23,19 +23,32 @@ if TYPE_CHECKING:
 
 # struct sluice_step
 STEP = [(name, "<i8") for name in ("start", "count", "skipped")] + [(name, "<f8") for name in ("min", "max", "sum", "mean", "first", "last")]
-TOTALS = ("count", "skipped", "sum")  # which are 0 in an empty step
+COUNTER_STEP = [*STEP, ("increase", "<f8")]
+TOTALS = ("count", "skipped", "sum", "increase")  # which are 0 in an empty step
+
+
+class _Summary(NamedTuple):
+    cut: int
+    starts: Any
+    """Of each step from the first to the last that has values."""
+    members: dict[str | None, Any]
+    """The steps that have values."""
+    has_increase: bool
+
+    def column(self, member: str | None, statistic: str) -> Any:
+        steps = self.members[member]
+        values = need("numpy").full(len(self.starts), 0 if statistic in TOTALS else math.nan, steps[statistic].dtype)
+        values[self.starts.searchsorted(steps["start"])] = steps[statistic]
+        return values
 
 
 class Resampler:
-    """`Tensor.resample` makes one. Each statistic is a lazy tensor, and all of them share one scan."""
+    """`Tensor.resample` makes one. Each statistic is a lazy tensor, and all but `increase` share one scan."""
 
-    def __init__(self, tensor: Tensor, step: _time.Duration, origin: _time.Time | None) -> None:
+    def __init__(self, tensor: Tensor, division: Steps) -> None:
         self._tensor = tensor[:] if tensor._cut is None else tensor
-        self._step = _time.duration_ns(step, "step")
-        if not 0 < self._step <= _time.LATEST:
-            raise ValueError(f"a step must be positive and at most 292 years, not {step!r}")
-        self._origin = 0 if origin is None else _time.time_ns(origin, "event") % self._step
-        self._known: tuple[int, dict[str | None, Any]] | None = None
+        self._division = division
+        self._known: _Summary | None = None
 
     def count(self) -> Tensor:
         """How many values are numbers."""
@@ -63,50 +76,85 @@ class Resampler:
     def last(self) -> Tensor:
         return self._statistic("last")
 
+    def increase(self) -> Tensor:
+        """How much a counter has risen since the last number before the step. A fall is a reset to 0."""
+        return self._statistic("increase")
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """For DuckDB, Polars and PyArrow. The columns are `time` and the statistics but `increase`; for whole objects, `member.statistic`."""
+        from .arrow import _batches, _stream
+
+        summary = self._summary(self._tensor._own_cut(), increase=False)
+        columns = {name if member is None else f"{member}.{name}": summary.column(member, name) for member in summary.members for name, _ in STEP[1:]}
+        return _stream.export(self, lambda: _batches.from_arrays(summary.starts, columns), time_zone=self._division.time_zone)
+
     def _statistic(self, name: str) -> Tensor:
         tensor = self._tensor
-        return type(tensor)(_Computed(tensor._timeline, None, None, None, 0), tensor._cut, None)._view(_Plan(self, name))
+        result = type(tensor)(_Computed(tensor._timeline, None, None, None, 0), tensor._cut, None)._view(_Plan(self, name))
+        result._time_zone = self._division.time_zone
+        return result
 
-    def _in_store(self, cut: Cut) -> Any:
+    def _in_store(self, cut: Cut, increase: bool) -> _Summary:
         if self._tensor._dtype is not None:  # raw bytes could look like digits
             raise Unsuited
-        scan = self._tensor._scan(cut)._replace(step_ns=self._step, origin_ns=self._origin)
-        steps = need("numpy").frombuffer(b"" if scan.is_empty else b"".join(self._tensor._timeline.source.scan(scan)), STEP)
+        numpy, division = need("numpy"), self._division
+        scan = self._tensor._scan(cut)._replace(step_ns=division.ns, origin_ns=division.origin_ns, calendar_step=division.calendar_step,
+                                                time_zone=division.time_zone, increase=increase)
+        steps = numpy.frombuffer(b"" if scan.is_empty else b"".join(self._tensor._timeline.source.scan(scan)), COUNTER_STEP if increase else STEP)
         if len(steps) and not steps["count"].any():  # perhaps whole objects, or a format that only Python decodes
             raise Unsuited
         rows = self._tensor._known if cut is self._tensor._cut else None
         if rows is not None and (steps["count"] + steps["skipped"]).sum() < len(rows.times):  # reading the rows says which are gone
             raise Unsuited
-        return steps
+        starts = division.starts(steps["start"])
+        if division.calendar_step and not numpy.isin(steps["start"], starts).all():  # the gateway has another release of tzdata
+            raise Unsuited
+        return _Summary(cut(), starts, {None: steps}, increase)
 
-    def _summarize(self, times: Any, values: Any) -> Any:
-        numpy, order = need("numpy"), times.argsort(kind="stable")
-        starts, values = (times - (times - self._origin) % self._step)[order], values[order]
+    def _in_python(self, cut: Cut) -> _Summary:
+        tensor = self._tensor if cut is self._tensor._cut else self._tensor._view(self._tensor._axis, cut)
+        columns, present = _numbers(tensor), tensor.present
+        times = tensor.times.view("int64")[present]
+        order = times.argsort(kind="stable")
+        starts = self._division.starts(times[order])
+        of_rows = starts[starts.searchsorted(times[order], "right") - 1]
+        return _Summary(cut(), starts, {name: self._summarize(of_rows, values[present][order]) for name, values in columns.items()}, True)
+
+    def _summarize(self, starts: Any, values: Any) -> Any:
+        numpy = need("numpy")
         distinct, totals = numpy.unique(starts, return_counts=True)
-        steps, good = numpy.zeros(len(distinct), STEP), numpy.isfinite(values)
+        steps, good = numpy.zeros(len(distinct), COUNTER_STEP), numpy.isfinite(values)
         filled, firsts, counts = numpy.unique(starts[good], return_index=True, return_counts=True)
         places, values = distinct.searchsorted(filled), values[good]
-        sums = numpy.add.reduceat(values, firsts)
+        sums, rises = numpy.add.reduceat(values, firsts), numpy.diff(values, prepend=values[:1])
         for name, result in {"count": counts, "sum": sums, "mean": sums / counts, "first": values[firsts], "last": values[firsts + counts - 1],
+                             "increase": numpy.add.reduceat(numpy.where(rises < 0, values, rises), firsts),
                              "min": numpy.minimum.reduceat(values, firsts), "max": numpy.maximum.reduceat(values, firsts)}.items():
             steps[name] = 0 if name in TOTALS else math.nan
             steps[name][places] = result
         steps["start"], steps["skipped"] = distinct, totals - steps["count"]
         return steps
 
-    def _steps(self, cut: Cut) -> dict[str | None, Any]:
-        """The steps that have values, by member."""
+    def _summary(self, cut: Cut, *, increase: bool) -> _Summary:
         known = self._known
-        if known is None or known[0] != cut():
+        if known is None or known.cut != cut() or (increase and not known.has_increase):
             try:
-                known = cut(), {None: self._in_store(cut)}
+                known = self._in_store(cut, increase)
             except Unsuited:
-                tensor = self._tensor if cut is self._tensor._cut else self._tensor._view(self._tensor._axis, cut)
-                columns, present = _numbers(tensor), tensor.present
-                times = tensor.times.view("int64")[present]
-                known = cut(), {name: self._summarize(times, values[present]) for name, values in columns.items()}
+                known = self._in_python(cut)
             self._known = known
-        return known[1]
+            self._warn_if_imported(known)
+        return known
+
+    def _warn_if_imported(self, summary: _Summary) -> None:
+        """The oldest reading was then taken before the steps in which it was committed. An import can cross the border of two."""
+        timeline = self._tensor._timeline
+        if timeline.clock != "commit" or not timeline.source.remote or not 0 < len(summary.starts) <= 2:
+            return
+        with contextlib.suppress(_errors.Error):
+            oldest = next(timeline.source.history(timeline.key, "event", None, None, limit=1), None)
+            if oldest is not None and oldest.object_time_ns < summary.starts[0] <= oldest.time_ns:
+                _errors.warn(f'{timeline.key}: these steps show when the readings were stored; for when they were taken, give the tensor clock="event"')
 
 
 def _number(frame: Any, booleans: bool = False) -> float:
@@ -144,15 +192,12 @@ class _Plan:
 
     def __call__(self, cut: Cut) -> Rows:
         """A row for each step from the first to the last that has values."""
-        numpy, timeline, step = need("numpy"), self.resampler._tensor._timeline, self.resampler._step
-        members = self.resampler._steps(cut)
-        starts = next(iter(members.values()))["start"]
-        span = grid(int(starts[0]), int(starts[-1]), step) if len(starts) else range(0)
-        times = numpy.arange(len(span)) * step + span.start
-        columns: dict[Any, Column] = {None: Column(numpy.full(len(span), math.nan), numpy.full(len(span), OBJECT, "u1"))}
-        for name, steps in members.items():
-            values = numpy.full(len(span), 0.0 if self.statistic in TOTALS else math.nan)
-            values[(starts - span.start) // step] = steps[self.statistic]
+        numpy, timeline = need("numpy"), self.resampler._tensor._timeline
+        summary = self.resampler._summary(cut, increase=self.statistic == "increase")
+        times, members = summary.starts, summary.members
+        columns: dict[Any, Column] = {None: Column(numpy.full(len(times), math.nan), numpy.full(len(times), OBJECT, "u1"))}
+        for name in members:
+            values = summary.column(name, self.statistic).astype(float)
             columns[name] = Column(values, numpy.where(numpy.isnan(values), MISSING, FLOAT).astype("u1"))
         if self.statistic not in ("count", "skipped") and (skipped := sum(int(each["skipped"].sum()) for each in members.values())):
             _errors.warn(f"{timeline.key}: resample skipped values that are missing or not numbers ({skipped:,}); see its .skipped()")

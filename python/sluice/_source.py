@@ -28,6 +28,9 @@ class Scan(NamedTuple):
     times_only: bool = False
     step_ns: int = 0
     origin_ns: int = 0
+    calendar_step: str = ""
+    time_zone: str = "UTC"
+    increase: bool = False
 
     @property
     def is_empty(self) -> bool:

@@ -7,9 +7,11 @@ import copy
 import itertools
 import operator
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, overload
 
 from . import _columns, _time
+from ._calendar import Steps
 from ._columns import ABSENT, Member, Table
 from ._errors import NotFound, add_note
 from ._frames import Frames, Identity, identity, numeric, own_copy
@@ -42,6 +44,8 @@ def create(source: Source, key: str, *, clock: str = "commit", at: _time.Time | 
 
 class Tensor(Portable):
     """Index it with times: `cam[t]`, `cam[t, y, x]`, `cam[t0:t1]`, `cam[t0:t1:step]`. `Client.tensor` makes one."""
+
+    _time_zone = "UTC"  # in which pandas and Arrow show its times
 
     def __init__(self, frames: Frames, cut: Cut | None, dtype: Any) -> None:
         self._frames, self._timeline, self._dtype = frames, frames.timeline, dtype
@@ -126,9 +130,9 @@ class Tensor(Portable):
         given, tolerance_ns, clock = list(times), _time.tolerance_ns(tolerance), self._timeline.clock
         return self._view(lambda cut: self._as_of([_time.time_ns(each, clock, cut) for each in given], cut).fresh(clock, tolerance_ns))
 
-    def resample(self, step: _time.Duration, *, origin: _time.Time | None = None) -> Resampler:
-        """Groups the rows by steps of time, as in `resample(timedelta(hours=1)).mean()`. A step starts at `origin`."""
-        return Resampler(self, step, origin)
+    def resample(self, step: _time.Duration | str, *, origin: _time.Time | None = None, time_zone: str | tzinfo | None = None) -> Resampler:
+        """Groups the rows by steps such as "1h", "1d", "1w", "3mo" or "1y", on the clocks of `time_zone`. A step starts at `origin`."""
+        return Resampler(self, Steps(step, origin, time_zone))
 
     @property
     def iloc(self) -> Positions:
@@ -276,8 +280,18 @@ class Tensor(Portable):
 
         return _dask.array(self, chunks, fill)
 
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """For DuckDB, Polars and PyArrow. The columns are `time`, and the members of JSON objects or else `value`."""
+        from .arrow import _batches
+
+        return _batches.export_tensors(self, self, {"": self[:] if self._cut is None else self})
+
     def pandas(self) -> Any:
         """Indexed by time. JSON objects and vectors give a DataFrame, and other frames a Series."""
+        result = self._pandas()
+        return result if self._time_zone == "UTC" else result.tz_convert(self._time_zone)
+
+    def _pandas(self) -> Any:
         with contextlib.suppress(Unsuited):
             return self._table().pandas(self.key, self._dtype)
         pandas, rows = need("pandas"), self._rows()

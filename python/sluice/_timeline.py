@@ -108,10 +108,14 @@ class Timeline:
         try:
             rows = packed(self.source, Scan(self.key, self.clock, start, end, cut), deletions=False)
         except Unsuited:
-            pass
+            rows = None
+        if rows is None:
+            yield from self.listed(start, end, cut, stride, page_rows)
         else:
             yield rows if stride == 1 else rows.pick(range(0, len(rows.times), stride))
-            return
+
+    def listed(self, start: int | None, end: int | None, cut: int, stride: int, page_rows: int | None) -> Iterator[Rows]:
+        """The same rows with their metadata, of which it holds one page at a time."""
         shown = _groups.displayed((each for each in self._changes(start, end, cut) if is_reading(each)), from_oldest=start is None)
         chosen = itertools.islice(shown, 0, None, stride)
         yield self._rows(list(itertools.islice(chosen, page_rows)))

@@ -9,12 +9,13 @@ from harness import BUILD
 from mixed import LEVEL, Mixed
 
 
-def test_python_computes_aggregates_until_the_nodes_can(released_4):
-    def upgrade(process, program):
-        process.kill(signal.SIGTERM)
-        process.command[0] = str(BUILD / program)
-        process.start()
+def upgrade(process, program):
+    process.kill(signal.SIGTERM)
+    process.command[0] = str(BUILD / program)
+    process.start()
 
+
+def test_python_computes_aggregates_until_the_nodes_can(released_4):
     def observe():
         return tensor.numpy().tolist(), list(tensor.resample(timedelta(seconds=2)).sum())
 
@@ -37,3 +38,22 @@ def test_python_computes_aggregates_until_the_nodes_can(released_4):
         assert observe() == expected and aggregate() == [5, 9]
         result = client.put_many(("meter", {"t": second}, f"{second}s") for second in range(2, 7))
         assert (result.stored, result.skipped) == (1, 4)
+
+
+def test_calendars_and_increases_wait_for_level_6_and_cursors_stay_valid(released_5):
+    def observe():
+        return list(client.tensor("meter", clock="event").resample("1mo", time_zone="Asia/Tokyo").increase())
+
+    def aggregate(**query):
+        return client.request("GET", "/v1/aggregates/meter", query={"step": "1d", "clock": "object", **query})
+
+    with Mixed(released_5, released_5, nodes=1) as cluster, sluice.Client(cluster.url, timeout=60) as client:
+        cluster.wait_level(5)
+        client.put_many([("meter", 1, "2024-01-30T20:00Z"), ("meter", 4, "2024-01-31T20:00Z")])
+        cursor = aggregate(limit=1)["cursor"]
+        assert observe() == [0, 3]
+        upgrade(cluster.gateway, "sluice-gateway")
+        assert observe() == [0, 3] and [each["sum"] for each in aggregate(cursor=cursor)["series"][0]["steps"]] == [4]
+        for option in {"increase": True}, {"time_zone": "Asia/Tokyo"}:
+            with pytest.raises(sluice.Invalid, match="cluster level 6"):
+                aggregate(**option)

@@ -95,7 +95,7 @@ def test_a_statistic_is_a_lazy_tensor_from_one_scan(cluster, client, pool):
         assert_equal(sluice.align({"low": steps.min(), "high": steps.max()}).pandas(), [[1, 3], [8, 8], [NAN, NAN], [10, 20]])
         assert [line.split("/")[2] for line in relay.requests if "/objects?" not in line] == ["aggregates"]
     assert len(client.tensor("none").resample(SECOND).mean().pandas()) == 0
-    for step, words in (0 * SECOND, "must be positive"), ("1h", "must be a timedelta"), (numpy.timedelta64(1, "ns"), "the limit is 10,000,000"):
+    for step, words in (0 * SECOND, "must be positive"), (3600, "must be a timedelta"), (numpy.timedelta64(1, "ns"), "the limit is 10,000,000"):
         with pytest.raises((TypeError, ValueError), match=words):
             len(client.tensor(pool, clock="event").resample(step).mean())
 

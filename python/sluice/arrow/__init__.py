@@ -1,0 +1,1 @@
+"""The Arrow C stream interface. docs/design/arrow.md explains the design."""

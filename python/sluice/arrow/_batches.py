@@ -1,0 +1,181 @@
+"""Tensors and histories as batches of rows."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import sys
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from .. import _columns, _values
+from .._columns import ABSENT, ARRAY, FLOAT, INTEGER, MISSING, OBJECT, OTHER, Column, Table
+from .._objects import Object
+from .._rows import Rows
+from .._timeline import Span
+from .._values import need
+from ._stream import Batch, export
+from ._types import TIME, members, plain
+
+if TYPE_CHECKING:
+    from .._tensor import Tensor
+
+COLUMN_ROWS = 65536  # in a batch of arrays
+OBJECT_ROWS, OBJECT_BYTES = 4096, 4 << 20  # in a batch of Python objects
+
+
+def _times(times: Any) -> Any:
+    return need("numpy").array(times, "int64").view(TIME)
+
+
+def _named(tensors: Iterable[str], parts: Iterable[dict[str, Any]]) -> dict[str, Any]:
+    """The columns of aligned tensors are `name` or `name.member`. A single tensor has an empty name."""
+    columns = [(member if not name else name if member == "value" else f"{name}.{member}", cells)
+               for name, part in zip(tensors, parts, strict=True) for member, cells in part.items()]
+    if len(dict(columns)) < len(columns):
+        raise ValueError("two columns have the same name; give the tensors names without dots")
+    return dict(columns)
+
+
+# From the store's columns.
+
+def _cells(column: Column) -> Any:
+    numpy, whole = need("numpy"), column.kinds == INTEGER
+    if column.others is None:
+        missing = column.kinds == MISSING
+        return numpy.ma.array(column.numbers if (column.kinds == FLOAT).any() else numpy.where(whole, column.numbers, 0).astype("int64"), mask=missing)
+    cells = numpy.where(column.kinds == FLOAT, column.numbers, column.others)
+    cells[whole] = column.numbers[whole].astype("int64")
+    return cells.tolist()
+
+
+def _table_cells(table: Table, dtype: Any) -> dict[str, Any]:
+    own = table.columns[None]
+    if not own.kinds.any():
+        return {}
+    if table.has_only(OBJECT):
+        return {name: _cells(column) for name, column in table.members().items()}
+    if dtype is None and own.kinds.max() == OTHER:
+        cells = need("numpy").where((own.kinds == INTEGER) | (own.kinds == FLOAT), own.numbers, own.others).tolist()
+        return {"value": cells} if any(each is not None for each in cells) else {}
+    array, empty = table.array(dtype)
+    if not table.has_only(ARRAY):
+        return {"value": need("numpy").ma.array(array, mask=empty)}
+    return {"value": [None if void else each for each, void in zip(array, empty, strict=True)] if empty.any() else array}
+
+
+def _is_unread_span(tensor: Tensor) -> bool:
+    return isinstance(tensor._axis, Span) and tensor._known is None
+
+
+def _parts(rows: Rows, size: int) -> Iterator[Rows]:
+    positions = range(len(rows.times))
+    return (rows.pick(positions[start:start + size]) for start in positions[::size])
+
+
+def _tables(tensor: Tensor) -> Iterator[Table]:
+    if not _is_unread_span(tensor):
+        return map(tensor._table, _parts(tensor._rows(), COLUMN_ROWS))
+    scan = tensor._scan(tensor._own_cut())
+    return (_columns.parse([page]).without_deletions() for page in (() if scan.is_empty else tensor._timeline.source.scan(scan)))
+
+
+def _combine(tensors: dict[str, Tensor], batches: Iterable[tuple[Any, list[dict[str, Any]]]]) -> Iterator[Batch]:
+    """A tensor without any value still gets its column, so that a query over it binds."""
+    without = dict.fromkeys(tensors)
+    for times, parts in batches:
+        without = {name: None for name, part in zip(tensors, parts, strict=True) if name in without and not part}
+        if len(times):
+            yield Batch({"time": _times(times)}, _named(tensors, parts))
+    if without:
+        yield Batch({"time": _times([])}, {name or "value": [] for name in without})
+
+
+def _from_columns(tensors: dict[str, Tensor]) -> Iterator[Batch]:
+    """Of one tensor, or of several with the same times. It can raise Unsuited at any batch."""
+    return _combine(tensors, ((tables[0].times, [_table_cells(table, tensor._dtype) for table, tensor in zip(tables, tensors.values(), strict=True)])
+                              for tables in zip(*map(_tables, tensors.values()), strict=True)))
+
+
+# From values that Python decodes.
+
+def _size(cell: Any) -> int:
+    if isinstance(cell, dict | list | tuple):
+        return sys.getsizeof(cell) + sum(map(_size, cell.values() if isinstance(cell, dict) else cell))
+    return getattr(cell, "nbytes", None) or sys.getsizeof(cell)
+
+
+def _portions(rows: Iterable[tuple[Any, ...]]) -> Iterator[list[list[Any]]]:
+    """Batches of rows, each as a list of columns."""
+    portion, size = [], 0
+    for row in itertools.chain(rows, [None]):
+        if row is not None:
+            portion.append(row)
+            size += _size(row)
+        if portion and (row is None or len(portion) == OBJECT_ROWS or size >= OBJECT_BYTES):
+            yield [*map(list, zip(*portion, strict=True))]
+            portion, size = [], 0
+
+
+def _value_cells(values: list[Any]) -> dict[str, Any]:
+    return members([each if each is None or isinstance(each, dict) else {"value": each} for each in values])
+
+
+def _frames(tensor: Tensor) -> Iterator[tuple[int, Any]]:
+    timeline, cut, axis = tensor._timeline, tensor._own_cut(), tensor._axis
+    if isinstance(axis, Span) and _is_unread_span(tensor):
+        pages = timeline.listed(*axis.bounds(timeline.clock, cut), cut(), 1, OBJECT_ROWS)
+    else:
+        pages = _parts(tensor._rows(), OBJECT_ROWS)
+    reader = tensor._then()
+    reader._frames = tensor._frames.fresh()
+    reader._frames.cache_bytes = 0  # each frame is needed once
+    iteration: dict[int, Object] = {}
+    for rows in pages:
+        yield from zip(rows.times, (None if each is ABSENT else plain(each) for each in reader._decode_each(rows, iteration)), strict=True)
+
+
+def _from_frames(tensors: dict[str, Tensor]) -> Iterator[Batch]:
+    rows = ((pairs[0][0], *(frame for _, frame in pairs)) for pairs in zip(*map(_frames, tensors.values()), strict=True))
+    return _combine(tensors, ((times, [*map(_value_cells, frames)]) for times, *frames in _portions(rows)))
+
+
+def export_tensors(owner: object, axis: Tensor, tensors: dict[str, Tensor]) -> object:
+    return export(owner, lambda: _from_columns(tensors), lambda: _from_frames(tensors), live=axis._cut is None, time_zone=axis._time_zone)
+
+
+# Histories and aggregates.
+
+def _value(found: Object) -> Any:
+    """JSON, else text, else bytes."""
+    if found.value is None:
+        return None
+    value: Any = bytes(_values.content(found))
+    media = _values.media_type(found.content_type)
+    if _values.is_json(media) or media.startswith("text/"):
+        with contextlib.suppress(ValueError, LookupError, RecursionError):
+            value = _values.text(value, found.content_type)
+            value = json.loads(value)
+    return value
+
+
+def from_versions(versions: Iterable[Object]) -> Iterator[Batch]:
+    numpy = need("numpy")
+    dtypes = {"key": None, "version": "int64", "time": TIME, "event_time": TIME, "deleted": "bool", "late": "bool", "superseded": "bool", "labels": None}
+    rows = ((each.key, each.version, each.time_ns, each.object_time_ns, each.deleted, each.late, "sluice/superseded" in each.labels,
+             json.dumps(each.labels), _value(each)) for each in versions)
+    empty = True
+    for *columns, values in _portions(rows):
+        empty = False
+        yield Batch({name: numpy.array(cells, dtype) if dtype else cells for (name, dtype), cells in zip(dtypes.items(), columns, strict=True)}, _value_cells(values))
+    if empty:
+        yield Batch({name: numpy.zeros(0, dtype or str) for name, dtype in dtypes.items()}, {})
+
+
+def from_arrays(times: Any, columns: dict[str, Any]) -> Iterator[Batch]:
+    """NaN becomes null."""
+    numpy = need("numpy")
+    for start in range(0, len(times) or 1, COLUMN_ROWS):
+        part = slice(start, start + COLUMN_ROWS)
+        yield Batch({"time": _times(times[part])}, {name: numpy.ma.array(cells[part], mask=numpy.isnan(cells[part])) for name, cells in columns.items()})
