@@ -3,6 +3,7 @@
 import gzip
 import os
 import random
+import re
 from datetime import UTC, datetime, timedelta
 
 import numpy
@@ -46,7 +47,7 @@ def test_arrays_equal_objects_and_no_version_is_listed(cluster, client, pool, mo
     monkeypatch.setattr("sluice._tensor.ITERATION_ROWS", 40)
     with Relay(cluster.url) as relay:
         tables, values = observe(sluice.Client(relay.url, timeout=60))
-        assert [line for line in relay.requests if "/history/" in line and "limit=1 " not in line] == []
+        assert [line for line in relay.requests if "/history/" in line and not re.search(r"limit=1\b", line)] == []
     monkeypatch.setattr(RemoteSource, "scan", Source.scan)
     expected_tables, expected_values = observe(client)
     assert values == expected_values
