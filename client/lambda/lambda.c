@@ -14,6 +14,7 @@
 #include "client/lambda/lambda_status__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/bundle.h"
+#include "protocol/lambda/kept_files.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)
@@ -373,8 +374,8 @@ static void kept(void *arg, const struct sluice_answer *answer)
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }
 
-static void put_file(struct lambda_job *self, const char *beside, struct sluice_value *file, size_t size,
-                     sluice_done done)
+static void put_file(struct lambda_job *self, const char *beside, const char *type, struct sluice_value *file,
+                     size_t size, sluice_done done)
 {
     char key[sizeof(LAMBDA__KEY_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + sizeof(LAMBDA__IN_SERVICE)];
     uint64_t now = clock_monotonic_ns();
@@ -384,8 +385,8 @@ static void put_file(struct lambda_job *self, const char *beside, struct sluice_
         .kind = SLUICE_PUT,
         .key = key,
         .key_size = strlen(key),
-        .content_type = "application/x-sharedlib",
-        .content_type_size = strlen("application/x-sharedlib"),
+        .content_type = type,
+        .content_type_size = strlen(type),
         .data_size = size,
         .value = file,
     };
@@ -402,7 +403,7 @@ static void put_file(struct lambda_job *self, const char *beside, struct sluice_
 
 static void keep(struct lambda_job *self)
 {
-    put_file(self, "", self->file, self->file_size, kept);
+    put_file(self, "", LAMBDA_FILE_TYPE, self->file, self->file_size, kept);
 }
 
 static void former_kept(void *arg, const struct sluice_answer *answer)
@@ -415,58 +416,68 @@ static void former_kept(void *arg, const struct sluice_answer *answer)
         job__fail(&self->job, answer->status, answer->detail);
 }
 
+/* Backups and earlier releases look for the file that a canary has followed only under LAMBDA__IN_SERVICE. */
+static void former_copied(void *arg, const struct sluice_answer *answer)
+{
+    struct lambda_job *self = arg;
+    if (answer->status == SLUICE_OK && self->share != 0)
+        put_file(self, LAMBDA__IN_SERVICE, LAMBDA_FILE_TYPE, self->former, self->former_size, former_kept);
+    else
+        former_kept(self, answer);
+}
+
+/* A file that is gone or corrupt must not prevent the upload that replaces it. */
+static bool is_lost(const struct reply *failed)
+{
+    return failed->status == SLUICE_CONFLICT || failed->status == SLUICE_CORRUPT;
+}
+
 static void former_fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
 {
     struct lambda_job *self = LIST__OF(image, struct lambda_job, image);
+    char type[KEPT_FILE_TYPE_BYTES];
+    kept_file_type(image->version, type);
     self->former = file;
+    self->former_size = size;
     if (failed == NULL)
-        put_file(self, LAMBDA__IN_SERVICE, file, size, former_kept);
-    else if (failed->status == SLUICE_CONFLICT)
-        keep(self); /* gone: then it was put there when an earlier canary came */
+        put_file(self, kept_file_suffix(self->free_copy), type, file, size, former_copied);
+    else if (is_lost(failed))
+        keep(self);
     else
         job__fail_reply(&self->job, failed);
 }
 
-/* A pool's retention never drops the newest version of an object, which will be the canary's file. So that of the
- * version in service is put beside it first, for nodes that have yet to load it. */
-static void keep_both(struct lambda_job *self)
+static void copy_former(struct lambda_job *self)
 {
     const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
-    if (lambda == NULL)
-        job__fail(&self->job, SLUICE_CONFLICT, "the lambda was removed by another client meanwhile");
+    if (lambda == NULL || self->unnamed)
+        keep(self);
     else if (!image__fetch(&self->image, &self->job, self->job.name, lambda->version, former_fetched))
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }
 
-/* Can each stored file make retention remove an earlier one, which a rollback may need? */
-static bool displaces_files(const struct lambda_job *self)
-{
-    const struct map_pool *pool = map_pool_of(self->job.client->map, LAMBDA__KEY_PREFIX, strlen(LAMBDA__KEY_PREFIX));
-    return pool != NULL && (pool->retention_count != 0 || pool->retention_bytes != 0);
-}
-
-static void same_fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
+static void rollback_found(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
 {
     struct lambda_job *self = LIST__OF(image, struct lambda_job, image);
-    self->former = file;
-    if (failed == NULL && size == self->file_size)
-        named_shows(&self->job);
+    (void)size;
+    sluice_value_unref(file);
+    self->free_copy = failed == NULL ? image->copies_tried % KEPT_FILES : 0;
+    if (failed == NULL || is_lost(failed))
+        copy_former(self);
     else
-        keep(self);
+        job__fail_reply(&self->job, failed);
 }
 
-/* An identical upload normally restarts the lambda as a new version. That is not worth the rollback's file. */
-static void keep_unless_same(struct lambda_job *self)
+/* Stores the uploaded file, after a copy of the one in service. */
+static void keep_both(struct lambda_job *self)
 {
     const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
-    if (lambda != NULL && lambda->before != NULL && displaces_files(self) && !self->unnamed && self->from_ns == 0 &&
-        self->identity[0] == '\0' && lambda->enabled == !(self->idle || self->paused) &&
-        lambda_settings__unchanged(self)) {
-        self->version = lambda->version;
-        if (image__fetch(&self->image, &self->job, self->job.name, lambda->version, same_fetched))
-            return;
-    }
-    keep(self);
+    json_auto_t *before = lambda == NULL || lambda->before == NULL ? NULL : json_loads(lambda->before, 0, NULL);
+    const uint64_t version = (uint64_t)json_integer_value(json_object_get(before, "version"));
+    if (version == 0)
+        copy_former(self);
+    else if (!image__fetch_copy(&self->image, &self->job, self->job.name, version, rollback_found))
+        job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }
 
 /* What it registers that not all nodes know yet, as a message; NULL: nothing. */
@@ -548,10 +559,8 @@ static void checked(struct ask *ask, const struct reply *reply)
                   "nodes with allow-inprocess = yes");
     else if (self->dry_run)
         lambda_settings__respond(self);
-    else if (self->share != 0)
-        keep_both(self);
     else
-        keep_unless_same(self);
+        keep_both(self);
 }
 
 bool lambda_job__hash_file(struct lambda_job *self)
@@ -625,7 +634,7 @@ void lambda_job__validate(struct lambda_job *self)
         self->options.profile = known ? LAMBDA_PROFILE_MODEL : LAMBDA_PROFILE_STANDARD;
     }
     /* The file is stored under the name before the map judges the change. */
-    if (((self->job.grants != NULL || self->dry_run || displaces_files(self)) &&
+    if (((self->job.grants != NULL || self->dry_run || self->job.client->map->lambda_count > 0) &&
          change__renew(&self->change, &self->job, upload_go)) ||
         !lambda_job__name_permitted(self))
         return;

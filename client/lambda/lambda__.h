@@ -11,6 +11,10 @@
 struct image {
     struct ask ask;
     struct wire_query *query;
+    struct job *job;
+    char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    uint64_t version;
+    unsigned copies_tried; /* see kept_files.h; the file is from the last of them */
     void (*done)(struct image *self, const struct reply *failed, struct sluice_value *file, size_t size);
 };
 /* `version` 0: what was put beside it, LAMBDA__IN_SERVICE. `done` is called later, exactly once unless image__deinit
@@ -18,6 +22,10 @@ struct image {
 bool image__fetch(struct image *self, struct job *job, const char *lambda, uint64_t version,
                   void (*done)(struct image *self, const struct reply *failed, struct sluice_value *file,
                                size_t size)) SLUICE_MUST_CHECK;
+/* Likewise, but only from the copies. */
+bool image__fetch_copy(struct image *self, struct job *job, const char *lambda, uint64_t version,
+                       void (*done)(struct image *self, const struct reply *failed, struct sluice_value *file,
+                                    size_t size)) SLUICE_MUST_CHECK;
 void image__deinit(struct image *self);
 
 /* Tries the file of lambda `image` with another configuration and keeps it as that of lambda `name`, without naming it

@@ -48,7 +48,9 @@ struct lambda_job {
     bool paused;    /* the new version is disabled, like the one that it patches */
     char *crashed;  /* how `version` has */
     struct sluice_value *file;
-    struct sluice_value *former; /* of the version in service, while a canary comes */
+    struct sluice_value *former; /* of the version in service */
+    size_t former_size;
+    unsigned free_copy; /* see kept_files.h */
     size_t file_size;
     char sha256[65];
     uint64_t version;

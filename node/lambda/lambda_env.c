@@ -9,6 +9,7 @@
 #include "client/client.h"
 #include "core/base/log/log.h"
 #include "node/lambda/lambda_reads.h"
+#include "protocol/lambda/kept_files.h"
 
 #define CRASHED_MS 3000u   /* for the map's change */
 #define SPREADS_US 200000u /* until all nodes have seen it, most likely */
@@ -141,6 +142,13 @@ static enum sluice_status fetch(void *arg, const char *name, uint64_t version, s
     enum sluice_status status = fetch_file(self, name, "", version, out);
     if (status != SLUICE_GONE)
         return status;
+    for (unsigned i = 0; i < KEPT_FILES; i++) {
+        status = fetch_file(self, name, kept_file_suffix(i), 0, out);
+        if (status == SLUICE_OK && !kept_file_is(version, out->content_type, strlen(out->content_type)))
+            lambda_env__release(self, out->owner);
+        else if (status != SLUICE_NOT_FOUND && status != SLUICE_DELETED && status != SLUICE_CORRUPT)
+            return status;
+    }
     status = fetch_file(self, name, "/in-service", 0, out);
     return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status; /* that shard may have no leader yet: asked again */
 }

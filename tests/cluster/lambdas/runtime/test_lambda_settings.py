@@ -36,18 +36,21 @@ def test_an_identical_version_keeps_the_rollback(store):
         assert settings(store, "same", "max_hops") == [expected]
 
 
-def test_under_a_count_limit_an_identical_upload_stores_no_file():
-    with Cluster(nodes=1) as store:
-        store.cli("pool", "set", "/", "--policy", '{"retention": {"count": 2}}')
-        for hops in 1, 2, 2:
-            put(store, "same", "--max-hops", hops)
-        store.cli("lambda", "set", "same", "--max-hops", 2)
-        assert store.http().get("_sluice/lambdas/same").headers["Sluice-Version"] == "2"
-        store.cli("lambda", "rollback", "same")
-        assert settings(store, "same", "version", "max_hops") == [3, 1]
-        store.cli("lambda", "disable", "same")
-        put(store, "same", "--max-hops", 1)
-        assert settings(store, "same", "enabled") == [True]
+@pytest.mark.deep
+def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as store:
+        store.cli("lambda", "put", BUILD / "lambdas/hello.so", "--name", "same")
+        first = settings(store, "same", "sha256")
+        for _ in range(3):
+            put(store, "same")
+        second = settings(store, "same", "sha256")
+        put(store, "same", "--canary", 0.5)
+        assert store.http().call("DELETE", "/v1/lambdas/same/canary").status == 200
+        store.cli("pool", "set", "/", "--policy", '{"retention": {"age": "1s"}}')
+        store.wait_for(lambda: store.http().get("_sluice/lambdas/same", "?version=4").status == 410, 60, "retention keeps the files")
+        for expected in first, second:
+            store.cli("lambda", "rollback", "same")
+            assert settings(store, "same", "sha256") == expected
 
 
 def test_an_upload_names_the_options_that_it_resets(store):
