@@ -9,7 +9,7 @@
 #define FINISHED (UINT64_C(1) << 43)
 
 /* Can the pool hold a key that the lambda watches? A backfill neither reads other pools nor reports their gaps. */
-static bool is_watched(const struct map *map, const struct map_pool *pool, const struct lambda *lambda)
+bool lambda_backfill__watches(const struct map *map, const struct map_pool *pool, const struct lambda *lambda)
 {
     const struct pattern *pattern;
     size_t pool_size = strlen(pool->prefix), size;
@@ -58,7 +58,7 @@ enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct m
     enum sluice_status status = host_revision_after(node->host, feed->group, to, &out->end);
     out->first = out->end;
     if (status != SLUICE_OK || shard == NULL || feed->triggers ||
-        !is_watched(map, &map->pools[shard->pool], feed->lambda))
+        !lambda_backfill__watches(map, &map->pools[shard->pool], feed->lambda))
         return status;
     status = host_revision_after(node->host, feed->group, feed->after, &out->first);
     const struct scope_cutoffs cutoffs = watched_cutoffs(versions, feed->lambda);

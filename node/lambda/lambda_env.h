@@ -7,6 +7,15 @@
 #include "node/lambda/inner.h"
 #include "node/node__.h"
 
+#define PARKED_READS_MAX 8U
+
+/* As host_feed_options.parked_reads gives them. */
+struct parked_reads {
+    size_t count;
+    uint32_t shards[PARKED_READS_MAX];
+    uint64_t origins[PARKED_READS_MAX];
+};
+
 /* One lambda on one shard that this node leads, or (placement `all`) has a replica of. */
 struct node__feed {
     struct node__feed *next;
@@ -31,6 +40,7 @@ struct node__feed {
         uint64_t oldest;   /* as lambda_parked__oldest gives it */
         uint64_t unlisted; /* the same, of the events that were parked since the listing began */
         uint64_t due_ns;
+        struct parked_reads reads;
         struct parked_listing *listing; /* NULL: none is under way */
     } parked;
     uint32_t group;
@@ -58,6 +68,7 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
 /* lambda_backfill.c. `next` is the revision after the feed's cursor. */
 enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct map_lambda *entry,
                                          uint64_t next) SLUICE_MUST_CHECK;
+bool lambda_backfill__watches(const struct map *map, const struct map_pool *pool, const struct lambda *lambda);
 /* The started_ns of the background backfill that this version is to run, or 0. */
 uint64_t lambda_backfill__wanted(const struct node *node, const struct lambda *lambda);
 /* Makes a new feed that of its lambda's background backfill. */
@@ -75,6 +86,7 @@ void lambda_deferred__refill(struct node__lambdas *self);
 
 /* lambda_parked.c: host_feed_options.parked, and what to call when the feed's source stops. */
 uint64_t lambda_parked__oldest(void *arg, uint64_t from);
+bool lambda_parked__reads(void *arg, size_t index, uint32_t *shard, uint64_t *origin);
 void lambda_parked__stop(struct node__feed *feed);
 
 /* lambda_resources.c: before the feed is offered an event with this timestamp. */

@@ -284,6 +284,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .passed = feed->triggers ? NULL : feed_passed,
         .settled = feed->triggers ? NULL : feed_settled,
         .parked = feed->triggers || is_internal_shard(node, group) ? NULL : lambda_parked__oldest,
+        .parked_reads = lambda_parked__reads,
         .blocked = feed_blocked,
         .behind = feed->triggers ? NULL : feed_behind,
         .missed = feed->triggers ? NULL : feed_missed,

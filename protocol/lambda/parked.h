@@ -13,4 +13,7 @@
 #define PARKED_TYPE        "application/json"
 #define PARKED_REPLAY_TYPE "application/vnd.sluice.replay+json"
 
+/* An optional member: the shards of the lambda's resources. 0 stands for all that the lambda may read. */
+#define PARKED_SHARDS "resource_shards"
+
 #endif

@@ -137,7 +137,7 @@ static bool add_note(const struct lambda__event *event, const char *error, struc
     if (atomic_load(&feed->host->level) >= RUN_LEVEL)
         (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
     bool noted = lambda__timer_park(event, note, out) && lambda__pins_park(event, note) &&
-                 json_object_set_new(note, "error", json_string(words)) == 0;
+                 lambda__resources_park(event, note) && json_object_set_new(note, "error", json_string(words)) == 0;
     char *text = noted ? json_dumps(note, JSON_COMPACT) : NULL;
     json_decref(note);
     note_key(event, key);

@@ -10,6 +10,7 @@
 #include "core/lambda/resources/pinned__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/run__.h"
+#include "protocol/lambda/parked.h"
 
 #define KEYS_MAX          8u
 #define UNUSED_EVENTS_MAX 65536u /* offered since a key's last use, before the reactor stops following it */
@@ -40,6 +41,21 @@ void lambda_resources_follow(const struct lambda *lambda, uint64_t time, resourc
             extend(arg, each->key, each->size, time, &each->span);
     }
     pthread_mutex_unlock(&self->lock);
+}
+
+bool lambda__resources_park(const struct lambda__event *event, json_t *note)
+{
+    struct resource__followed *self = atomic_load(&event->lambda->slot->followed);
+    if (self == NULL) /* with a selector, only other nodes may know them */
+        return event->lambda->options.selector[0] == '\0' ||
+               json_object_set_new(note, PARKED_SHARDS, json_pack("[i]", 0)) == 0;
+    json_t *shards = json_array();
+    bool good = true;
+    pthread_mutex_lock(&self->lock);
+    for (size_t i = 0; i < KEYS_MAX && self->keys[i].size != 0; i++) /* a full table may have lost keys */
+        good &= json_array_append_new(shards, json_integer(i + 1 < KEYS_MAX ? self->keys[i].span.shard : 0)) == 0;
+    pthread_mutex_unlock(&self->lock);
+    return json_object_set_new(note, PARKED_SHARDS, shards) == 0 && good;
 }
 
 void resource__followed_free(struct lambda__slot *slot)

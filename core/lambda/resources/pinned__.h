@@ -11,5 +11,7 @@ json_t *lambda__backfill_pins(const struct lambda__event *event);
 enum sluice_status lambda__pin_find(const struct lambda__event *event, const char *key, struct lambda_pin *out);
 /* Adds the pins to a parked event's record, which outlasts the backfill and is backed up. False: out of memory. */
 bool lambda__pins_park(const struct lambda__event *event, json_t *note);
+/* follow.c: adds PARKED_SHARDS likewise. */
+bool lambda__resources_park(const struct lambda__event *event, json_t *note);
 
 #endif

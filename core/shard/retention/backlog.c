@@ -138,6 +138,25 @@ static uint64_t earliest_event(const struct map_lambda *entry)
     return background->started_ns == 0 || background->cancelled ? after : MIN(after, background->from_ns - 1);
 }
 
+/* In place of lambda_of, for the parked events that need resources from this shard. */
+static uint64_t parked_in(const struct host__reader *feed, uint32_t shard)
+{
+    return author_feed(feed->feed.lambda, shard, 1);
+}
+
+static void add_parked(const struct host *host, struct backlog_set *set)
+{
+    uint32_t shard;
+    uint64_t origin;
+    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next)
+        for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next) {
+            if (feed->feed.parked == NULL || feed->feed.lambda == NULL || feed->feed.unawaited)
+                continue;
+            for (size_t i = 0; feed->feed.parked_reads(feed->feed.arg, i, &shard, &origin); i++)
+                add(set, (struct backlog){parked_in(feed, shard), origin});
+        }
+}
+
 /* Such a lambda may need all history. Two surveys in a row must find that, so that an election holds nothing back. */
 void backlog__survey(struct host *host, uint64_t now)
 {
@@ -161,6 +180,7 @@ void backlog__survey(struct host *host, uint64_t now)
             if (self->unknown.items[k].lambda == unknown.items[i].lambda)
                 add(&lasting, unknown.items[i]);
     self->unknown = unknown;
+    add_parked(host, &lasting);
     publish(host, &lasting);
 }
 
@@ -182,6 +202,18 @@ static bool may_read(const struct host__reader *feed)
     return false;
 }
 
+/* The earliest origin under either ID. */
+static uint64_t reported(struct host *host, uint64_t id, uint64_t other_id)
+{
+    uint64_t origin = UINT64_MAX;
+    (void)advance(host);
+    for (const struct backlog_set *set = host->backlogs.sets; set < host->backlogs.sets + 2; set++)
+        for (const struct backlog *each = set->items; each < set->items + set->count; each++)
+            if (each->lambda == id || each->lambda == other_id)
+                origin = MIN(origin, each->origin);
+    return origin;
+}
+
 uint64_t backlog__needed(const struct host__reader *feed)
 {
     struct host *host = feed->replica->host;
@@ -189,11 +221,14 @@ uint64_t backlog__needed(const struct host__reader *feed)
         return UINT64_MAX;
     /* After a restart, or when a lambda is enabled, its other feeds have yet to find their backlogs. */
     bool starting = !feed->replica->memory_only && host__turn(host) < unfinished__since_ns(feed) + period_ns(host);
-    uint64_t needed = starting ? feed->feed.after : UINT64_MAX, lambda = lambda_of(feed);
-    (void)advance(host);
-    for (const struct backlog_set *set = host->backlogs.sets; set < host->backlogs.sets + 2; set++)
-        for (const struct backlog *each = set->items; each < set->items + set->count; each++)
-            if ((each->lambda == lambda || each->lambda == 0) && each->origin < needed)
-                needed = each->origin;
+    const uint64_t needed = MIN(starting ? feed->feed.after : UINT64_MAX, reported(host, lambda_of(feed), 0));
+    return needed != UINT64_MAX && may_read(feed) ? needed : UINT64_MAX;
+}
+
+uint64_t backlog__parked(const struct host__reader *feed)
+{
+    if (feed->feed.lambda == NULL)
+        return UINT64_MAX;
+    const uint64_t needed = reported(feed->replica->host, parked_in(feed, feed->replica->group), parked_in(feed, 0));
     return needed != UINT64_MAX && may_read(feed) ? needed : UINT64_MAX;
 }

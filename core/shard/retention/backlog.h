@@ -35,11 +35,13 @@ struct backlogs {
 
 /* Reports this node's backlogs, if that is due. */
 void backlog__report(struct host *host, uint64_t now);
-/* Reports the lambdas whose backlog in some shard nobody knows, if that is due. */
+/* Reports the lambdas whose backlog in some shard nobody knows, and what parked events need, if that is due. */
 void backlog__survey(struct host *host, uint64_t now);
 void backlog__heard(struct host *host, uint16_t from, const void *data, size_t size);
 /* The earliest time at which the feed's lambda may read the feed's shard for events of any shard; UINT64_MAX: it has no
  * backlog. */
 uint64_t backlog__needed(const struct host__reader *feed);
+/* Likewise for the resources of its parked events. */
+uint64_t backlog__parked(const struct host__reader *feed);
 
 #endif

@@ -417,7 +417,8 @@ static uint64_t time_of_parked(const struct replica *self, const struct host__re
     if (reader->feed.parked == NULL || shortage.disks || shortage.any_quota || shortage.pool_quota)
         return UINT64_MAX;
     const uint64_t revision = reader->feed.parked(reader->feed.arg, versions_whole_from(self->versions));
-    return revision == 0 || revision == UINT64_MAX ? revision : retain__time_before(self, revision);
+    const uint64_t own = revision == 0 || revision == UINT64_MAX ? revision : retain__time_before(self, revision);
+    return lower(own, backlog__parked(reader));
 }
 
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since

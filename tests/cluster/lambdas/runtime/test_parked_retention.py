@@ -61,6 +61,38 @@ def test_a_parked_event_keeps_its_version_through_a_restart_until_it_is_replayed
     wait_removed(cluster, "kept/a", 2)
 
 
+USES_MODEL = SOURCE.replace("    if bytes(", "    weights = model.get(context)\n    if bytes(").replace("event.value)\n", "weights)\n") + """
+from sluice_lambda import resource
+model = resource("models/m")(lambda load: bytes(load.value))
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.long_variants("3")
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_parked_event_keeps_the_model_of_its_cut_and_no_other_pools_history(tmp_path, nodes):
+    with Cluster(nodes=nodes, sluiced_options=("--history-ms-min", 500 if nodes == 1 else 2000)) as cluster:
+        for name in "witness", "models":
+            pool(cluster, name, retention={"count": 1})
+        pool(cluster, "frames")
+        put(cluster, "models/m", b"old")
+        upload(cluster, tmp_path, "frames.py", USES_MODEL.replace("NAME", "frames"), "--load-timeout-ms", "60000")
+        put(cluster, "frames/a", b"bad")
+        put(cluster, "models/m", b"new")
+        wait_status(cluster, "frames", lambda now: now["parked_events"])
+        let_retention_pass(cluster)
+        leader = cluster.nodes[cluster.leader_of("frames/a")]
+        leader.kill()
+        leader.start()
+        cluster.wait_for(lambda: cluster.http().put("witness/a", b"").status == 200, PATIENCE_S, "the node does not return")
+        let_retention_pass(cluster)
+        assert cluster.http().get("models/m", "?version=1").status == 200
+        cluster.cli("lambda", "set", "frames", "--config", '{"fixed": true}')
+        cluster.cli("lambda", "replay", "frames")
+        cluster.wait_for(lambda: cluster.http().get("out/frames/1").body == b"old", PATIENCE_S, "the replay has no result")
+        wait_removed(cluster, "models/m", 1)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("limit", ["age=1s", "bytes=10KB"])
 def test_the_pools_limits_end_the_wait(cluster, tmp_path, limit):
