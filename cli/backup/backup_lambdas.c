@@ -165,12 +165,25 @@ static void take_note(struct backup_lambdas *self, const struct backup_view *vie
 
 static void take_state(struct backup_lambdas *self, const struct backup_view *view)
 {
-    if (!self->keep)
+    const size_t pool = strlen(RUN_STATE_POOL "/");
+    const char *slash = memchr(view->key + pool, '/', view->record.key_size - pool);
+    /* The waiting events bring those inputs of an earlier restore that are still needed. */
+    const bool is_inputs =
+        slash != NULL && slash + 1 < view->key + view->record.key_size && slash[1] == WAITING_INPUTS_SPACE[0];
+    if (!self->keep || is_inputs)
         return;
     json_t *entry = json_pack("[o, o]", json_stringn_nocheck(view->content_type, view->record.content_type_size),
                               json_stringn_nocheck(view->value, view->record.value_size));
     if (json_object_setn_new_nocheck(self->state, view->key, view->record.key_size, cli_must(entry)) != 0)
         cli_must(NULL);
+}
+
+static void take_inputs(struct backup_lambdas *self, const char *key, const json_t *inputs)
+{
+    char *text = cli_must(json_dumps(inputs, JSON_COMPACT));
+    if (strncmp(key, RUN_STATE_POOL "/", strlen(RUN_STATE_POOL "/")) == 0)
+        json_object_set_new(self->state, key, cli_must(json_pack("[s, s]", "application/json", text)));
+    free(text);
 }
 
 /* Other events were waiting at any other time than the backup's. */
@@ -181,6 +194,10 @@ static void take_waiting(struct backup_lambdas *self, const struct backup_view *
         return;
     for (; (next = memchr(line, '\n', (size_t)(end - line))) != NULL; line = next + 1) {
         json_auto_t *event = json_loadb(line, (size_t)(next - line), 0, NULL);
+        if (json_is_array(json_object_get(event, "inputs"))) {
+            take_inputs(self, backup_text(event, "state"), json_object_get(event, "inputs"));
+            continue;
+        }
         const char *name = backup_text(event, "lambda");
         if (json_object_get(self->waiting, name) == NULL)
             json_object_set_new(self->waiting, name, cli_must(json_array()));
@@ -221,9 +238,8 @@ json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
     static const char *const kinds[][2] = {
         {"excess", "shards that were not searched beyond its first 100,000 waiting events"},
         {"old", "shards where events may wait beyond the backlog limits, which need --history"},
-        {"fan_in", "waiting inputs of a fan-in"},
+        {"fan_in", "fan-ins whose inputs could not be searched within this --timeout"},
         {"unsent", "runs whose unsent effects were too large or gone"},
-        {"backfill", "shards with an unfinished background backfill"},
         {"unread", "shards whose log was corrupt, or too slow to search with this --timeout"},
         {"parked", "parked events, whose replay may need a backup with --history"},
     };

@@ -8,6 +8,7 @@
 #include "cli/common/http.h"
 #include "core/base/clock.h"
 #include "protocol/lambda/timer_head.h"
+#include "protocol/lambda/waiting.h"
 
 #define SUSPENDED INT64_MAX
 #define POLL_NS   (50 * NS_PER_MS)
@@ -58,11 +59,20 @@ static json_t *value_due_at(const struct timer *timer, uint64_t due)
     return text;
 }
 
+/* Is it the timeout of a fan-in whose inputs the backup does not list? */
+static bool lacks_inputs(const struct backup_lambdas *backup, const struct timer *timer)
+{
+    const char *slash = strchr(timer->key + strlen(RUN_STATE_POOL "/"), '/');
+    json_auto_t *key = json_sprintf("%.*s/" WAITING_INPUTS_SPACE "/%llu", (int)(slash - timer->key), timer->key,
+                                    (unsigned long long)timer->view.head.origin.id);
+    return timer_view_is(&timer->view, "fan-in") && json_object_get(backup->state, json_string_value(key)) == NULL;
+}
+
 static void list_omitted(struct restore_site *site, const struct backup_lambdas *backup, const struct timer *timer)
 {
     const json_t *owner = owner_of(backup_lambdas_list(backup, "lambdas"), timer);
     const bool has_windows = backup_lambdas_list(backup, "holds") != NULL; /* both come with site=true */
-    if (owner != NULL && timer_view_is(&timer->view, "fan-in"))
+    if (owner != NULL && lacks_inputs(backup, timer))
         restore_site_omit(site, "the unfinished fan-ins of the lambda %s", backup_text(owner, "name"));
     else if (owner != NULL && timer_view_is(&timer->view, "window") && !has_windows &&
              backup_time(backup->begin, "cut_ns") >= timer->view.head.since)
@@ -79,8 +89,8 @@ int restore_timers_suspend(struct restore_site *site, const struct backup_lambda
     *out = cli_must(json_copy(backup->state));
     for (void *at = json_object_iter(backup->state); next_timer(backup->state, &at, &timer);) {
         list_omitted(site, backup, &timer);
-        /* A fan-in finds its inputs by their causes. An installed lambda may have run the timer already. */
-        if (timer_view_is(&timer.view, "fan-in") || owner_of(json_object_get(here, "lambdas"), &timer) != NULL)
+        /* An installed lambda may have run the timer already. */
+        if (lacks_inputs(backup, &timer) || owner_of(json_object_get(here, "lambdas"), &timer) != NULL)
             json_object_del(*out, timer.key);
         else
             json_object_set_new(*out, timer.key,

@@ -258,6 +258,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
     enum sluice_status status = SLUICE_OK;
     bool changed = false;
     atomic_store(&self->level, map->level);
+    atomic_store(&self->restored, map->history.restore.until_ns);
     if (map->level >= RUN_LEDGER_LEVEL)
         atomic_store(&self->map_stamp, run_map_stamp(map->recovery.generation, map->epoch));
     bundle_cache_follow(self->bundles, map);

@@ -14,11 +14,12 @@
 /* A JSON request to a shard's leader; it needs admin. By its member `ask`, the response has:
  *
  *   ledger   `marks` for what the ledgers and outboxes hold now, the shard's `epoch`, and its `next` revision.
- *   cursors  By cursor name: `cursor`, `checkpoint`, and whether it `watches` the pool or has a `backfill` there.
+ *   cursors  By cursor name: `cursor`, `checkpoint`, and whether it `watches` the pool.
  *   marks    `items`: the marks of the log from revision `from` of `epoch` to the time `to`. `next`: more follow.
  *            Also the backlog limits: an `age`, and the time `floor` before which the history is too large.
  *   events   Likewise the events of `lambda` that `checkpoint` does not cover, each with its `number` and `skips`.
  *            Unless `from` is `placed`, they start `after` a time, and `old` says whether that has skipped entries.
+ *            With `background`, they are those of its background backfill, which has a cursor of its own.
  *   outbox   The `outbox` of the revision `from`, unless it is gone, and the `key` of its first write.
  *
  * A mark is [client, sequence, flags, revision of an outbox, number of the run's effects]. With `waits`, a request that
@@ -33,6 +34,10 @@
 
 /* The key of LAMBDAS records in a backup. Each has lines of JSON: events with their `lambda`. */
 #define WAITING_RECORD_KEY "_sluice/waiting"
+
+/* Restored versions have no causes, so a backup lists the inputs of each unfinished fan-in. Such a line is {"state":
+ * KEY, "inputs": [EVENT]}. A restore stores the array in the lambda's state, under this letter and the origin's ID. */
+#define WAITING_INPUTS_SPACE "i"
 
 /* A restore queues an event by writing RESUME_PREFIX LAMBDA/TIME.INDEX, with the backup's time, into the shard of the
  * event's key. Every shard accepts these keys. */

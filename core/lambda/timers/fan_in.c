@@ -1,11 +1,14 @@
 /* Fan-in. Each run reads from the store which inputs its origin had produced by the run's time. So the outcome depends
  * only on commit timestamps: not on the order of the runs, on a backlog or on a failover. The first input sets the
  * timeout, and the last one, or else the timeout, calls the handler. */
+#include <jansson.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/lambda/call.h"
+#include "protocol/lambda/waiting.h"
 
 #define SLOTS 4096u
 
@@ -55,26 +58,60 @@ struct inputs {
     struct input each[LAMBDA__INPUTS_MAX];
 };
 
+static void take_restored(struct inputs *self, json_t *event, uint64_t until)
+{
+    json_int_t time, version, shard, number;
+    const char *key;
+    size_t size;
+    if (json_unpack(event, "{s:s%, s:I, s:I, s:I, s:I}", "key", &key, &size, "time_ns", &time, "version", &version,
+                    "shard", &shard, "number", &number) != 0 ||
+        size > WIRE_KEY_BYTES_MAX || (uint64_t)time > until)
+        return;
+    struct input found = {
+        .time = (uint64_t)time, .version = (uint64_t)version, .shard = (uint32_t)shard, .operation = (uint32_t)number};
+    memcpy(found.key, key, size);
+    for (uint32_t i = 0; i < self->count; i++)
+        if (pattern_match(self->prefixes[i].pattern, key, size) &&
+            (self->each[i].time == 0 || precedes(&found, &self->each[i])))
+            self->each[i] = found;
+}
+
+/* The inputs that the origin had at the time of the backup; see WAITING_INPUTS_SPACE. */
+static int inputs_restore(struct sluice_context *context, const struct run_origin *origin, struct inputs *self)
+{
+    char name[32];
+    struct sluice_lambda_object stored = {0};
+    (void)snprintf(name, sizeof(name), WAITING_INPUTS_SPACE "%llu", (unsigned long long)origin->id);
+    const int result = lambda__state_load(context, name, &stored);
+    if (result != 0 || stored.size == 0)
+        return result;
+    json_auto_t *events = json_loadb(stored.value, stored.size, 0, NULL);
+    for (size_t i = 0; i < json_array_size(events); i++)
+        take_restored(self, json_array_get(events, i), context->call.at);
+    return events != NULL ? 0 : SLUICE_LAMBDA_MEMORY;
+}
+
 static int inputs_read(struct sluice_context *context, const struct run_origin *origin, struct inputs *self)
 {
     struct lambda_call call = context->call;
-    call.cut_time = origin->time;
+    const uint64_t restored = atomic_load(&context->host->restored);
+    const uint64_t from = origin->time > restored ? origin->time : restored + 1;
+    int result = origin->time > restored ? 0 : inputs_restore(context, origin, self);
+    call.cut_time = origin->time > restored ? origin->time : restored;
     call.cut_origin = origin->id;
-    for (uint32_t i = 0; i < self->count; i++) {
+    for (uint32_t i = 0; result == 0 && i < self->count; i++) {
         struct input *input = &self->each[i];
         const struct lambda_query query = {
-            .kind = LAMBDA_QUERY_RANGE, .key = self->prefixes[i].text, .prefix = true, .from = origin->time};
+            .kind = LAMBDA_QUERY_RANGE, .key = self->prefixes[i].text, .prefix = true, .from = from};
         input->origin = origin;
-        int result = lambda__timed_query(context, &call, &query, take_first, input);
-        if (result != 0)
-            return result;
+        result = lambda__timed_query(context, &call, &query, take_first, input);
         if (input->time == 0)
             continue;
         self->present++;
         self->first = self->first == NULL || precedes(input, self->first) ? input : self->first;
         self->last = self->last == NULL || precedes(self->last, input) ? input : self->last;
     }
-    return 0;
+    return result;
 }
 
 static int inputs_load(struct sluice_context *context, const struct inputs *self, struct sluice_event *view)
@@ -85,8 +122,11 @@ static int inputs_load(struct sluice_context *context, const struct inputs *self
     for (uint32_t i = 0; i < self->count; i++) {
         const struct input *input = &self->each[i];
         objects[i] = (struct sluice_lambda_object){.key = self->prefixes[i].text, .content_type = ""};
+        const uint64_t cut_origin = context->call.cut_origin;
+        context->call.cut_origin = 0; /* that cut can hide a restored input */
         int result =
             input->time == 0 ? 0 : lambda__host_interface.get_version(context, input->key, input->version, &objects[i]);
+        context->call.cut_origin = cut_origin;
         if (result != 0 && !objects[i].deleted)
             return result == SLUICE_LAMBDA_NOT_FOUND ? SLUICE_LAMBDA_GONE : result;
     }

@@ -139,9 +139,15 @@ static void tell_cursors(struct inquiry *self)
         const bool backfill = watches && lambda->background.started_ns != 0 && !lambda->background.cancelled &&
                               cursor_of(replica, beside) <= versions_applied(replica->versions, NULL);
         set(self, self->response, name,
-            json_pack("{s:I, s:I, s:b, s:b}", "cursor",
+            json_pack("{s:I, s:I, s:b}", "cursor",
                       (json_int_t)(watches ? finished_upto(replica, name) : cursor_of(replica, name)), "checkpoint",
-                      (json_int_t)cursor_of(replica, checkpoint), "watches", watches, "backfill", backfill));
+                      (json_int_t)cursor_of(replica, checkpoint), "watches", watches));
+        if (!backfill)
+            continue;
+        run_checkpoint_name(author_feed(beside, replica->group, replica->epoch), checkpoint);
+        set(self, self->response, beside,
+            json_pack("{s:I, s:I}", "cursor", (json_int_t)cursor_of(replica, beside), "checkpoint",
+                      (json_int_t)cursor_of(replica, checkpoint)));
     }
 }
 
@@ -227,7 +233,7 @@ static const struct map_lambda *watcher_of(const struct inquiry *self, const cha
 static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
 {
     const size_t start = strlen(RESUME_PREFIX), end = start + strlen(self->lambda->name);
-    return resume_is_key(key, size) && size > end && key[end] == '/' &&
+    return resume_is_key(key, size) && asked(self, "background") == 0 && size > end && key[end] == '/' &&
            memcmp(key + start, self->lambda->name, end - start) == 0 &&
            !resume_is_obsolete(key, size, self->map->history.restore.until_ns);
 }
@@ -235,20 +241,24 @@ static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
 static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda, const struct wire_command *command,
                           const struct version *version)
 {
+    const struct map_background *background = asked(self, "background") != 0 ? &self->lambda->background : NULL;
+    const uint64_t in_order_to = self->lambda->from_ns != 0 ? self->lambda->registered_ns : 0;
     const struct event_rule rule = {.options = &lambda->options,
                                     .latest = strcmp(map_lambda_order(self->lambda), "latest") == 0,
-                                    .backfill_to = self->lambda->from_ns != 0 ? self->lambda->registered_ns : 0};
+                                    .backfill_to = background != NULL ? background->to_ns : in_order_to};
     if (!version_is_event(version, rule) ||
         run_checkpoint_covers(asked(self, "checkpoint"), version->revision, crc32c(version->key, version->key_size)))
         return NULL;
     const struct run_place place = {self->replica->group, version->operation, version->time, version->object_time};
     const struct run_origin origin = run_origin_of(command, &place);
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    json_t *pins = origin.time <= lambda->registered_ns ? lambda->pins : NULL;
+    if (origin.time <= lambda->background.to_ns && version->time >= lambda->background.from_ns)
+        pins = lambda->background.pins;
     json_t *event = json_pack("{s:s%, s:I, s:I, s:I, s:I, s:b, s:O*}", "key", version->key, (size_t)version->key_size,
                               "version", (json_int_t)version->version, "shard", (json_int_t)place.shard, "revision",
                               (json_int_t)version->revision, "time_ns", (json_int_t)version->time, "skips",
-                              event_rule_skips(rule, origin.time), LAMBDA_PINS,
-                              origin.time <= lambda->registered_ns ? lambda->pins : NULL);
+                              event_rule_skips(rule, origin.time), LAMBDA_PINS, pins);
     set(self, event, "origin",
         json_sprintf("%llu %llu %llu", (unsigned long long)origin.time, (unsigned long long)origin.object_time,
                      (unsigned long long)origin.id));
@@ -389,7 +399,9 @@ static void tell(struct inquiry *self, const char *ask, const char *lambda)
     else if (strcmp(ask, "events") != 0)
         self->status = SLUICE_INVALID;
     else if (select_lambda(self, map_lambda_find(self->map, lambda)))
-        tell_log(self, map_lambda_after(self->lambda), find_events);
+        tell_log(self,
+                 asked(self, "background") != 0 ? self->lambda->background.from_ns - 1 : map_lambda_after(self->lambda),
+                 find_events);
 }
 
 void waiting__serve(struct replica *replica, void *link, const struct wire_header *header, const uint8_t *body)

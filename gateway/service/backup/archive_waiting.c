@@ -7,7 +7,7 @@
 #include "client/admin/mirror.h"
 #include "client/lambda/waiting.h"
 #include "core/base/clock.h"
-#include "gateway/service/backup/archive__.h"
+#include "gateway/service/backup/archive_fan_in__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/permissions.h"
@@ -17,7 +17,6 @@
 #define BLOCK_BYTES      (1U << 20)
 #define SEARCH_TIMEOUTS  12U /* for the events of all lambdas */
 #define SEARCH_NS_MAX    (240 * NS_PER_S)
-#define EAGER_REQUESTS   64U /* for an entry that is being read from disk */
 
 /* Each step but the last visits every shard. The backup takes its time after STEP_CURSORS. */
 enum step { STEP_LEDGER, STEP_CURSORS, STEP_MARKS, STEP_EVENTS, STEP_PARKED };
@@ -40,6 +39,7 @@ struct archive_waiting {
     json_t *shards; /* by ID: `epoch`, `next`, `age` and `cursors` */
     json_t *runs;   /* by client ID and event number: the bytes of a struct run */
     json_t *summary;
+    struct fan_in_search fan_ins;
     struct emit lines;
     size_t lines_sent, outbox_bytes;
     bool broken;                             /* memory ran out */
@@ -52,7 +52,9 @@ struct archive_waiting {
     uint64_t pools;   /* that its lambda may read */
     bool placed, old; /* the shard has found the start; events were left out for their age */
     uint64_t feed, checkpoint, covered;
-    bool ordered, fans_in, deterministic;
+    bool ordered, deterministic;
+    bool background; /* a backfill's feeds follow the live ones, and get what those leave of the limits */
+    uint64_t backfill_to;
     json_t *keys;   /* by key: its waiting events */
     size_t count;   /* of those */
     json_t *unsent; /* by number: the events of committed runs with effects left */
@@ -205,18 +207,49 @@ static void keep_history(struct archive_writer *writer, const json_t *event)
         site->waiting_cut = time - 1;
 }
 
+static void write_line(struct archive_waiting *self, const json_t *line)
+{
+    char *text = json_dumps(line, JSON_COMPACT);
+    self->broken |= text == NULL;
+    emit_text(&self->lines, text != NULL ? text : "");
+    emit_char(&self->lines, '\n');
+    free(text);
+}
+
 static void write_event(struct archive_writer *writer, json_t *event)
 {
     struct archive_waiting *self = writer->waiting;
     set(self, event, "lambda", json_string(lambda_name(writer)));
     json_object_del(event, "skips");
-    char *text = json_dumps(event, JSON_COMPACT);
-    self->broken |= text == NULL;
-    emit_text(&self->lines, text != NULL ? text : "");
-    emit_char(&self->lines, '\n');
-    free(text);
+    write_line(self, event);
     count(self, lambda_name(writer), "events");
     keep_history(writer, event);
+    fan_in_search__add(&self->fan_ins, event);
+}
+
+static uint64_t history_limit(const struct archive_writer *writer)
+{
+    const uint64_t at = writer->plan.at, oldest = at - MIN(at, number_of(shard_facts(writer->waiting), "age"));
+    return writer->plan.ranges ? 0 : MIN(MAX(oldest, writer->waiting->floor), at);
+}
+
+void archive__write_inputs(struct archive_writer *writer, const char *name, json_t *line)
+{
+    struct archive_waiting *self = writer->waiting;
+    const struct map *map = sluice__map(writer->client);
+    const struct map_lambda *lambda = map_lambda_find(map, name);
+    const json_t *input = json_array_get(json_object_get(line, "inputs"), 0);
+    const json_t *key = json_object_get(input, "key");
+    if (lambda == NULL || !json_is_string(key)) {
+        count(self, name, "fan_in");
+        return;
+    }
+    const struct map_pool *pool = map_pool_of(map, json_string_value(key), json_string_length(key));
+    self->shard = pool != NULL && pool->shard_count > 0 ? pool->shards[0] : 0;
+    self->after = history_limit(writer);
+    self->pools = readable_pools(map, lambda);
+    keep_history(writer, input);
+    write_line(self, line);
 }
 
 static void take_event(struct archive_writer *writer, json_t *event)
@@ -224,7 +257,7 @@ static void take_event(struct archive_writer *writer, json_t *event)
     struct archive_waiting *self = writer->waiting;
     const uint64_t number = number_of(event, "number");
     const struct run run = run_of(self, number);
-    const char *key = json_string_value(json_object_get(event, "key")), *lambda = lambda_name(writer);
+    const char *key = json_string_value(json_object_get(event, "key"));
     const bool began = (run.flags & WAITING_APPLIED) != 0 || number <= self->covered;
     if (key == NULL)
         return;
@@ -239,9 +272,7 @@ static void take_event(struct archive_writer *writer, json_t *event)
         return;
     if (began)
         set(self, event, "sent", json_integer(run.sent));
-    if (self->fans_in) {
-        count(self, lambda, "fan_in");
-    } else if (self->after != 0 && origin_time(event) <= self->after && json_object_get(event, "outbox") == NULL) {
+    if (self->after != 0 && origin_time(event) <= self->after && json_object_get(event, "outbox") == NULL) {
         self->old = true;
     } else {
         self->broken |= json_array_append(member(self, self->keys, key, json_array), event) != 0;
@@ -273,10 +304,17 @@ static void begin_feed(struct archive_writer *writer)
     struct archive_waiting *self = writer->waiting;
     const struct map_lambda *lambda = map_lambda_find(sluice__map(writer->client), lambda_name(writer));
     char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-    if (lambda == NULL)
+    const bool background = self->background;
+    if (lambda == NULL || (background && lambda->background.started_ns == 0))
         return;
-    map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
+    self->backfill_to = MIN(lambda->background.to_ns, writer->plan.at);
+    if (background)
+        map_cursor_name(lambda->name, lambda->background.from_ns, lambda->background.started_ns, name);
+    else
+        map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
     const json_t *cursor = json_object_get(json_object_get(shard_facts(self), "cursors"), name);
+    if (background && cursor == NULL)
+        return;
     self->feed = author_feed(name, self->shard, number_of(shard_facts(self), "epoch"));
     self->from = number_of(cursor, "cursor") + 1;
     self->checkpoint = number_of(cursor, "checkpoint");
@@ -284,15 +322,9 @@ static void begin_feed(struct archive_writer *writer)
     self->deterministic = lambda->options.deterministic != 0;
     self->covered = self->stalls = 0;
     self->pools = readable_pools(sluice__map(writer->client), lambda);
-    const uint64_t at = writer->plan.at, oldest = at - MIN(at, number_of(shard_facts(self), "age"));
-    self->after = writer->plan.ranges ? 0 : MIN(MAX(oldest, self->floor), at);
-    self->fans_in = false;
-    for (size_t i = 0; i < lambda->watch_count; i++)
-        self->fans_in |= map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern);
+    self->after = history_limit(writer);
     review_runs(self, self->feed);
     review_runs(self, run_own_client(self->feed));
-    if (json_is_true(json_object_get(cursor, "backfill")))
-        count(self, lambda->name, "backfill");
     if (json_is_false(json_object_get(cursor, "watches")))
         self->from = 0;
 }
@@ -372,7 +404,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
     if (answer->cursor != NULL)
         list_parked(writer, answer->cursor);
     else
-        archive__begin_stream(writer);
+        fan_in_search__start(&writer->waiting->fan_ins, writer, writer->waiting->search_ends_ns);
 }
 
 static void list_parked(struct archive_writer *writer, const char *cursor)
@@ -437,27 +469,34 @@ static void on_response(void *arg, const struct sluice_answer *answer)
 static void ask(struct archive_writer *writer, const char *what, uint32_t shard, uint64_t from)
 {
     struct archive_waiting *self = writer->waiting;
+    const uint64_t to = self->background && self->from != 0 ? self->backfill_to : writer->plan.at;
     writer->asking = true;
     sluice__waiting_ask(writer->client, &writer->call, shard,
-                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i, s:I, s:i}", "ask", what, "lambda",
-                                  lambda_name(writer), "from", (json_int_t)from, "to", (json_int_t)writer->plan.at,
-                                  "epoch", (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
+                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i, s:I, s:i, s:i}", "ask", what, "lambda",
+                                  lambda_name(writer), "from", (json_int_t)from, "to", (json_int_t)to, "epoch",
+                                  (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
                                   (json_int_t)self->checkpoint, "waits", self->stalls >= EAGER_REQUESTS, "after",
-                                  (json_int_t)self->after, "placed", self->placed),
+                                  (json_int_t)self->after, "placed", self->placed, "background", self->background),
                         on_response, writer);
 }
 
-/* Goes by IDs, because the map can change between two requests. False: that was the last. */
-static bool next_shard(struct archive_waiting *self, const struct map *map)
+const struct map_shard *archive__shard_after(const struct map *map, uint32_t id)
 {
     const struct map_shard *next = NULL;
     for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
         const struct map_pool *pool = &map->pools[shard->pool];
-        if (shard->id > self->shard && (next == NULL || shard->id < next->id) && pool->state == MAP_POOL_LIVE &&
+        if (shard->id > id && (next == NULL || shard->id < next->id) && pool->state == MAP_POOL_LIVE &&
             pool->kind != MAP_POOL_TRIGGER &&
             (!run_is_internal_pool(pool->prefix) || strcmp(pool->prefix, RUN_STATE_POOL) == 0))
             next = shard;
     }
+    return next;
+}
+
+/* False: that was the last. */
+static bool next_shard(struct archive_waiting *self, const struct map *map)
+{
+    const struct map_shard *next = archive__shard_after(map, self->shard);
     self->shard = next != NULL ? next->id : 0;
     if (next != NULL && number_of(shard_facts(self), "epoch") < next->epoch)
         set(self, self->shards, name_of(next->id).text, json_pack("{s:I}", "epoch", (json_int_t)next->epoch));
@@ -470,7 +509,7 @@ void archive__find_waiting(struct archive_writer *writer)
     struct archive_waiting *self = writer->waiting;
     while (self->step != STEP_PARKED && self->from == 0 && json_object_size(self->unsent) == 0) {
         end_feed(writer);
-        if (self->step == STEP_EVENTS && self->shard == 0)
+        if (self->step == STEP_EVENTS && self->shard == 0 && !self->background)
             allot_time(writer);
         if (next_shard(self, sluice__map(writer->client))) {
             if (self->step == STEP_EVENTS)
@@ -479,7 +518,8 @@ void archive__find_waiting(struct archive_writer *writer)
                 self->from = MAX(number_of(shard_facts(self), "next"), 1);
             limit_search(writer);
         } else if (self->step == STEP_EVENTS) {
-            self->lambda++;
+            self->lambda += self->background;
+            self->background = !self->background;
             self->step = lambda_name(writer) != NULL ? STEP_EVENTS : STEP_PARKED;
         } else if (++self->step == STEP_MARKS) {
             archive__pin(writer);
@@ -548,6 +588,7 @@ void archive__free_waiting(struct archive_waiting *self)
     json_decref(self->shards);
     json_decref(self->runs);
     json_decref(self->summary);
+    fan_in_search__deinit(&self->fan_ins);
     json_decref(self->keys);
     json_decref(self->unsent);
     emit_free(&self->lines);

@@ -13,6 +13,8 @@ from harness import Empty
 from mirror_sites import Site
 from token_tools import secured
 
+import sluice
+
 COPY = """
 import os
 from sluice_lambda import on_prefix
@@ -194,14 +196,103 @@ def test_a_long_backlog_is_read_from_disk(store, target, tmp_path):
     assert values(target, "out/a") == [str(number) for number in range(1100)]
 
 
+FAN_IN = """
+from sluice_lambda import on_all
+
+@on_all(["in/", "left/", "right/"], timeout=%d)
+def join(inputs, context):
+    context.put("out/" + inputs[0].key[3:], b"".join(b"-" if each is None else each.value for each in inputs))
+"""
+
+
+def install_fan_in(store, folder, timeout, *options):
+    (folder / "join.py").write_text(FAN_IN % timeout)
+    store.works("lambda", "put", folder / "join.py", *options)
+    for side in "left", "right":
+        install(store, folder, side, target=side)
+
+
+def await_handled(store, name, count):
+    store.wait_for(lambda: (now := status(store, name))["events"] >= count and not now["queued"], 60, f"{name} has work left")
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("cut", ["origin", pytest.param("event", marks=pytest.mark.long)])
+def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(store, target, tmp_path, cut):
+    install_fan_in(store, tmp_path, 3600, "--cut", cut)
+    store.put("in/a", "0")
+    await_value(store, "out/a", "000")
+    disable(store, "right")
+    store.put("in/a", "1")  # its timeout is set
+    await_handled(store, "join", 5)
+    disable(store, "join")
+    store.works("lambda", "enable", "right")
+    store.put("in/a", "2")  # all of its inputs wait
+    await_value(store, "right/a", "2")
+    disable(store, "right")
+    store.put("in/a", "3")  # one is still to be written
+    await_value(store, "left/a", "3")
+    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert "fan-in" not in restore(target, tmp_path / "b")
+    target.backup(tmp_path / "again")
+    with Store() as third:
+        restore(third, tmp_path / "again")
+        for each in target, third:
+            for name in "join", "right":
+                each.works("lambda", "enable", name)
+            await_handled(each, "join", 7)
+            assert sorted(values(each, "out/a")) == ["000", "111", "222", "333"], status(each, "join")
+
+
 @pytest.mark.long
-def test_the_inputs_of_a_fan_in_are_counted(store, target, tmp_path):
-    (tmp_path / "both.py").write_text('from sluice_lambda import on_all\n@on_all(["a/", "b/"], timeout=5)\ndef both(inputs, context): pass')
-    store.works("lambda", "put", tmp_path / "both.py")
-    disable(store, "both")
-    store.put("a/1", "")
-    assert "inputs of a fan-in: 1" in store.run("backup", tmp_path / "b").stderr.decode()
-    assert "inputs of a fan-in: 1" in restore(target, tmp_path / "b")
+def test_the_timeout_of_a_fan_in_runs_after_a_restore(store, target, tmp_path):
+    install_fan_in(store, tmp_path, 10)
+    store.works("lambda", "rm", "right")
+    for value in "12":
+        store.put("in/a", value)
+    await_handled(store, "join", 4)
+    store.backup(tmp_path / "b")
+    restore(target, tmp_path / "b")
+    target.wait_for(lambda: sorted(values(target, "out/a")) == ["11-", "22-"], 60, "the timeouts do not run")
+
+
+@pytest.mark.long
+def test_a_waiting_stage_reads_its_origins_cut(store, target, tmp_path):
+    install(store, tmp_path, "one", "--cut", "origin", target="mid", extra='context.put("side/a", value)')
+    reads = '[context.get("in/a"), context.get("side/a"), [*context.range("side/a")][-1], [*context.range(prefix="side/", start=event.origin_time_ns)][-1]]'
+    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra=f'value = b"".join(each.value for each in {reads})')
+    for name in "one", "two":
+        disable(store, name)
+    for value in "123":
+        store.put("in/a", value)
+    store.works("lambda", "enable", "one")
+    await_value(store, "mid/a", "3")
+    store.backup(tmp_path / "b")
+    restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "two")
+    await_handled(target, "two", 3)
+    assert values(target, "out/a") == ["1111", "2222", "3333"], status(target, "two")
+
+
+@pytest.mark.deep
+def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
+    broken = tmp_path / "broken"
+    broken.touch()
+    for value in "123":
+        store.put("in/a", value)
+    store.put("model", "m")
+    source = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context)')
+    (tmp_path / "copy.py").write_text(source + 'from sluice_lambda import resource\nmodel = resource("model")(lambda load: str(load.value, "ascii"))')
+    with sluice.Client(store.url) as client:
+        client.put_lambda(tmp_path / "copy.py", retry_ms=600_000, pins={"model": "latest"}, **{"from": "0", "to": "now"})
+    store.put("in/b", "4")
+    await_value(store, "out/a", "1m")
+    await_value(store, "out/b", "4m")
+    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    broken.unlink()
+    assert "queued 2 waiting events" in restore(target, tmp_path / "b")
+    await_value(target, "out/a", "3m")
+    assert (values(target, "out/a"), values(target, "out/b")) == (["1m", "2m", "3m"], ["4m"])
 
 
 @pytest.mark.long
