@@ -317,6 +317,9 @@ static void lambdas(struct fake *node, struct fabric_link *link, const struct wi
     const struct wire_command *command = NULL;
     const char *why = NULL;
     switch (header->type) {
+    case WIRE_GET:
+        fake_refuse(node, link, header, SLUICE_GONE, "the former file is lost, which must not stop an upload");
+        break;
     case WIRE_LAMBDA_CHECK:
         step("check %u %.*s", *(const uint32_t *)(const void *)body, (int)header->body_size - 4, body + 4);
         if (refuse_check)
