@@ -87,9 +87,12 @@ void call_failure__timeout(struct call *self)
     const struct call_outcome outcome = call_failure__outcome(self);
     const bool named = owns(self, outcome.awaited), blamed = outcome.lambda != NULL;
     char detail[DETAIL_BYTES];
-    const size_t size = (size_t)snprintf(
-        detail, sizeof(detail), "the write was applied, but %s%s had not finished at the timeout%s",
-        named ? "lambda " : "the pipeline", named ? outcome.awaited : "", blamed ? "; before that, " : "");
+    const size_t size =
+        (size_t)snprintf(detail, sizeof(detail), "the write was applied, but %s%s had not finished at the timeout%s",
+                         named ? "lambda " : "the pipeline", named ? outcome.awaited : "",
+                         blamed  ? "; before that, "
+                         : named ? "; \"sluice lambda ls\" shows what it waits for"
+                                 : "");
     if (blamed)
         describe(self, &outcome, detail + size, sizeof(detail) - size);
     answer(self, SLUICE_DEADLINE, "timeout", outcome.awaited, detail);
