@@ -87,6 +87,8 @@ void query__cut(struct wire_query *query, const struct read_cut *cut)
     query->flags |= WIRE_QUERY_CUT;
     query->offset = cut->time;
     query->epoch = cut->origin;
+    if (cut->event_time != 0)
+        *((query->flags & WIRE_QUERY_RANGE) != 0 ? &query->to : &query->length) = cut->event_time;
 }
 
 size_t query__set_after(struct wire_query *query, const char *after, size_t size)

@@ -23,8 +23,10 @@ struct fetching {
 struct read_cut lambda_reads__cut(const struct lambda_call *call)
 {
     bool earlier = call->cut_origin != 0 && call->cut_time < call->at;
-    return (struct read_cut){
-        .time = earlier ? call->cut_time : call->at, .until = call->at, .origin = call->cut_origin};
+    return (struct read_cut){.time = earlier ? call->cut_time : call->at,
+                             .until = call->at,
+                             .origin = call->cut_origin,
+                             .event_time = call->cut_event_time};
 }
 
 void lambda_reads__truncate(struct lambda_page *page, size_t count)

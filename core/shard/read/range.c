@@ -185,7 +185,7 @@ static enum sluice_status take_entry(struct range *self, const struct entry *ent
             self->end = true;
             return SLUICE_OK;
         }
-        if (!read_cut__sees(self->query, time, command) ||
+        if (!read_cut__sees(self->query, time, view.operation->object_time, command) ||
             !stored_type_matches(self->query, view.content_type, view.operation->content_type_size))
             continue;
         bool patched = self->values && view.operation->kind == WIRE_PATCH; /* what is at hand is not the value */
