@@ -1,10 +1,10 @@
 #include "cli/objects/aggregate.h"
 
-#include <float.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/common/http.h"
+#include "protocol/series/reading.h"
 #include "protocol/series/steps.h"
 
 enum {
@@ -111,45 +111,81 @@ static void print_row(const struct aggregate *self, const json_t *key, const jso
     (void)putchar('\n');
 }
 
-/* cli_print_json would round to 15 digits. */
-static void print_exactly(const json_t *step)
+/* A page stays text, because building and printing its tree would take longer than the scan. */
+static struct reading_value member_of(struct json_text object, const char *name)
 {
-    bool exact = false;
-    for (size_t digits = DBL_DIG; !exact; digits++) {
-        char *text = cli_must(json_dumps(step, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(digits)));
-        json_auto_t *back = json_loads(text, 0, NULL);
-        exact = digits == DBL_DECIMAL_DIG || json_equal(back, step);
-        if (exact)
-            (void)puts(text);
-        free(text);
-    }
+    struct reading_path path;
+    struct reading_value value = {0};
+    const bool found = reading_path_init(&path, name) == NULL && reading_find(object, &path, &value);
+    return found && value.kind != READING_MISSING ? value : (struct reading_value){.text = {"", 0}};
 }
 
-static void show_series(struct aggregate *self, const json_t *series)
+static json_t *tree_of(struct json_text text)
 {
-    json_t *key = json_object_get(series, "key"), *steps = json_object_get(series, "steps");
-    if (json_is_true(json_object_get(series, "incomplete")) && !json_equal(key, self->incomplete)) {
+    return json_loadb(text.data, text.size, JSON_DECODE_ANY, NULL);
+}
+
+struct series {
+    struct aggregate *aggregate;
+    struct json_text quoted_key;
+    json_t *key;
+};
+
+static bool show_step(void *arg, struct json_text name, const struct reading_value *step)
+{
+    const struct series *series = arg;
+    struct aggregate *self = series->aggregate;
+    (void)name;
+    if (step->kind != READING_OBJECT)
+        return false;
+    if (self->first == NULL) {
+        self->first = tree_of(step->text);
+        json_object_set(self->first, "key", series->key);
+    }
+    self->first_key_steps += json_equal(series->key, json_object_get(self->first, "key")) != 0;
+    if (self->common.json) {
+        printf("%.*s,\"key\":%.*s}\n", (int)step->text.size - 1, step->text.data, (int)series->quoted_key.size,
+               series->quoted_key.data);
+    } else {
+        json_auto_t *tree = tree_of(step->text);
+        print_row(self, series->key, tree);
+    }
+    self->count += (json_int_t)member_of(step->text, "count").number;
+    self->skipped += (json_int_t)member_of(step->text, "skipped").number;
+    return true;
+}
+
+static bool show_series(void *arg, struct json_text name, const struct reading_value *series)
+{
+    struct aggregate *self = arg;
+    struct reading_value steps = member_of(series->text, "steps");
+    const struct json_text quoted_key = member_of(series->text, "key").text;
+    json_auto_t *key = tree_of(quoted_key);
+    json_auto_t *incomplete = tree_of(member_of(series->text, "incomplete").text);
+    (void)name;
+    if (!json_is_string(key))
+        return false;
+    if (json_is_true(incomplete) && !json_equal(key, self->incomplete)) {
         cli_complain(&self->common, "%s: versions after --from may have been removed", json_string_value(key));
         json_decref(self->incomplete);
         self->incomplete = json_incref(key);
     }
-    for (size_t i = 0; i < json_array_size(steps); i++) {
-        json_t *step = json_array_get(steps, i);
-        json_object_set(step, "key", key);
-        if (self->first == NULL)
-            self->first = json_incref(step);
-        self->first_key_steps += json_equal(key, json_object_get(self->first, "key")) != 0;
-        if (self->common.json)
-            print_exactly(step);
-        else
-            print_row(self, key, step);
-        self->count += json_integer_value(json_object_get(step, "count"));
-        self->skipped += json_integer_value(json_object_get(step, "skipped"));
-    }
+    return reading_each(steps.text, show_step, &(struct series){self, quoted_key, key}, &steps);
 }
 
-/* Replaces `*page` by the next one. */
-static int fetch_page(const struct aggregate *self, json_t **page)
+static int show_page(struct aggregate *self, struct json_text page, json_t **cursor)
+{
+    struct reading_value series = member_of(page, "series");
+    json_decref(*cursor);
+    *cursor = tree_of(member_of(page, "cursor").text);
+    if (reading_each(series.text, show_series, self, &series))
+        return CLI_OK;
+    cli_complain(&self->common, "the response is not a page of aggregates in JSON");
+    return CLI_ERROR;
+}
+
+/* Shows the page at `*cursor`, and replaces that by the next one. */
+static int fetch_page(struct aggregate *self, json_t **cursor)
 {
     struct bytes path = {0};
     cli_key_path(&path, self->key != NULL ? "/v1/aggregates/" : "/v1/aggregates", self->key != NULL ? self->key : "");
@@ -162,10 +198,14 @@ static int fetch_page(const struct aggregate *self, json_t **page)
     cli_query(&path, "gaps", self->gaps ? "true" : NULL);
     for (size_t i = 0; i < TIMES; i++)
         cli_query(&path, time_names[i], self->times[i][0] != '\0' ? self->times[i] : NULL);
-    cli_query(&path, "cursor", json_string_value(json_object_get(*page, "cursor")));
-    json_decref(*page);
-    *page = NULL;
-    const int code = http_get_json(&self->common, cli_text(&path), self->key != NULL ? self->key : self->prefix, page);
+    cli_query(&path, "cursor", json_string_value(*cursor));
+    struct http_request request = {
+        .method = "GET", .path = cli_text(&path), .what = self->key != NULL ? self->key : self->prefix};
+    struct http_answer answer = {0};
+    int code = http_call(&self->common, &request, &answer);
+    if (code == CLI_OK)
+        code = show_page(self, (struct json_text){cli_text(&answer.body), answer.body.size}, cursor);
+    http_answer_free(&answer);
     bytes_free(&path);
     return code;
 }
@@ -233,15 +273,12 @@ int cli_aggregate(int argc, char **argv)
                "  sluice aggregate --prefix meters/ --step 1mo --time-zone Europe/Berlin --increase\n" CLI_TIME_DOC
                    CLI_EXIT_DOC};
     struct aggregate self = {0};
-    json_t *page = NULL;
+    json_t *cursor = NULL;
     int code;
     cli_parse(&argp, argc, argv, &self);
-    do {
-        code = fetch_page(&self, &page);
-        const json_t *series = json_object_get(page, "series");
-        for (size_t i = 0; i < json_array_size(series); i++)
-            show_series(&self, json_array_get(series, i));
-    } while (json_is_string(json_object_get(page, "cursor")) && !ferror(stdout));
+    do
+        code = fetch_page(&self, &cursor);
+    while (code == CLI_OK && json_is_string(cursor) && !ferror(stdout));
     (void)fflush(stdout);
     if (self.skipped > 0)
         cli_complain(&self.common, "skipped %lld of %lld values, which are not numbers%s", self.skipped,
@@ -256,7 +293,7 @@ int cli_aggregate(int argc, char **argv)
         cli_complain(&self.common,
                      "these steps show when the readings were stored; for when they were taken, give --clock object");
     json_decref(self.first);
-    json_decref(page);
+    json_decref(cursor);
     json_decref(self.incomplete);
     return code;
 }

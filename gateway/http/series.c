@@ -1,6 +1,5 @@
 #include "gateway/http/series.h"
 
-#include <float.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,24 +8,19 @@
 #include "gateway/service/series.h"
 #include "gateway/service/times.h"
 #include "gateway/text/calendar.h"
+#include "gateway/text/number.h"
 #include "protocol/series/series.h"
 
 #define BINARY_TYPE "application/octet-stream"
 
-/* With as few digits as read back exactly. */
 static void emit_number(struct emit *out, const char *name, double number)
 {
-    char text[32] = "null";
-    for (int digits = DBL_DIG; isfinite(number) && digits <= DBL_DECIMAL_DIG; digits++) {
-        (void)snprintf(text, sizeof(text), "%.*g", digits, number);
-        if (strtod(text, NULL) == number)
-            break;
-    }
-    char *comma = strchr(text, ','); /* a lambda in this process may have changed the locale */
-    if (comma != NULL)
-        *comma = '.';
+    char text[NUMBER_TEXT_BYTES];
     emit_text(out, name);
-    emit_text(out, text);
+    if (isfinite(number))
+        emit_bytes(out, text, number_format(number, text));
+    else
+        emit_text(out, "null");
 }
 
 static void emit_step(struct emit *out, const struct sluice_step *step)
