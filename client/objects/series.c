@@ -144,7 +144,9 @@ static void set_key(struct progress *progress, const char *key)
 
 static void scan_from_start(struct series_job *self)
 {
-    self->progress.position = (struct series_position){.eager = self->progress.position.eager};
+    const struct series_position last = self->progress.position;
+    self->progress.position =
+        (struct series_position){.writes = last.writes, .short_slices = last.short_slices, .eager = last.eager};
     self->progress.tail = (struct series_tail){.run_ns = self->wanted.time_from_ns, .previous = NAN};
     self->data.size = 0;
     self->taken = 0;

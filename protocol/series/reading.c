@@ -1,6 +1,7 @@
 #include "protocol/series/reading.h"
 
 #include <ctype.h>
+#include <endian.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,53 @@ static inline const char *skip_space(const char *at, const char *end)
 {
     while (at < end && *at <= ' ' && (*at == ' ' || *at == '\n' || *at == '\r' || *at == '\t'))
         at++;
+    return at;
+}
+
+/* --- Eight bytes at a time --- */
+
+#define EACH_BYTE(byte) (UINT64_C(0x0101010101010101) * (byte))
+
+static inline uint64_t load_word(const char *at)
+{
+    uint64_t word = 0;
+    memcpy(&word, at, sizeof(word));
+    return le64toh(word);
+}
+
+/* Sets the top bit of each byte that is at least `bound`, which is at most 128. */
+static inline uint64_t mark_from(uint64_t word, uint8_t bound)
+{
+    return (((word & EACH_BYTE(0x7f)) + EACH_BYTE(0x80U - bound)) | word) & EACH_BYTE(0x80);
+}
+
+static inline size_t first_marked(uint64_t marks)
+{
+    return (size_t)__builtin_ctzll(marks) / 8;
+}
+
+/* Passes a short number without an exponent, and without a branch on its length. NULL: it may be anything else. */
+static inline const char *skip_short_number(const char *at, const char *end)
+{
+    at += *at == '-';
+    if (end - at < 8 || !is_digit(*at))
+        return NULL;
+    uint64_t others = mark_from(load_word(at) ^ EACH_BYTE('0'), 10);
+    if (others != 0)
+        others &= others - (at[first_marked(others)] == '.');
+    return others == 0 || (at[first_marked(others)] | 0x20) == 'e' ? NULL : at + first_marked(others);
+}
+
+/* Stops at a quote, a backslash or a control character, or near the end. */
+static inline const char *skip_plain_text(const char *at, const char *end)
+{
+    for (; end - at >= 8; at += 8) {
+        const uint64_t word = load_word(at);
+        /* Flipping bit 1 puts the quote right after the control characters. */
+        const uint64_t plain = mark_from(word ^ EACH_BYTE(2), ' ' + 1) & mark_from(word ^ EACH_BYTE('\\'), 1);
+        if (plain != EACH_BYTE(0x80))
+            return at + first_marked(plain ^ EACH_BYTE(0x80));
+    }
     return at;
 }
 
@@ -130,7 +178,7 @@ static const char *scan_escape(const char *at, const char *end, uint32_t *unit)
 
 static inline const char *scan_string(const char *at, const char *end, bool *escaped)
 {
-    for (at++; at < end;) {
+    for (at = skip_plain_text(at + 1, end); at < end;) {
         uint32_t unit;
         const unsigned char c = (unsigned char)*at++;
         if (c > '\\')
@@ -166,12 +214,10 @@ static size_t unescape(const char **at, const char *end, uint8_t out[4])
     return size;
 }
 
-static bool is_named(struct json_text quoted, bool escaped, struct json_text name)
+static bool is_escaped_name(struct json_text quoted, struct json_text name)
 {
     const char *at = quoted.data + 1, *end = quoted.data + quoted.size - 1;
     size_t done = 0;
-    if (!escaped)
-        return quoted.size - 2 == name.size && memcmp(at, name.data, name.size) == 0;
     while (at != NULL && at < end) {
         uint8_t bytes[4];
         const size_t size = unescape(&at, end, bytes);
@@ -180,6 +226,15 @@ static bool is_named(struct json_text quoted, bool escaped, struct json_text nam
         done += size;
     }
     return done == name.size;
+}
+
+/* The names of a logger's columns tend to differ at their ends. */
+static inline bool is_named(struct json_text quoted, bool escaped, struct json_text name)
+{
+    if (escaped)
+        return is_escaped_name(quoted, name);
+    return quoted.size - 2 == name.size && (name.size == 0 || (quoted.data[name.size] == name.data[name.size - 1] &&
+                                                               memcmp(quoted.data + 1, name.data, name.size) == 0));
 }
 
 /* --- Values --- */
@@ -206,7 +261,9 @@ scan_value(const struct parser *self, const char *at, size_t depth, bool on_path
     } else if (*at == '"') {
         after = scan_string(at, self->end, &escaped);
     } else {
-        after = scan_number(at, self->end, wanted || self->visit != NULL, out);
+        const bool converts = wanted || (self->visit != NULL && depth == 1);
+        after = converts ? NULL : skip_short_number(at, self->end);
+        after = after != NULL ? after : scan_number(at, self->end, converts, out);
         after = after != NULL ? after : scan_word(at, self->end);
     }
     if (after == NULL)

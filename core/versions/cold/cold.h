@@ -31,7 +31,7 @@
  *                                                 header alone then (from format 4; see values/values.h)
  *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type; or (from format 5) a page of this
  *                                                 version and the next ones: packed/page.h
- *  'A' key, 0x00, ~version BE64, part U8        → values of the page that ends there: packed/copy.h (from format 6)
+ *  'A' key, 0x00, version BE64, part U8         → values of the page that ends there: packed/copy.h (from format 6)
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
  *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00)
  *  'O' key, 0xfe, the same                      → U8: the versions from this one to so many after it have no such

@@ -41,31 +41,42 @@ uint16_t copy_format(uint64_t number, const struct cold_record *record, const vo
 
 void copy_name_init(struct copy_name *self, uint32_t group, struct slice key, uint64_t last)
 {
-    self->size = cold__index_key(self->bytes, group, key, last);
+    self->size = cold__index_key(self->bytes, group, key, ~last); /* the oldest first, as scans go */
     self->bytes[0] = 'A';
     self->bytes[self->size++] = 0;
 }
 
-static bool take_part(const rocksdb_iterator_t *iterator, const struct copy_name *name, uint8_t *out, size_t size)
+static bool stands_at(const rocksdb_iterator_t *iterator, const struct copy_name *name)
 {
-    size_t key_size = 0, value_size = 0;
+    size_t size = 0;
     if (!rocksdb_iter_valid(iterator) || nowait_missed())
         return false;
-    const char *key = rocksdb_iter_key(iterator, &key_size), *value = rocksdb_iter_value(iterator, &value_size);
-    if (key_size != name->size || memcmp(key, name->bytes, key_size) != 0 || value_size != size)
+    const char *key = rocksdb_iter_key(iterator, &size);
+    return size == name->size && memcmp(key, name->bytes, size) == 0;
+}
+
+static bool take_part(const rocksdb_iterator_t *iterator, const struct copy_name *name, uint8_t *out, size_t size)
+{
+    size_t value_size = 0;
+    const char *value = stands_at(iterator, name) ? rocksdb_iter_value(iterator, &value_size) : NULL;
+    if (value == NULL || value_size != size)
         return false;
     memcpy(out, value, size);
     return true;
 }
 
 static enum sluice_status read_parts(struct copy_reader *self, const struct cold *cold, struct copy_name *name,
-                                     struct page_copy copy)
+                                     const struct page *page)
 {
+    const struct page_copy copy = page->copy;
     uint8_t *out = self->buffer.data;
     char *failure = NULL;
     if (self->iterator == NULL)
         self->iterator = rocksdb_create_iterator(cold->db, cold->walk);
-    rocksdb_iter_seek(self->iterator, (const char *)name->bytes, name->size);
+    if (self->next == page->first && rocksdb_iter_valid(self->iterator))
+        rocksdb_iter_next(self->iterator);
+    if (!stands_at(self->iterator, name))
+        rocksdb_iter_seek(self->iterator, (const char *)name->bytes, name->size);
     for (size_t at = 0; take_part(self->iterator, name, out + at, MIN(copy.stored_size - at, COLD_TABLE_BYTES_MAX));) {
         at += COLD_TABLE_BYTES_MAX;
         if (at >= copy.stored_size)
@@ -87,7 +98,8 @@ enum sluice_status copy_load(struct copy_reader *self, const struct cold *cold, 
     copy_name_init(&name, group, key, page->first + page->count - 1);
     enum sluice_status status = bytes_reserve(&self->buffer, (size_t)copy.stored_size + copy.size);
     if (status == SLUICE_OK)
-        status = read_parts(self, cold, &name, copy);
+        status = read_parts(self, cold, &name, page);
+    self->next = status == SLUICE_OK ? page->first + page->count : 0;
     struct slice values = {self->buffer.data, copy.stored_size};
     if (status == SLUICE_OK && copy.stored_size < copy.size)
         status = span_decompress(cold->blocks, &values, self->buffer.data + copy.stored_size, copy.size);

@@ -33,6 +33,7 @@ static inline uint8_t copy_parts(struct page_copy copy)
 /* All zero at first. */
 struct copy_reader {
     rocksdb_iterator_t *iterator;
+    uint64_t next; /* the first version of the page whose copy probably follows the iterator */
     struct bytes buffer;
 };
 /* Gives the page's rows their values, which are valid until the next call. NOT_FOUND: the page has been replaced. */
