@@ -56,13 +56,15 @@ static inline void place(struct replica *self, uint64_t index, struct entry *ent
     entry->body = NULL;
 }
 
+/* A value file costs a second sync, and saves a second write. That pays where retention lets a stream run for ever. */
 static void persist_entry(struct replica *self, uint64_t index, uint64_t sequence)
 {
     const struct wal_record record = {.type = WAL_ENTRY,
                                       .group = self->group,
                                       .epoch = self->epoch,
                                       .ballot = slot(self, index)->ballot,
-                                      .entry = *slot(self, index)};
+                                      .entry = *slot(self, index),
+                                      .one_sync = !retain__has_limits(self)};
     enum sluice_status status = self->host->env.persist(self->host->env.arg, &record);
     if (status != SLUICE_OK)
         self->host->env.fatal(self->host->env.arg, status, "cannot write an entry to the WAL");

@@ -127,6 +127,13 @@ static bool needs_state(const struct replica *self)
            machine_retention(self->machine, &map_epoch).hold_count > 0;
 }
 
+bool retain__has_limits(const struct replica *self)
+{
+    const struct host__retain *retain = self->retain;
+    return retain != NULL && (retain->count != 0 || retain->age_ns != 0 || retain->bytes != 0 ||
+                              retain->expiry.max_bytes != 0 || retain->scoped.pool.shared_count != 0);
+}
+
 void retain__deinit(struct replica *self)
 {
     missed__deinit(self);

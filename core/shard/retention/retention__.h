@@ -26,6 +26,8 @@ bool budget__tight(const struct replica *self);
 void retain__turn(struct replica *self, uint64_t now);
 uint64_t retain__next_ns(const struct replica *self);
 void retain__applied(struct replica *self, const struct entry *entry);
+/* Does its pool limit history or objects, or share the shard with pools that may? */
+bool retain__has_limits(const struct replica *self);
 uint64_t retain__compact_upto(const struct replica *self);
 /* Before a purge is queued: queues the removal of holds that this cluster map no longer has. False: the leader has yet
  * to learn that map. */

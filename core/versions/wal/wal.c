@@ -251,7 +251,9 @@ enum sluice_status wal_append(struct wal *self, const struct wal_record *record)
         return SLUICE_OK;
     }
     ASSERT(record->entry.group == record->group);
-    if (record->entry.body != NULL && buf_ref(record->entry.body)->size >= self->value_bytes_min)
+    const uint32_t size = record->entry.body == NULL ? 0 : buf_ref(record->entry.body)->size;
+    const bool stays = record->one_sync && size >= VALUE_BUNDLE_BYTES_MIN && size < VALUE_BYTES_MIN;
+    if (size > 0 && size >= self->value_bytes_min && !stays)
         copy->values = wal__values_begin(self, &record->entry);
     return SLUICE_OK;
 }

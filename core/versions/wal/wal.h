@@ -37,6 +37,7 @@ struct wal_record {
     uint64_t ballot;
     struct entry entry;       /* WAL_ENTRY: the record holds a reference on its body */
     struct value_set *values; /* the log's own */
+    bool one_sync;            /* WAL_ENTRY: a short body goes through the log, even if it is then written twice */
 };
 
 /* Segments by number on something that keeps bytes. create, recycle, remove and write return when their outcome is
