@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import importlib
 import itertools
 from collections.abc import Iterable, Iterator
@@ -68,10 +69,20 @@ class NanoArrow:
         units = {"SECOND": "s", "MILLI": "ms", "MICRO": "us", "NANO": "ns"}
         return [Field(each.name, units[each.unit.name], each.timezone) if each.type == kinds.TIMESTAMP else Field(each.name) for each in schema.fields], stream
 
+    def _with_plain_nulls(self, array: Any) -> Any:
+        """Polars gives an array of the null type a buffer, which nanoarrow refuses, also inside lists and structs."""
+        given, kind, end = list(array.children), array.schema.format.partition(":")[0], array.offset + len(array)
+        if kind == "n":
+            return self.types.c_array_from_buffers(array.schema, len(array), [])
+        children = [*map(self._with_plain_nulls, given)]
+        if children == given or kind not in ("+s", "+w", "+L"):
+            return array
+        sizes = (end + 7) // 8, 8 * (end + 1)  # of the validity and, in a large list, the offsets
+        buffers = [ctypes.string_at(address, size) if address else None for address, size in zip(array.buffers, sizes, strict=False)]
+        return self.types.c_array_from_buffers(array.schema, len(array), buffers, offset=array.offset, children=children)
+
     def cells(self, batch: Any, index: int, *, integers: bool) -> Iterator[Any]:
-        column = batch.child(index)
-        if column.schema.format == "n":  # Polars gives a column of nulls a buffer, which nanoarrow refuses
-            return itertools.repeat(None, len(batch))
+        column = self._with_plain_nulls(batch.child(index))
         if integers:
             buffers = [each if each.size_bytes else None for each in column.view().buffers]
             column = self.types.c_array_from_buffers(self.types.int64(), len(column), buffers, offset=column.offset)

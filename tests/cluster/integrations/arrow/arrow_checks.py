@@ -62,6 +62,9 @@ def test_other_types_of_polars_become_json(key):
     frame = readings(1).select("time", barn=polars.lit("a").cast(polars.Categorical), void=None, rest=polars.duration(seconds=3), raw=polars.lit(b"x"))
     client.put_many(frame, key)
     assert client.get(key).decode() == {"barn": "a", "rest": 3, "raw": "eA=="}
+    nested = [{"a": [None] * i, "b": f"{i:20}"} if i != 2 else None for i in range(4)]
+    client.put_many(readings(4).select("time", x=polars.Series(nested))[1:], f"{key}/nulls")
+    assert [each.get("x") for each in client.tensor(f"{key}/nulls")] == nested[1:]
     client.put_many(readings(40).select("time", text=polars.Series([f"{i:5000}" for i in range(40)])), f"{key}/long")  # in many buffers
     assert [int(each["text"]) for each in client.tensor(f"{key}/long")] == [*range(40)]
 
