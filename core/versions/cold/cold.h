@@ -26,7 +26,7 @@
  *  'H' revision BE64                            → when that span is to be rewritten, in monotonic ns; only a hint
  *                                                 (these three from format 5)
  *  'B' revision BE64, piece BE32                → that piece of the entry's body, then the CRC32C of it and the whole
- *                                                 key; 'E' has the header alone then
+ *                                                 key; 'E' has the header alone then (from format 6, also sections.h)
  *  'L' revision BE64                            → struct value_extent: what value files have of the entry; 'E' has the
  *                                                 header alone then (from format 4; see values/values.h)
  *  'I' key, 0x00, ~version BE64                 → struct cold_record, content type; or (from format 5) a page of this
@@ -297,6 +297,15 @@ enum sluice_status cold__copied_version(struct slice key, uint64_t number, const
  * such piece. */
 enum sluice_status cold__pieces_read(const struct cold *self, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
+/* One verified record of kind 'B'. The caller destroys the pin. */
+struct cold_piece {
+    rocksdb_pinnableslice_t *pin;
+    struct slice bytes;
+};
+enum sluice_status cold__piece_open(const struct cold *self, uint32_t group, uint64_t revision, uint32_t piece,
+                                    struct cold_piece *out) SLUICE_MUST_CHECK;
+/* Copies a version into a buffer of its own, and returns the place for its value. NULL: no memory. */
+uint8_t *cold__version_with_room(const struct version *bare, struct version *out);
 /* Corrects the record's offsets for the body that `read` reads. CORRUPT: its operation is not there. */
 enum sluice_status cold__relocate(struct cold_record *record, struct slice key, trim_read read,
                                   void *arg) SLUICE_MUST_CHECK;

@@ -5,37 +5,70 @@
 #include "core/base/log/log.h"
 #include "core/versions/cold/cold.h"
 #include "core/versions/cold/fetch.h"
+#include "core/versions/cold/sections.h"
 #include "core/versions/values/values.h"
+
+static enum sluice_status corrupt_piece(uint32_t group, uint64_t revision, uint32_t piece)
+{
+    LOG_ERROR("store", "group=%u chunk %u of revision %llu is corrupt", group, piece, (unsigned long long)revision);
+    return SLUICE_CORRUPT;
+}
+
+enum sluice_status cold__piece_open(const struct cold *self, uint32_t group, uint64_t revision, uint32_t piece,
+                                    struct cold_piece *out)
+{
+    cold_key key;
+    char *failure = NULL;
+    size_t key_size = cold__piece_key(key, group, revision, piece), size;
+    out->pin = rocksdb_get_pinned(self->db, self->point, (const char *)key, key_size, &failure);
+    if (failure != NULL)
+        return cold__error(self, "reading a chunk", failure);
+    if (out->pin == NULL)
+        return SLUICE_NOT_FOUND;
+    const char *value = rocksdb_pinnableslice_value(out->pin, &size);
+    if (cold__piece_read(key, key_size, value, size, &out->bytes) == SLUICE_OK)
+        return SLUICE_OK;
+    rocksdb_pinnableslice_destroy(out->pin);
+    return corrupt_piece(group, revision, piece);
+}
 
 /* Copies what is wanted of one piece: `from` counts within it. */
 static enum sluice_status piece_read(const struct cold *self, uint32_t group, uint64_t revision, uint32_t piece,
                                      size_t from, size_t size, uint8_t *out)
 {
-    cold_key key;
-    char *failure = NULL;
-    size_t key_size = cold__piece_key(key, group, revision, piece), found_size;
-    rocksdb_pinnableslice_t *found = rocksdb_get_pinned(self->db, self->point, (const char *)key, key_size, &failure);
-    if (failure != NULL)
-        return cold__error(self, "reading a chunk", failure);
-    if (found == NULL)
-        return SLUICE_NOT_FOUND;
-    struct slice bytes;
-    const char *value = rocksdb_pinnableslice_value(found, &found_size);
-    bool whole = cold__piece_read(key, key_size, value, found_size, &bytes) == SLUICE_OK && bytes.size >= from + size &&
-                 bytes.size <= COLD_PIECE_BYTES;
+    struct cold_piece found;
+    const enum sluice_status status = cold__piece_open(self, group, revision, piece, &found);
+    if (status != SLUICE_OK)
+        return status;
+    bool whole = found.bytes.size >= from + size && found.bytes.size <= COLD_PIECE_BYTES;
     if (whole)
-        memcpy(out, (const uint8_t *)bytes.data + from, size);
-    rocksdb_pinnableslice_destroy(found);
-    if (whole)
-        return SLUICE_OK;
-    LOG_ERROR("store", "group=%u chunk %u of revision %llu is corrupt", group, piece, (unsigned long long)revision);
-    return SLUICE_CORRUPT;
+        memcpy(out, (const uint8_t *)found.bytes.data + from, size);
+    rocksdb_pinnableslice_destroy(found.pin);
+    return whole ? SLUICE_OK : corrupt_piece(group, revision, piece);
+}
+
+uint8_t *cold__version_with_room(const struct version *bare, struct version *out)
+{
+    const uint32_t head = (uint32_t)wire_pad(bare->key_size + bare->content_type_size);
+    struct buf *owner = buf_create(head + bare->value_size);
+    if (owner == NULL)
+        return NULL;
+    *out = *bare;
+    out->owner = owner;
+    out->key = memcpy(owner->data, bare->key, bare->key_size);
+    out->content_type = out->key + bare->key_size;
+    if (bare->content_type_size > 0)
+        memcpy(owner->data + bare->key_size, bare->content_type, bare->content_type_size);
+    out->value = owner->data + head;
+    return owner->data + head;
 }
 
 enum sluice_status cold__pieces_read(const struct cold *self, uint32_t group, uint64_t revision, uint64_t from,
                                      uint64_t size, uint8_t *out)
 {
     enum sluice_status status = values_entry_read(self, group, revision, from, size, out);
+    if (status == SLUICE_NOT_FOUND)
+        status = sections_read(self, group, revision, from, size, out);
     if (status != SLUICE_NOT_FOUND)
         return status;
     status = SLUICE_OK;
@@ -123,15 +156,22 @@ static enum sluice_status read_alone(const struct cold *self, uint32_t group, st
     const bool part = size < record->value_size, too_long = size >= COLD_LONG_BYTES && self->fetches != NULL;
     enum sluice_status status = values_layout_open(self, group, record->revision, &stored);
     if (status == SLUICE_OK) {
-        if (!part && stored.layout.count == 1)
+        if (!part && stored.layout.count == 1 &&
+            (size >= stored.layout.body_size / 2 || value_layout_is_whole(&stored.layout)))
             status = SLUICE_NOT_FOUND;
         else
             status = too_long ? SLUICE_AGAIN : part_read(&source, key, *record, type, offset, size, out);
         values_layout_close(&stored);
         return status;
     }
+    if (status == SLUICE_NOT_FOUND && record->format != COLD_RECORD_PIECES) {
+        struct version bare = *out;
+        bare.key = key.data;
+        bare.content_type = type;
+        return sections_version(self, group, &bare, out);
+    }
     /* In pieces, the search for a later operation could cost more than the entry. */
-    if (status != SLUICE_NOT_FOUND || !part || record->format != COLD_RECORD_PIECES || record->operation > 0)
+    if (status != SLUICE_NOT_FOUND || !part || record->operation > 0)
         return status;
     if (too_long)
         return SLUICE_AGAIN;
@@ -146,7 +186,7 @@ enum sluice_status cold__add_value(const struct cold *self, uint32_t group, stru
                                    const struct cold_record *record, const char *type, struct version *out)
 {
     uint32_t offset = 0, size = record->value_size;
-    if ((record->flags & VERSION_DELTA) != 0 || size < VALUE_BUNDLED_BYTES_MIN)
+    if ((record->flags & VERSION_DELTA) != 0 || size == 0)
         return cold__whole_version(self, group, key, record, out);
     if (self->part_size > 0 && cold__is_long(record)) {
         offset = self->part_offset < size ? (uint32_t)self->part_offset : size;

@@ -272,6 +272,7 @@ void store__entry_replace(struct store *self, uint32_t group, const struct entry
 void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. Its extents stay. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
+void store__piece_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t piece, struct slice bytes);
 /* store_window.c. Takes the item. True: the window is full. */
 bool store__window_add(struct store *self, struct store_item *item);
 /* Makes room in a window that this group's item has filled. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/cold/sections.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/corruption/blobs.h"
 #include "core/versions/memory.h"
@@ -153,14 +154,19 @@ void store__fact_encode(struct store *self, uint32_t group, struct slice name, c
         put_parts(self, key, key_size, value, size, &crc, sizeof(crc));
 }
 
-static void encode_pieces(struct store *self, uint32_t group, uint64_t revision, const struct buf *body)
+void store__piece_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t piece, struct slice bytes)
 {
     cold_key key;
+    size_t key_size = cold__piece_key(key, group, revision, piece);
+    uint32_t crc = cold__piece_crc(bytes.data, bytes.size, key, key_size);
+    put_parts(self, key, key_size, bytes.data, bytes.size, &crc, sizeof(crc));
+}
+
+static void encode_pieces(struct store *self, uint32_t group, uint64_t revision, const struct buf *body)
+{
     for (uint32_t from = 0; from < body->size; from += COLD_PIECE_BYTES) {
-        size_t key_size = cold__piece_key(key, group, revision, from / COLD_PIECE_BYTES);
         size_t size = body->size - from < COLD_PIECE_BYTES ? body->size - from : COLD_PIECE_BYTES;
-        uint32_t crc = cold__piece_crc(body->data + from, size, key, key_size);
-        put_parts(self, key, key_size, body->data + from, size, &crc, sizeof(crc));
+        store__piece_encode(self, group, revision, from / COLD_PIECE_BYTES, (struct slice){body->data + from, size});
     }
 }
 
@@ -190,6 +196,8 @@ void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, 
     rocksdb_writebatch_delete(self->batch, (const char *)key, cold__entry_key(key, group, revision));
     if (value_size >= COLD_LONG_BYTES)
         delete_pieces(self, group, revision);
+    else
+        (void)sections_drop(self, group, revision);
 }
 
 static void put_entry(struct store *self, uint32_t group, const struct entry *entry, const void *rest, size_t size)
@@ -212,12 +220,15 @@ void store__entry_encode(struct store *self, uint32_t group, const struct entry 
         put_entry(self, group, entry, entry->body->data, entry->body->size);
 }
 
-static void encode_entry(struct store *self, uint32_t group, const struct entry *entry, bool pieces,
+enum cut { CUT_NONE, CUT_PIECES, CUT_SECTIONS };
+
+static void encode_entry(struct store *self, uint32_t group, const struct entry *entry, enum cut cut,
                          struct value_set *values, bool again)
 {
-    if (values_entry_put(self, group, entry, values, again)) {
+    if (values_entry_put(self, group, entry, values, again) ||
+        (cut == CUT_SECTIONS && sections_put(self, group, entry))) {
         put_entry(self, group, entry, "", 0);
-    } else if (pieces && !entry->lost) {
+    } else if (cut == CUT_PIECES && !entry->lost) {
         put_entry(self, group, entry, "", 0);
         encode_pieces(self, group, entry->index, entry->body);
     } else {
@@ -228,10 +239,11 @@ static void encode_entry(struct store *self, uint32_t group, const struct entry 
 void store__entry_replace(struct store *self, uint32_t group, const struct entry *entry, struct value_set *values)
 {
     const bool pieces = delete_pieces_if_any(self, group, entry->index);
+    const enum cut cut = sections_drop(self, group, entry->index) ? CUT_SECTIONS : CUT_NONE;
     const struct slice block =
         values == NULL && trim_is_trimmed(entry) ? blocks_shrink_trimmed(self, entry) : (struct slice){0};
     if (block.size == 0) {
-        encode_entry(self, group, entry, pieces && entry->body != NULL, values, true);
+        encode_entry(self, group, entry, pieces && entry->body != NULL ? CUT_PIECES : cut, values, true);
         return;
     }
     values_entry_drop(self, group, entry->index);
@@ -244,14 +256,15 @@ static void encode_record(struct store *self, const struct store_item *item)
     const uint32_t group = item->group->group;
     const struct slice block = item->values == NULL && !item->again ? blocks_shrink(self, item) : (struct slice){0};
     cold_key key;
-    if (item->again)
-        (void)delete_pieces_if_any(self, group, entry->index);
+    const enum cut cut = in_pieces(self, item) ? CUT_PIECES : item->made_count > 1 ? CUT_SECTIONS : CUT_NONE;
+    if (item->again && !delete_pieces_if_any(self, group, entry->index))
+        (void)sections_drop(self, group, entry->index);
     if (block.size > 0)
         put_entry(self, group, entry, block.data, block.size);
     else if (item->form == FORM_MOVED)
         store__entry_encode(self, group, entry);
     else
-        encode_entry(self, group, entry, in_pieces(self, item), item->values, item->again);
+        encode_entry(self, group, entry, cut, item->values, item->again);
     if (item->versions > 1)
         store__count_encode(self, group, entry->index, item->versions);
     if (item->versions == 0)

@@ -122,6 +122,11 @@ enum sluice_status value_layout_read(const struct value_layout *self, const stru
     return status;
 }
 
+void value_layout_read_rest(const struct value_layout *self, uint8_t *body)
+{
+    copy_rest(self, 0, self->body_size, body);
+}
+
 bool value_layout_is_whole(const struct value_layout *self)
 {
     struct value first;

@@ -26,6 +26,8 @@ bool value_layout_parse(struct slice encoded, struct value_layout *out);
 /* Verifies and copies a range of the body. */
 enum sluice_status value_layout_read(const struct value_layout *self, const struct value_files *files, uint64_t from,
                                      uint64_t size, uint8_t *out) SLUICE_MUST_CHECK;
+/* Copies all but the values into a body. */
+void value_layout_read_rest(const struct value_layout *self, uint8_t *body);
 /* Is the whole body one value? */
 bool value_layout_is_whole(const struct value_layout *self);
 /* Forgets the values that end before this offset, which makes later reads cheaper. Those may not begin earlier. */
