@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
@@ -346,6 +347,7 @@ void group__destroy(struct replica *self)
     retain__deinit(self);
     quota__follows(self);
     watch__drop_all(self);
+    range_walks__expire(self, UINT64_MAX);
     for (uint32_t i = 0; self->log != NULL && i < self->host->options.window; i++)
         buf_unref(self->log[i].body);
     for (uint32_t i = 0; i < self->queued_count; i++)

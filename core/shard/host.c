@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
@@ -18,7 +19,8 @@
 #include "core/versions/trim/log.h"
 #include "protocol/map/backlog_defaults.h"
 
-#define TICK_ALL_NS (250 * NS_PER_MS)
+#define TICK_ALL_NS    (250 * NS_PER_MS)
+#define WALK_BYTES_MIN (16u << 20)
 
 uint64_t host__now(const struct host *self)
 {
@@ -102,6 +104,7 @@ enum sluice_status host_create(const struct host_options *options, const struct 
     if (self->options.cache_bytes == 0)
         self->options.cache_bytes = 64u << 20;
     self->cache.bytes_max = self->options.cache_bytes;
+    self->walk_budget.bytes_max = WALK_BYTES_MIN + self->options.cache_bytes / 8;
     if (self->options.volatile_bytes_max == 0)
         self->options.volatile_bytes_max = 256u << 20;
     if (self->options.dedup_from == 0)
@@ -340,6 +343,8 @@ void host_tick(struct host *self)
     if (heard != self->heard || now >= self->all_due_ns) {
         self->heard = heard;
         self->all_due_ns = now + TICK_ALL_NS;
+        for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
+            range_walks__expire(replica, now);
         group__tick_all(self);
         return;
     }

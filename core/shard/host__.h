@@ -17,6 +17,7 @@
 #include "core/shard/retention/disk.h"
 #include "core/shard/retention/orphans.h"
 #include "core/shard/survey.h"
+#include "core/versions/walk/walk.h"
 
 #include <uthash.h>
 
@@ -89,10 +90,11 @@ struct replica {
     uint32_t queued_count, queued_capacity;
     struct versions_fetch *lookahead; /* what the next entries wait for; see lookahead.h */
     struct versions_fetch *searching; /* see host_revision_after */
-    struct host__patches *patches;    /* patches, from their arrival to their answer; NULL: none yet */
-    struct delivered *delivered;      /* see delivered.h; NULL: no write in flight asks for an early response */
-    struct bodies *bodies;            /* see bodies.h */
-    uint64_t small_write_ns;          /* monotonic: when the last write below large_bytes arrived; 0: never */
+    struct range_walk *range_walks;
+    struct host__patches *patches; /* patches, from their arrival to their answer; NULL: none yet */
+    struct delivered *delivered;   /* see delivered.h; NULL: no write in flight asks for an early response */
+    struct bodies *bodies;         /* see bodies.h */
+    uint64_t small_write_ns;       /* monotonic: when the last write below large_bytes arrived; 0: never */
     struct host__waiting *waiting, **waiting_tail;
     struct host__reader *readers;
     struct host__reader *feeds;      /* the readers that are live feeds */
@@ -214,6 +216,7 @@ struct host {
     struct replica *replicas;
     uint32_t volatile_count; /* of them */
     struct versions_cache cache;
+    struct walk_budget walk_budget;
     struct versions_search search; /* of the read that is being served */
     struct trash trash;            /* the memory of removed groups, and what snapshots have replaced */
     struct {

@@ -1,4 +1,5 @@
-/* The history of many keys at once, in the order of its times: read from the log, whose order that is.
+/* The history of many keys at once, in the order of its times, which is that of the log. An index walk finds the
+ * versions where it can, and the log is read otherwise.
  *
  * Versions that a restore brought stand in the log after the time of the restore, in an order of their own; they are
  * another run, which whoever asks merges with the first. A page looks at a bounded part of the log, whether it finds
@@ -8,7 +9,9 @@
 #include <sys/param.h>
 
 #include "core/shard/machine/machine_scopes.h"
+#include "core/shard/read/entry_reader.h"
 #include "core/shard/read/gaps.h"
+#include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/superseded.h"
@@ -18,6 +21,7 @@
 #include "core/versions/backdated.h"
 #include "core/versions/step.h"
 #include "protocol/map/shared_pools.h"
+#include "protocol/range_filter.h"
 #include "protocol/stored_type.h"
 
 #define RANGE_ENTRIES_MAX 256u
@@ -27,6 +31,9 @@
 struct range {
     struct replica *replica;
     const struct wire_query *query;
+    struct range_filter filter;
+    struct entry_reader log;
+    struct range_walk *walk; /* NULL: none */
     struct bytes body;
     uint64_t next;       /* the revision to go on at */
     uint32_t skip;       /* operations of it that were seen */
@@ -41,31 +48,32 @@ struct range {
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
 };
 
-static bool wanted(const struct range *self, const char *key, size_t size)
+static enum sluice_status read_entry(struct range *self, uint64_t revision)
 {
-    const struct wire_query *query = self->query;
-    if (!self->internal && wire_key_internal(key, size))
-        return false;
-    return size >= query->key_size && memcmp(key, wire_query_key(query), query->key_size) == 0;
-}
-
-static enum sluice_status read_entry(struct range *self, uint64_t revision, struct entry *out)
-{
-    enum sluice_status status = repair__entry(self->replica, revision, out);
+    enum sluice_status status = entry_reader__open(&self->log, revision);
     self->corrupt = status == SLUICE_CORRUPT ? revision : 0;
     return status;
 }
 
-/* The command of an entry that belongs to this run; NULL: it is none. */
-static const struct wire_command *command_of(const struct range *self, const struct entry *entry)
+/* Moves to an operation of the open entry. False: it has none such of this run. */
+static bool seek(struct range *self, uint32_t number)
 {
-    const struct wire_command *command = NULL;
-    const char *why = NULL;
-    if (entry->kind != ENTRY_COMMAND || entry->body == NULL ||
-        wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK ||
-        command->kind != (self->restored ? WIRE_COMMAND_RESTORE : WIRE_COMMAND_WRITE))
-        return NULL;
-    return self->restored && wire_restore_read(command, &why) != SLUICE_OK ? NULL : command;
+    return entry_reader__seek(&self->log, number) &&
+           self->log.command->kind == (self->restored ? WIRE_COMMAND_RESTORE : WIRE_COMMAND_WRITE);
+}
+
+/* One key's versions are in the order of time even if they were restored from a cut. */
+static bool in_order(const struct range *self)
+{
+    return !self->restored || range_filter_is_exact(&self->filter) ||
+           wire_restored_in_order(wire_restored(&self->log.view));
+}
+
+static bool has_room(const struct range *self, const struct version *version)
+{
+    const size_t size =
+        wire_record_bytes(version->key_size, version->content_type_size, self->values ? version->value_size : 0);
+    return self->left > 0 && (self->body.size == self->head || self->body.size + size <= WIRE_PAGE_BYTES);
 }
 
 /* Is the version outside its key's history, and not the key's state at the end of the range? `*replaced` is set if the
@@ -120,9 +128,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return SLUICE_AGAIN;
     if (stray && (!held || self->query->object_version == 0))
         return SLUICE_OK;
-    size_t size =
-        wire_record_bytes(version->key_size, version->content_type_size, self->values ? version->value_size : 0);
-    if (self->left == 0 || (self->body.size > self->head && self->body.size + size > WIRE_PAGE_BYTES)) {
+    if (!has_room(self, version)) {
         self->full = true;
         self->skip = number;
         return SLUICE_OK;
@@ -162,46 +168,86 @@ static enum sluice_status take_state(struct range *self, const struct version *v
     return status;
 }
 
-static enum sluice_status take_entry(struct range *self, const struct entry *entry)
+/* Reads the value only if the page takes it. */
+static enum sluice_status take_found(struct range *self, const struct version *version, bool ordered)
 {
-    const struct wire_command *command = command_of(self, entry);
-    struct wire_operation_view view;
-    size_t offset = 0;
-    enum sluice_status status = SLUICE_OK;
-    if (command == NULL)
+    struct versions *versions = self->replica->versions;
+    struct version whole;
+    if (!range_filter_has_time(&self->filter, version->object_time) ||
+        (!self->restored && (version->flags & VERSION_TOMBSTONE) != 0 &&
+         purged__left_behind(self->replica, version->key, version->key_size)))
         return SLUICE_OK;
-    for (uint32_t number = 0; status == SLUICE_OK && !self->full && wire_operation_next(command, &offset, &view);
-         number++) {
-        uint64_t time = self->restored ? wire_restored(&view)->time : entry->time;
-        const bool ordered = !self->restored || wire_restored_in_order(wire_restored(&view));
+    if (range_filter_is_exact(&self->filter) && version->time <= versions_cutoffs(versions, UINT64_MAX).time &&
+        gaps__only_held(versions, version))
+        return versions_deferred(versions) ? SLUICE_AGAIN : SLUICE_OK;
+    if (!self->values || version->value != NULL)
+        return take_state(self, version, version->operation, ordered);
+    self->full = !has_room(self, version);
+    if (self->full)
+        return SLUICE_OK;
+    enum sluice_status status = entry_reader__value(&self->log, version, &whole);
+    self->corrupt = self->log.corrupt;
+    if (status != SLUICE_OK)
+        return status;
+    status = take_state(self, &whole, version->operation, ordered);
+    version_release(&whole);
+    return status;
+}
+
+static void note_time(struct range *self, uint64_t time)
+{
+    if (self->walk != NULL)
+        self->walk->reached = MAX(self->walk->reached, time);
+}
+
+/* Is a version of this time within the range? Sets `end` if no later one can be. */
+static bool check_time(struct range *self, uint64_t time, bool ordered)
+{
+    note_time(self, time);
+    self->end = ordered && time > self->query->time_to;
+    return time >= self->query->time_from && time <= self->query->time_to && (ordered || self->unordered);
+}
+
+static enum sluice_status take_entry(struct range *self)
+{
+    const struct entry_reader *log = &self->log;
+    const struct wire_operation_view *view = &log->view;
+    for (; !self->end && seek(self, self->skip); self->skip++) {
+        const uint64_t time = self->restored ? wire_restored(view)->time : log->entry.time;
         struct version version;
-        if (number < self->skip || time < self->query->time_from || !wanted(self, view.key, view.operation->key_size) ||
-            (!ordered && (!self->unordered || time > self->query->time_to)))
+        if (!range_walks__wants_key(self->query, self->internal,
+                                    (struct slice){view->key, view->operation->key_size}) ||
+            !check_time(self, time, in_order(self)) ||
+            !read_cut__sees(self->query, time, view->operation->object_time, log->command) ||
+            !stored_type_matches(self->query, view->content_type, view->operation->content_type_size))
             continue;
-        if (view.operation->kind == WIRE_DELETE &&
-            purged__left_behind(self->replica, view.key, view.operation->key_size))
-            continue;
-        if (time > self->query->time_to) {
-            self->end = true;
-            return SLUICE_OK;
-        }
-        if (!read_cut__sees(self->query, time, view.operation->object_time, command) ||
-            !stored_type_matches(self->query, view.content_type, view.operation->content_type_size))
-            continue;
-        bool patched = self->values && view.operation->kind == WIRE_PATCH; /* what is at hand is not the value */
-        status = repair__made(self->replica, entry, command, &view, number, patched, &version, &self->corrupt);
+        enum sluice_status status =
+            repair__made(self->replica, &log->entry, log->command, view, self->skip, false, &version, &self->corrupt);
         if (status == SLUICE_OK) {
-            /* The value is at hand: it need not be read a second time. */
-            if (self->values && !patched && !entry->lost)
-                version.value = self->restored ? (const void *)(wire_restored(&view) + 1) : view.value;
-            status = take_state(self, &version, number, ordered);
+            status = take_found(self, &version, in_order(self));
             version_release(&version);
-        } else if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE) {
-            status = SLUICE_OK;
         }
+        if (self->full || (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE))
+            return status;
     }
-    if (!self->full)
-        self->skip = 0;
+    self->next += !self->end;
+    self->skip = 0;
+    return SLUICE_OK;
+}
+
+/* Only its entry has a version's origin, and says whether it was restored from a cut. */
+static enum sluice_status take_indexed(struct range *self, const struct version *version)
+{
+    const bool in_cut = self->restored && version->time <= machine_restored(self->replica->machine)->cut;
+    const bool by_origin = (self->query->flags & WIRE_QUERY_CUT) != 0 && version->time > self->query->offset;
+    enum sluice_status status = in_cut || by_origin ? entry_reader__find(&self->log, version) : SLUICE_OK;
+    self->corrupt = self->log.corrupt;
+    if (status != SLUICE_OK)
+        return status;
+    const bool ordered = !in_cut || in_order(self);
+    if (check_time(self, version->time, ordered) &&
+        (!by_origin || read_cut__sees(self->query, version->time, version->object_time, self->log.command)))
+        status = take_found(self, version, ordered);
     return status;
 }
 
@@ -212,28 +258,24 @@ static enum sluice_status restored_at(struct range *self, uint64_t revision, uin
 {
     struct versions *versions = self->replica->versions;
     for (uint32_t step = 0; step < SEARCH_STEPS_MAX && revision <= last; step++) {
-        struct entry entry;
         enum sluice_status status = versions_next(versions, revision, &revision);
         if (status != SLUICE_OK || revision > last)
             return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
-        status = read_entry(self, revision, &entry);
+        status = read_entry(self, revision);
         if (status != SLUICE_OK)
             return status;
-        const struct wire_command *command = command_of(self, &entry);
-        struct wire_operation_view view;
-        size_t offset = 0;
+        const struct entry_reader *log = &self->log;
         bool found = false;
-        for (uint32_t number = 0; !found && command != NULL && wire_operation_next(command, &offset, &view); number++) {
+        for (uint32_t number = 0; !found && seek(self, number); number++) {
             struct version version;
-            if (!wire_restored_in_order(wire_restored(&view)) ||
-                machine_made(versions, &entry, command, &view, number, false, &version) != SLUICE_OK)
+            if (!wire_restored_in_order(wire_restored(&log->view)) ||
+                machine_made(versions, &log->entry, log->command, &log->view, number, false, &version) != SLUICE_OK)
                 continue;
             *at = revision;
             *time = version.time;
             found = true;
             version_release(&version);
         }
-        buf_unref(entry.body);
         if (versions_deferred(versions))
             return SLUICE_AGAIN;
         if (found)
@@ -269,6 +311,24 @@ static enum sluice_status restored_search(struct range *self, uint64_t time, uin
     return SLUICE_OK;
 }
 
+/* For a page that names no revision. */
+static enum sluice_status find_start(struct range *self)
+{
+    const uint64_t time = self->query->time_from;
+    const uint64_t first = machine_restored(self->replica->machine)->first;
+    self->next = 1;
+    if (self->walk != NULL && index_walk_is_ready(self->walk->index) && time <= self->walk->end_time) {
+        self->next = self->walk->first;
+        return SLUICE_OK;
+    }
+    if (!self->restored)
+        return time == 0 ? SLUICE_OK : versions_revision_after(self->replica->versions, time - 1, &self->next);
+    if (first == 0 || self->unordered || range_filter_is_exact(&self->filter))
+        return SLUICE_OK;
+    self->next = first;
+    return time == 0 ? SLUICE_OK : restored_search(self, time, &self->next);
+}
+
 static enum sluice_status begin(struct range *self, uint64_t *last)
 {
     const struct wire_query *query = self->query;
@@ -280,51 +340,86 @@ static enum sluice_status begin(struct range *self, uint64_t *last)
             return status;
         --*last;
     }
+    if (self->restored && restored->cut != 0 && range_filter_is_exact(&self->filter))
+        *last = versions_applied(self->replica->versions, NULL);
+    self->walk = range_walks__find(self->replica, query, self->internal);
     self->next = query->from;
-    self->skip = query->operation;
-    if (query->from != 0)
+    self->skip = query->from == 0 ? 0 : query->operation;
+    const enum sluice_status status = query->from == 0 ? find_start(self) : SLUICE_OK;
+    if (status == SLUICE_OK && self->walk == NULL && self->next <= *last && !versions_deferred(self->replica->versions))
+        self->walk = range_walks__start(self->replica, query, self->internal, self->next);
+    return status;
+}
+
+/* BUSY: nothing was found yet. NOT_FOUND: read the log. */
+static enum sluice_status step_in_index(struct range *self, uint64_t last)
+{
+    struct walk_place at = {self->next, self->skip, self->query->time_from};
+    struct version version;
+    enum sluice_status status = index_walk_next(self->walk->index, &at, &version);
+    self->next = at.revision;
+    self->skip = at.operation;
+    /* The pages of other shards go on, and ask this one again with later times. */
+    if (self->next > last || self->next > index_walk_end(self->walk->index))
+        note_time(self, self->walk->end_time);
+    if (self->next > last)
+        return status == SLUICE_AGAIN ? status : SLUICE_OK;
+    if (status == SLUICE_BUSY && !self->restored)
+        (void)check_time(self, version.time, true);
+    if (status != SLUICE_OK)
+        return status;
+    status = take_indexed(self, &version);
+    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE)
+        return status;
+    self->skip += !self->full;
+    return SLUICE_OK;
+}
+
+/* Adds what the entry has cost to `*bytes`. */
+static enum sluice_status step_in_log(struct range *self, uint64_t last, uint64_t *bytes)
+{
+    uint64_t next = 0;
+    enum sluice_status status = read_entry(self, self->next);
+    if (status == SLUICE_GONE) {
+        status = versions_next(self->replica->versions, self->next, &next);
+        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
+            return status;
+        self->next = status == SLUICE_OK ? next : last + 1;
+        self->skip = 0;
         return SLUICE_OK;
-    self->skip = 0;
-    self->next = 1;
-    if (self->restored)
-        return restored->first == 0 || self->unordered ? SLUICE_OK
-                                                       : restored_search(self, query->time_from, &self->next);
-    return versions_revision_after(self->replica->versions, query->time_from == 0 ? 0 : query->time_from - 1,
-                                   &self->next);
+    }
+    if (status != SLUICE_OK)
+        return status;
+    *bytes += entry_reader__pay(&self->log, self->walk == NULL ? NULL : self->walk->index);
+    if (!self->restored)
+        (void)check_time(self, self->log.entry.time, true);
+    return take_entry(self);
+}
+
+/* After an empty page, a client starts at the entry's first operation. */
+static bool may_stop(const struct range *self)
+{
+    return self->query->operation == 0 || self->next > self->query->from || self->body.size > self->head;
 }
 
 /* Reads on from self->next. CORRUPT: the entry there is damaged. */
 static enum sluice_status walk(struct range *self, uint64_t last)
 {
-    struct versions *versions = self->replica->versions;
     const struct host *host = self->replica->host;
     uint64_t bytes = 0;
     self->until_ns = host__now(host) + HOST__PAGE_NS;
-    for (uint32_t read = 0; read < RANGE_ENTRIES_MAX && bytes < RANGE_BYTES_MAX && self->next <= last; read++) {
-        if (read > 0 && host__now(host) >= self->until_ns)
+    for (uint32_t steps = 0, entries = 0; !self->end && !self->full && self->next <= last; steps++) {
+        const bool spent = steps >= RANGE_WALK_STEPS_MAX || entries >= RANGE_ENTRIES_MAX || bytes >= RANGE_BYTES_MAX ||
+                           (steps > 0 && host__now(host) >= self->until_ns);
+        if (spent && may_stop(self))
             break;
-        struct entry entry;
-        uint64_t next = 0;
-        enum sluice_status status = read_entry(self, self->next, &entry);
-        if (status == SLUICE_GONE) {
-            status = versions_next(versions, self->next, &next);
-            if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
-                return status;
-            self->next = status == SLUICE_OK ? next : last + 1;
-            self->skip = 0;
-            continue;
+        enum sluice_status status = self->walk == NULL || spent ? SLUICE_NOT_FOUND : step_in_index(self, last);
+        if (status == SLUICE_NOT_FOUND) {
+            status = step_in_log(self, last, &bytes);
+            entries++;
         }
-        if (status != SLUICE_OK)
+        if (status != SLUICE_OK && status != SLUICE_BUSY)
             return status;
-        if (!self->restored && entry.time > self->query->time_to)
-            self->end = true;
-        else
-            status = take_entry(self, &entry);
-        bytes += entry.body == NULL ? 0 : entry.body->size;
-        buf_unref(entry.body);
-        if (status != SLUICE_OK || self->end || self->full)
-            return status;
-        self->next++;
     }
     self->end = self->end || self->next > last;
     return SLUICE_OK;
@@ -347,21 +442,17 @@ static void reply(struct range *self, void *link, const struct wire_header *requ
 static enum sluice_status restored_whole_after(struct range *self, uint64_t cutoff, uint64_t *whole)
 {
     uint64_t oldest = 0;
-    struct entry entry;
     /* A backup lists the objects where its history begins, which is impossible before the cutoff. */
     if ((self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && *whole != 0 && *whole < cutoff)
         *whole = cutoff;
     self->next = machine_restored(self->replica->machine)->first;
     if (self->next == 0 || cutoff <= *whole || cutoff < self->query->time_from)
         return SLUICE_OK;
-    enum sluice_status status = read_entry(self, self->next, &entry);
+    enum sluice_status status = read_entry(self, self->next);
     if (status == SLUICE_OK) {
-        const struct wire_command *command = command_of(self, &entry);
-        struct wire_operation_view view;
-        size_t offset = 0;
-        while (oldest == 0 && command != NULL && wire_operation_next(command, &offset, &view))
-            oldest = wire_restored_in_order(wire_restored(&view)) ? wire_restored(&view)->time : 0;
-        buf_unref(entry.body);
+        const struct wire_operation_view *view = &self->log.view;
+        for (uint32_t number = 0; oldest == 0 && seek(self, number); number++)
+            oldest = wire_restored_in_order(wire_restored(view)) ? wire_restored(view)->time : 0;
     } else if (status != SLUICE_GONE) {
         return status;
     }
@@ -447,6 +538,8 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
 {
     struct range range = {.replica = self,
                           .query = query,
+                          .filter = range_filter_of(query),
+                          .log.replica = self,
                           .left = query->limit == 0 ? UINT32_MAX : query->limit,
                           .internal = (header->flags & WIRE_FLAG_ADMIN) != 0,
                           .values = (query->flags & WIRE_QUERY_VALUES) != 0,
@@ -457,6 +550,7 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
     uint64_t last = 0;
     struct gap gap = {0};
     enum sluice_status status = find_gap(&range, ~named_scopes(&range), &gap);
+    entry_reader__close(&range.log);
     if (versions_deferred(self->versions))
         return SLUICE_AGAIN;
     if (gap.until != 0 && !retained) {
@@ -479,6 +573,7 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
     uint64_t began = range.next;
     if (status == SLUICE_OK)
         status = versions_deferred(self->versions) ? SLUICE_AGAIN : walk(&range, last);
+    entry_reader__close(&range.log);
     uint64_t damaged = status == SLUICE_CORRUPT ? range.corrupt : 0;
     if (status == SLUICE_CORRUPT && damaged == 0)
         damaged = range.next;

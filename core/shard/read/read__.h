@@ -44,6 +44,7 @@ struct host__reader {
     struct versions_fetch *fetch;     /* the value that is being read for it; NULL: none */
     struct versions_fetch *gap_fetch; /* the same for finding its start and its gaps */
     bool unplaced;                    /* the revision of `after_time` is not known yet */
+    struct index_walk *walk;          /* while it replays what only the disk has; else NULL */
     /* A client's watch. */
     UT_hash_handle hh; /* host->watches */
     void *link;
@@ -123,6 +124,7 @@ void watch__start(struct replica *self, void *link, const struct wire_header *he
 bool watch__wants(const struct host__reader *reader, const char *key, size_t size);
 /* For a version of a key that the feed wants. */
 bool watch__accepts(const struct host__reader *feed, const struct version *version);
+bool watch__needs_value(const struct host__reader *reader, const struct version *version);
 void watch__cancel(struct host *self, void *link, uint64_t request_id);
 void watch__link_down(struct host *self, void *link);
 void watch__writable(struct host *self, void *link);

@@ -2,6 +2,7 @@
 
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
+#include "core/versions/walk/outline.h"
 #include "protocol/lambda/author.h"
 
 /* An operation of an entry. */
@@ -18,7 +19,7 @@ static enum sluice_status logged_read(struct versions *versions, uint64_t revisi
     struct entry entry;
     const char *why;
     size_t offset = 0;
-    enum sluice_status status = versions_entry(versions, revision, &entry);
+    enum sluice_status status = versions_outline(versions, revision, &entry);
     if (status == SLUICE_CORRUPT)
         *damaged = revision;
     if (status != SLUICE_OK)

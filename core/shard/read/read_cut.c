@@ -1,5 +1,6 @@
 #include "core/shard/read/read_cut.h"
 
+#include "core/versions/walk/outline.h"
 #include "protocol/lambda/run.h"
 
 /* Is it among the versions of which the query sees only those of one origin? */
@@ -30,7 +31,7 @@ enum sluice_status read_cut__sees_version(struct versions *versions, const struc
     struct entry entry;
     const struct wire_command *command;
     const char *why;
-    enum sluice_status status = versions_entry(versions, version->revision, &entry);
+    enum sluice_status status = versions_outline(versions, version->revision, &entry);
     if (status != SLUICE_OK)
         return status;
     if (entry.body != NULL && wire_command_read(entry.body->data, entry.body->size, &command, &why) == SLUICE_OK)

@@ -15,6 +15,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/events.h"
 #include "core/versions/step.h"
+#include "core/versions/walk/outline.h"
 #include "protocol/hex.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/checkpoint.h"
@@ -290,6 +291,20 @@ static void find_events(struct inquiry *self, const struct entry *entry, const s
 
 typedef void (*visitor)(struct inquiry *self, const struct entry *entry, const struct wire_command *command);
 
+/* Only a resumed event's value is needed. */
+static enum sluice_status read_entry(struct versions *versions, uint64_t revision, struct entry *out)
+{
+    const enum sluice_status status = versions_outline(versions, revision, out);
+    const struct wire_command *command = status == SLUICE_OK ? watch__command(out) : NULL;
+    struct wire_operation_view view;
+    for (size_t offset = 0; command != NULL && wire_operation_next(command, &offset, &view);)
+        if (resume_is_key(view.key, view.operation->key_size)) {
+            buf_unref(out->body);
+            return versions_entry(versions, revision, out);
+        }
+    return status;
+}
+
 /* Visits the first entry from `*revision` on, and moves past it. NOT_FOUND: there is none up to the wanted time. */
 static enum sluice_status visit_next(struct inquiry *self, uint64_t *revision, visitor visit)
 {
@@ -304,7 +319,7 @@ static enum sluice_status visit_next(struct inquiry *self, uint64_t *revision, v
     enum sluice_status status = versions_next(versions, *revision, &next);
     if (status == SLUICE_OK && next > versions_applied(versions, NULL))
         status = SLUICE_NOT_FOUND;
-    if (status == SLUICE_OK && (status = versions_entry(versions, next, &entry)) == SLUICE_OK) {
+    if (status == SLUICE_OK && (status = read_entry(versions, next, &entry)) == SLUICE_OK) {
         if (entry.time > asked(self, "to"))
             status = SLUICE_NOT_FOUND;
         else if (entry.kind == ENTRY_COMMAND && entry.body != NULL &&

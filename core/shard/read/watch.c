@@ -6,6 +6,7 @@
 
 #include "core/shard/read/gaps.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/read/replay.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/reread.h"
@@ -117,6 +118,21 @@ static bool labels_wanted(const struct sluice_filter *filter, const struct versi
     return sluice_labels_match(filter->labels, filter->labels_size, parts.labels, parts.labels_size);
 }
 
+static bool passes_filter(const struct host__reader *reader, const struct version *version)
+{
+    uint64_t size = large_value_size(version->content_type, version->content_type_size, version->value_size);
+    return sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, size, version->content_type,
+                               version->content_type_size) &&
+           labels_wanted(&reader->filter, version);
+}
+
+bool watch__needs_value(const struct host__reader *reader, const struct version *version)
+{
+    if (reader->is_feed)
+        return wire_key_internal(version->key, version->key_size) || watch__accepts(reader, version);
+    return reader->values && version->value_size <= READER_VALUE_BYTES_MAX && passes_filter(reader, version);
+}
+
 /* See WIRE_FLAG_CALL_RESULTS. */
 __attribute__((noinline)) static enum sluice_status append_result(const struct host__reader *reader,
                                                                   const struct wire_run *run,
@@ -134,6 +150,11 @@ __attribute__((noinline)) static enum sluice_status append_result(const struct h
     return status != SLUICE_OK ? status : serve__append(body, reader->replica, version, reader->flags, with_value);
 }
 
+static bool is_silent(const struct version *version)
+{
+    return version_is_restated(version) || version_is_withdrawal(version);
+}
+
 /* Hands one version to the sink; false when a feed is full. */
 static bool deliver(struct host__reader *reader, const struct wire_command *command, const struct version *version,
                     struct bytes *body)
@@ -144,10 +165,7 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
         const struct run_origin origin = run_origin_of(command, &place);
         return offer(reader, version, &origin);
     }
-    uint64_t size = large_value_size(version->content_type, version->content_type_size, version->value_size);
-    if (!sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, size, version->content_type,
-                             version->content_type_size) ||
-        !labels_wanted(&reader->filter, version))
+    if (!passes_filter(reader, version))
         return true;
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
     const enum sluice_status status = (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0
@@ -189,11 +207,14 @@ static bool out_of_time(struct host *host, struct effort *effort)
 
 /* The versions that the entry made and the reader wants. False: the sink is full at reader->next_operation, or that
  * value builds on a damaged one (then reader->awaits names it), or comes later (reader->late). */
-static bool read_entry(struct host__reader *reader, const struct entry *entry, struct bytes *body,
-                       struct effort *effort)
+static bool read_entry(struct host__reader *reader, struct entry_reader *log, struct bytes *body, struct effort *effort)
 {
-    const struct wire_command *command = watch__command(entry);
-    if (command == NULL || entry->time <= reader->after_time)
+    const struct entry *entry = &log->entry;
+    const struct wire_command *command = log->command;
+    const bool stored = versions_on_disk_only(reader->replica->versions, entry->index);
+    if (stored)
+        replay__note_entry(reader, log);
+    if (command == NULL || command->kind != WIRE_COMMAND_WRITE || entry->time <= reader->after_time)
         return true;
     struct wire_operation_view view;
     size_t offset = 0;
@@ -213,9 +234,11 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
             continue;
         /* The entry says what was asked for; what became of it stands in the versions: nothing, where a condition
          * failed. */
-        bool with_value = reader->is_feed || reader->values;
+        bool with_value = !stored && (reader->is_feed || reader->values);
         enum sluice_status status =
             repair__made(reader->replica, entry, command, &view, number, with_value, &version, &reader->awaits);
+        if (status == SLUICE_OK && stored)
+            status = replay__complete(reader, log, &version);
         reader->late = comes_later(status);
         if (reader->late || reader->awaits != 0) {
             reader->next_operation = number;
@@ -225,8 +248,7 @@ static bool read_entry(struct host__reader *reader, const struct entry *entry, s
             missed__uncounted(reader, entry->index, entry->index);
         if (status != SLUICE_OK)
             continue;
-        bool taken = version_is_restated(&version) || version_is_withdrawal(&version) ||
-                     deliver(reader, command, &version, body);
+        bool taken = is_silent(&version) || deliver(reader, command, &version, body);
         version_release(&version);
         if (!taken) {
             reader->late = versions_deferred(reader->replica->versions);
@@ -420,15 +442,45 @@ void host_feed_check_behind(struct host_feed *feed, uint64_t revision)
         feed_behind(reader, revision);
 }
 
-/* The entry at next_revision, and what it made. GONE: `*next` is the next entry that is kept, or stays 0 if the
- * index is corrupt. */
-static enum sluice_status read_next(struct host__reader *reader, struct bytes *body, struct effort *effort, bool *full,
-                                    uint64_t *next)
+/* Takes the next version from the reader's index walk. False: read the log instead. */
+static bool read_indexed(struct host__reader *reader, struct entry_reader *log, struct bytes *body, bool *full)
 {
     struct versions *versions = reader->replica->versions;
-    struct entry entry;
+    struct version version;
     versions_read_as(versions, &versions_patient);
-    enum sluice_status status = repair__entry(reader->replica, reader->next_revision, &entry);
+    const enum sluice_status status = replay__next(reader, log, &version);
+    if (status == SLUICE_OK) {
+        *full = !is_silent(&version) && !deliver(reader, log->command, &version, body);
+        reader->next_operation += !*full;
+        reader->blocked = reader->is_feed && *full && !versions_deferred(versions);
+        version_release(&version);
+    }
+    reader->late = status == SLUICE_AGAIN || (*full && versions_deferred(versions));
+    *full = *full || reader->late;
+    versions_read_as(versions, NULL);
+    if (status != SLUICE_NOT_FOUND)
+        versions_await(versions, &reader->fetch, !reader->late);
+    return status != SLUICE_NOT_FOUND;
+}
+
+/* Sends the events if they are enough for a message. True: the sink is full now. */
+static bool send_batch(struct host__reader *reader, struct bytes *body)
+{
+    if (body->size < READER_BATCH_BYTES)
+        return false;
+    send_event(reader, 0, reader->replica->host->clock.last, body);
+    body->size = 0;
+    return sink_blocked(reader);
+}
+
+/* The entry at next_revision, and what it made. GONE: `*next` is the next entry that is kept, or stays 0 if the
+ * index is corrupt. */
+static enum sluice_status read_next(struct host__reader *reader, struct entry_reader *log, struct bytes *body,
+                                    struct effort *effort, bool *full, uint64_t *next)
+{
+    struct versions *versions = reader->replica->versions;
+    versions_read_as(versions, &versions_patient);
+    enum sluice_status status = entry_reader__open(log, reader->next_revision);
     if (status == SLUICE_GONE) {
         uint64_t kept = 0;
         const enum sluice_status found = versions_next(versions, reader->next_revision, &kept);
@@ -438,10 +490,8 @@ static enum sluice_status read_next(struct host__reader *reader, struct bytes *b
             *next = kept > reader->next_revision ? kept : versions_applied(versions, NULL) + 1;
     }
     reader->late = comes_later(status);
-    if (status == SLUICE_OK) {
-        *full = !read_entry(reader, &entry, body, effort);
-        buf_unref(entry.body);
-    }
+    if (status == SLUICE_OK)
+        *full = !read_entry(reader, log, body, effort);
     versions_read_as(versions, NULL);
     if (reader->late || reader->fetch != NULL)
         versions_await(versions, &reader->fetch, !reader->late);
@@ -455,6 +505,7 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
     uint64_t applied = versions_applied(replica->versions, NULL);
     uint32_t read = 0;
     struct effort effort = {0};
+    struct entry_reader log = {.replica = replica};
     bool full = sink_blocked(reader) || !versions_fetch_done(reader->fetch);
     uint64_t whole_from = versions_whole_from(replica->versions);
     /* A blocked client hears of a gap once, when it reads on. */
@@ -464,7 +515,11 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
         feed_behind(reader, reader->next_revision);
     while (!full && !reader->dead && reader->next_revision <= applied && read++ < READER_ENTRIES_MAX) {
         uint64_t next = 0;
-        enum sluice_status status = read_next(reader, &body, &effort, &full, &next);
+        if (reader->walk != NULL && read_indexed(reader, &log, &body, &full)) {
+            full = send_batch(reader, &body) || full || out_of_time(replica->host, &effort);
+            continue;
+        }
+        enum sluice_status status = read_next(reader, &log, &body, &effort, &full, &next);
         if (reader->late) { /* whoever reads far back waits for the disk by itself */
             full = true;
             break;
@@ -492,12 +547,11 @@ static void pump_reader(struct host__reader *reader, uint64_t now)
         } else if (reader->is_feed) {
             reader->blocked = true;
         }
-        if (body.size >= READER_BATCH_BYTES) {
-            send_event(reader, 0, replica->host->clock.last, &body);
-            body.size = 0;
-            full = full || sink_blocked(reader);
-        }
+        full = send_batch(reader, &body) || full;
     }
+    entry_reader__close(&log);
+    if (reader->walk != NULL && !versions_on_disk_only(replica->versions, reader->next_revision))
+        replay__stop(reader);
     if (body.size > 0)
         send_event(reader, 0, replica->host->clock.last, &body);
     bytes_free(&body);
@@ -551,6 +605,7 @@ static void reader_free(struct host__reader *reader)
 {
     versions_fetch_release(reader->fetch);
     versions_fetch_release(reader->gap_fetch);
+    replay__stop(reader);
     pattern_destroy(reader->pattern);
     free((char *)reader->filter.content_type);
     free((char *)reader->filter.labels);
@@ -778,6 +833,7 @@ enum sluice_status host_feed_rewatch(struct host_feed *feed)
     struct host__reader *reader = (struct host__reader *)(void *)feed;
     if (reader->dead)
         return SLUICE_OK;
+    replay__stop(reader);
     sleepers__forget_patterns(reader);
     return sleepers__learn_patterns(reader);
 }

@@ -1,14 +1,14 @@
 /* The log is in the order of age, so the leader walks it from its oldest entry and proposes a delete for each version
  * that is still its object's latest. Every delete names that version, and is skipped if a client has written the key
  * meanwhile. Replicas therefore read no clock, and watches, lambdas and backups see ordinary deletes. Retention later
- * removes the values and the tombstones. */
+ * removes the values and the tombstones. Where only the disk has the log, an index walk finds the latest versions. */
 #include "core/shard/retention/expiry.h"
 
 #include <string.h>
 
 #include "core/shard/machine/machine_scopes.h"
+#include "core/shard/read/entry_reader.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/step.h"
 
@@ -47,6 +47,8 @@ void expiry__deinit(struct expiry *self)
     versions_fetch_release(self->fetch);
     versions_fetch_release(self->count_fetch);
     self->fetch = self->count_fetch = NULL;
+    index_walk_destroy(self->walk);
+    self->walk = NULL;
 }
 
 static void start_again(struct expiry *self, uint64_t ballot)
@@ -173,41 +175,81 @@ static enum sluice_status visit_operation(struct step *self, const struct entry 
     return status;
 }
 
-static enum sluice_status visit_entry(struct step *self, const struct entry *entry)
+static enum sluice_status visit_entry(struct step *self, struct entry_reader *log)
 {
-    const struct wire_command *command = NULL;
-    const char *why = NULL;
-    struct wire_operation_view view;
-    size_t offset = 0;
-    if (entry->kind != ENTRY_COMMAND || entry->body == NULL ||
-        wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK ||
-        !machine_makes_versions(command))
-        return SLUICE_OK;
-    for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
-        if (number < self->expiry->operation || view.operation->kind == WIRE_DELETE)
+    struct expiry *expiry = self->expiry;
+    /* To look further ahead would only read from the disk early. */
+    if (expiry->walk != NULL && self->excess == 0 && log->entry.time > self->cutoff) {
+        expiry->time = log->entry.time;
+        return SLUICE_NOT_FOUND;
+    }
+    for (; entry_reader__seek(log, expiry->operation); expiry->operation++) {
+        const struct slice key = {log->view.key, log->view.operation->key_size};
+        if (log->view.operation->kind == WIRE_DELETE)
             continue;
-        self->expiry->operation = number;
-        enum sluice_status status =
-            is_full(self) ? SLUICE_BUSY
-                          : visit_operation(self, entry, (struct slice){view.key, view.operation->key_size});
+        const enum sluice_status status = is_full(self) ? SLUICE_BUSY : visit_operation(self, &log->entry, key);
         if (status != SLUICE_OK)
             return status;
     }
+    expiry->revision++;
+    expiry->operation = 0;
     return SLUICE_OK;
 }
 
 /* The first entry that is kept from the walk's place on. AGAIN: it is being read. */
-static enum sluice_status read_entry(struct expiry *self, struct replica *replica, struct entry *out)
+static enum sluice_status visit_log(struct step *self)
 {
-    struct versions *versions = replica->versions;
+    struct expiry *expiry = self->expiry;
+    struct entry_reader log = {.replica = self->replica};
     uint64_t next = 0;
-    enum sluice_status status = versions_next(versions, self->revision, &next);
+    enum sluice_status status = versions_next(self->replica->versions, expiry->revision, &next);
     if (status != SLUICE_OK)
         return status;
-    if (next != self->revision)
-        self->operation = 0;
-    self->revision = next;
-    return repair__entry(replica, next, out);
+    if (next != expiry->revision)
+        expiry->operation = 0;
+    expiry->revision = next;
+    status = entry_reader__open(&log, next);
+    if (status != SLUICE_OK)
+        return status;
+    (void)entry_reader__pay(&log, expiry->walk);
+    status = visit_entry(self, &log);
+    entry_reader__close(&log);
+    return status;
+}
+
+static void update_walk(struct expiry *self, struct versions *versions)
+{
+    const bool stored = versions_on_disk_only(versions, self->revision);
+    if (stored && self->revision <= index_walk_end(self->walk) && self->walk_scopes == self->scopes)
+        return;
+    index_walk_destroy(self->walk);
+    self->walk = stored ? index_walk_create(versions, &(struct walk_options){.latest = true}) : NULL;
+    self->walk_scopes = self->scopes;
+    if (self->scopes == 0 || (self->scopes & scope_bit(0)) != 0)
+        index_walk_add_prefix(self->walk, (struct slice){"", 0});
+    for (uint64_t rest = self->scopes & ~scope_bit(0); rest != 0; rest &= rest - 1)
+        index_walk_add_prefix(self->walk, versions_scope_folder(versions, scope_first(rest)));
+}
+
+static enum sluice_status visit_next(struct step *self)
+{
+    struct expiry *expiry = self->expiry;
+    struct walk_place at = {.revision = expiry->revision, .operation = expiry->operation};
+    struct version version;
+    update_walk(expiry, self->replica->versions);
+    enum sluice_status status = index_walk_next(expiry->walk, &at, &version);
+    expiry->revision = at.revision;
+    expiry->operation = at.operation;
+    /* A restored version's age counts from its entry. */
+    if (status == SLUICE_NOT_FOUND || (status == SLUICE_OK && (version.flags & VERSION_RESTORED) != 0))
+        return visit_log(self);
+    if (status == SLUICE_BUSY)
+        return host__now(self->replica->host) < self->until_ns ? SLUICE_OK : SLUICE_BUSY;
+    if (status == SLUICE_OK)
+        status = visit_operation(self, &(struct entry){.index = version.revision, .time = version.time},
+                                 (struct slice){version.key, version.key_size});
+    expiry->operation += status == SLUICE_OK;
+    return status;
 }
 
 static enum sluice_status walk(struct step *self)
@@ -218,19 +260,12 @@ static enum sluice_status walk(struct step *self)
         return SLUICE_NOT_FOUND;
     expiry->time = 0;
     while (!is_full(self)) {
-        struct entry entry;
         if (!versions_step_begin(self->replica->versions, expiry->fetch))
             return SLUICE_AGAIN;
-        enum sluice_status status = read_entry(expiry, self->replica, &entry);
-        if (status == SLUICE_OK) {
-            status = visit_entry(self, &entry);
-            buf_unref(entry.body);
-        }
+        const enum sluice_status status = visit_next(self);
         (void)versions_step_end(self->replica->versions, &expiry->fetch);
         if (status != SLUICE_OK)
             return status;
-        expiry->revision++;
-        expiry->operation = 0;
     }
     return SLUICE_BUSY;
 }

@@ -21,7 +21,9 @@ struct expiry {
     uint32_t proposed;            /* commands that are not applied yet */
     struct versions_fetch *fetch; /* the entry that is being read from disk */
     struct versions_fetch *count_fetch; /* the same for counting the objects */
-    enum sluice_status stopped;         /* why the last step left work; OK: it left none */
+    struct index_walk *walk;            /* of the latest versions, while only the disk has the place; else NULL */
+    uint64_t walk_scopes;
+    enum sluice_status stopped; /* why the last step left work; OK: it left none */
 };
 
 void expiry__set(struct expiry *self, uint64_t ttl_ns, uint64_t max_bytes);

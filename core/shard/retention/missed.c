@@ -13,6 +13,7 @@
 #include "core/shard/retention/retention__.h"
 #include "core/versions/events.h"
 #include "core/versions/step.h"
+#include "core/versions/walk/outline.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
 #include "protocol/map/map.h"
@@ -166,7 +167,7 @@ static enum sluice_status next_entry(const struct replica *self, struct missed__
 {
     uint64_t next = 0;
     const enum sluice_status status = versions_next(self->versions, tally->upto + 1, &next);
-    return status != SLUICE_OK ? status : versions_entry(self->versions, next, out);
+    return status != SLUICE_OK ? status : versions_outline(self->versions, next, out);
 }
 
 static void add_span(struct missed__tally *self, uint64_t events)

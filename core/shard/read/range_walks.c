@@ -1,0 +1,155 @@
+#include "core/shard/read/range_walks.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "core/versions/step.h"
+#include "protocol/range_filter.h"
+#include "protocol/stored_type.h"
+
+#define WALKS_MAX       16u
+#define IDLE_NS         (5 * NS_PER_S)
+#define DISPLACED_NS    (50 * NS_PER_MS) /* a walk that is idle for so long makes way for a new one */
+#define SHORT_LOG       4096u            /* entries in memory */
+#define SHORT_BOUNDED   16u              /* the same with bounds of event time */
+#define SELECTING_FLAGS (WIRE_QUERY_VALUES | WIRE_QUERY_RESTORED)
+
+bool range_walks__wants_key(const struct wire_query *query, bool internal, struct slice key)
+{
+    const struct range_filter filter = range_filter_of(query);
+    if (!internal && wire_key_internal(key.data, key.size))
+        return false;
+    return (range_filter_is_exact(&filter) ? key.size == query->key_size : key.size >= query->key_size) &&
+           memcmp(key.data, wire_query_key(query), query->key_size) == 0;
+}
+
+static bool wants_key(void *arg, struct slice key)
+{
+    const struct range_walk *self = arg;
+    return range_walks__wants_key(&self->query, self->internal, key);
+}
+
+static bool wants(void *arg, const struct version *version)
+{
+    const struct range_walk *self = arg;
+    return ((version->flags & VERSION_RESTORED) != 0) == ((self->query.flags & WIRE_QUERY_RESTORED) != 0) &&
+           stored_type_matches(&self->query, version->content_type, version->content_type_size);
+}
+
+static bool selects_the_same(const struct wire_query *a, const struct wire_query *b)
+{
+    return ((a->flags ^ b->flags) & SELECTING_FLAGS) == 0 && a->key_size == b->key_size &&
+           a->filter_size == b->filter_size && a->after_size == b->after_size &&
+           memcmp(wire_query_key(a), wire_query_key(b), wire_query_bytes(a) - sizeof(*a)) == 0;
+}
+
+struct range_walk *range_walks__find(struct replica *replica, const struct wire_query *query, bool internal)
+{
+    const struct walk_place from = {query->from, query->operation, query->time_from};
+    struct range_walk *best = NULL;
+    for (struct range_walk *walk = replica->range_walks; walk != NULL; walk = walk->next)
+        if (walk->internal == internal && selects_the_same(&walk->query, query) && from.time >= walk->query.time_from &&
+            from.time <= walk->reached && from.revision <= index_walk_end(walk->index) &&
+            index_walk_has(walk->index, from) && (best == NULL || walk->reached > best->reached))
+            best = walk;
+    if (best != NULL) {
+        best->used_ns = host__turn(replica->host);
+        index_walk_rewind(best->index);
+    }
+    return best;
+}
+
+static void drop(struct range_walk **at)
+{
+    struct range_walk *walk = *at;
+    *at = walk->next;
+    index_walk_destroy(walk->index);
+    free(walk);
+}
+
+/* A walk that is in use stays, or none might ever get far enough to answer. */
+static bool make_room(struct replica *replica)
+{
+    const struct host *host = replica->host;
+    struct range_walk **oldest = &replica->range_walks;
+    uint32_t count = 0;
+    for (struct range_walk **at = oldest; *at != NULL; at = &(*at)->next, count++)
+        if ((*at)->used_ns <= (*oldest)->used_ns)
+            oldest = at;
+    const bool crowded = count == WALKS_MAX || (count > 0 && host->walk_budget.bytes > host->walk_budget.bytes_max / 2);
+    if (!crowded || (*oldest)->used_ns + DISPLACED_NS > host__turn(host))
+        return count < WALKS_MAX;
+    drop(oldest);
+    return true;
+}
+
+/* Restored versions are older than the log, which spares the other run a look at each of them. */
+static uint64_t log_begins(struct versions *versions)
+{
+    struct entry first;
+    uint64_t revision = 0;
+    if (versions_next(versions, 1, &revision) != SLUICE_OK || versions_header(versions, revision, &first) != SLUICE_OK)
+        return 0;
+    return first.time;
+}
+
+static struct walk_options options_of(struct replica *replica, struct range_walk *walk)
+{
+    const struct wire_query *query = &walk->query;
+    const struct range_filter filter = range_filter_of(query);
+    const bool restored = (query->flags & WIRE_QUERY_RESTORED) != 0;
+    const uint64_t begins =
+        !restored && machine_restored(replica->machine)->first != 0 ? log_begins(replica->versions) : 0;
+    /* A client starts each of its own pages by time, so it goes back by at most one page and one entry. */
+    return (struct walk_options){.time_from = MAX(query->time_from, begins),
+                                 .object_from = filter.object_from,
+                                 .object_to =
+                                     filter.object_to == 0 && filter.object_from != 0 ? UINT64_MAX : filter.object_to,
+                                 .late = restored || machine_fixed_at(replica->machine, 0) != UINT64_MAX,
+                                 .exact = range_filter_is_exact(&filter),
+                                 .values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                                 .rewind_max = RANGE_WALK_STEPS_MAX + WIRE_OPERATIONS_MAX,
+                                 .budget = &replica->host->walk_budget,
+                                 .wants_key = wants_key,
+                                 .wants = wants,
+                                 .arg = walk};
+}
+
+struct range_walk *range_walks__start(struct replica *replica, const struct wire_query *query, bool internal,
+                                      uint64_t revision)
+{
+    const struct range_filter filter = range_filter_of(query);
+    const uint32_t most = range_filter_is_bounded(&filter) ? SHORT_BOUNDED : SHORT_LOG;
+    if (!versions_on_disk_only(replica->versions, revision) &&
+        revision + MIN(most, replica->host->options.scan_keys_max) > versions_applied(replica->versions, NULL))
+        return NULL;
+    struct range_walk *self =
+        make_room(replica) ? malloc(offsetof(struct range_walk, query) + wire_query_bytes(query)) : NULL;
+    if (self == NULL)
+        return NULL;
+    *self = (struct range_walk){.next = replica->range_walks,
+                                .first = query->from == 0 && (query->flags & WIRE_QUERY_RESTORED) == 0 ? revision : 1,
+                                .reached = query->time_from,
+                                .used_ns = host__turn(replica->host),
+                                .internal = internal};
+    memcpy((char *)self + offsetof(struct range_walk, query), query, wire_query_bytes(query));
+    (void)versions_applied(replica->versions, &self->end_time);
+    const struct walk_options options = options_of(replica, self);
+    self->index = versions_deferred(replica->versions) ? NULL : index_walk_create(replica->versions, &options);
+    if (self->index == NULL) {
+        free(self);
+        return NULL;
+    }
+    index_walk_add_prefix(self->index, (struct slice){wire_query_key(query), query->key_size});
+    replica->range_walks = self;
+    return self;
+}
+
+void range_walks__expire(struct replica *replica, uint64_t now)
+{
+    for (struct range_walk **at = &replica->range_walks; *at != NULL;)
+        if ((*at)->used_ns + IDLE_NS <= now)
+            drop(at);
+        else
+            at = &(*at)->next;
+}
