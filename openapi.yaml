@@ -908,6 +908,9 @@ paths:
         - {name: from, in: query, description: "Inclusive start time. Without it, the result has all retained versions, and a page's `gaps` name the pools that lack some.", schema: {type: string}}
         - {name: gaps, in: query, description: "If a pool lacks versions after `from`, report that and continue, instead of 410. A stream then has lines with the single member `gap`, which can repeat. A corrupt value comes as a version with `lost`, as it does with `truncate`. Not for multipart.", schema: {type: boolean, default: false}}
         - {name: to, in: query, description: Inclusive end time; the default is now., schema: {type: string}}
+        - {name: object_from, in: query, description: "Only versions with this event time or a later one, also late ones. The order stays that of the commits. Repeat it with a cursor.", schema: {type: string}}
+        - {name: object_to, in: query, description: "The same for the latest event time, inclusive.", schema: {type: string}}
+        - {name: exact, in: query, description: "`prefix` is a whole key. Needs cluster level 6.", schema: {type: boolean, default: false}}
         - {name: limit, in: query, description: "Maximum number of versions in a page, or in a stream (which has no limit by default).", schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}

@@ -313,6 +313,7 @@ struct history {
     const char *key, *clock;
     uint64_t limit;
     bool from_set, to_set, descending, headed, labels;
+    bool prefix, by_event_time;
     struct sluice_labels filter;
     char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
 };
@@ -360,10 +361,14 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
         if (self->key != NULL)
             argp_error(state, "expected one KEY; got another: %s", arg);
         self->key = arg;
+        self->prefix = arg[0] != '\0' && arg[strlen(arg) - 1] == '/';
         return 0;
     case ARGP_KEY_END:
         if (self->key == NULL)
-            argp_error(state, "expected a KEY");
+            argp_error(state, "expected a KEY, or a PREFIX that ends with a slash");
+        if (self->prefix && self->descending)
+            argp_error(state, "--desc needs a KEY; a prefix is listed in commit order");
+        self->by_event_time = self->prefix && self->clock != NULL && strcmp(self->clock, "object") == 0;
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -373,14 +378,15 @@ static error_t parse_history(int key, char *arg, struct argp_state *state)
 static uint64_t show_history(void *arg, const json_t *page)
 {
     struct history *self = arg;
-    struct cli_table table = {.columns = 5u + self->labels};
+    struct cli_table table = {.columns = 5u + self->prefix + self->labels};
     char scratch[CLI_NUMBER_BYTES];
     size_t i;
     const json_t *version;
     if (!self->common.json && !self->headed) {
-        static const char *const heading[] = {"VERSION", "WHAT", "SIZE", "TYPE", "TIME", "LABELS"};
+        const char *const heading[] = {
+            "KEY", "VERSION", "WHAT", "SIZE", "TYPE", self->by_event_time ? "EVENT-TIME" : "TIME", "LABELS"};
         for (size_t k = 0; k < table.columns; k++)
-            cli_table_cell(&table, heading[k]);
+            cli_table_cell(&table, heading[k + !self->prefix]);
         self->headed = true;
     }
     json_array_foreach(json_object_get(page, "versions"), i, version)
@@ -390,12 +396,14 @@ static uint64_t show_history(void *arg, const json_t *page)
             continue;
         }
         bool deleted = json_is_true(json_object_get(version, "deleted"));
+        if (self->prefix)
+            cli_table_cell(&table, cli_member(version, "key", scratch));
         cli_table_cell(&table, cli_member(version, "version", scratch));
         cli_table_cell(&table, version_state(version));
         cli_member_size(version, "size", scratch);
         cli_table_cell(&table, deleted ? "-" : scratch);
         cli_table_cell(&table, deleted ? "-" : cli_member(version, "content_type", scratch));
-        cli_table_cell(&table, cli_member(version, "time", scratch));
+        cli_table_cell(&table, cli_member(version, self->by_event_time ? "object_time" : "time", scratch));
         if (self->labels)
             cli_labels_cell(&table, version);
     }
@@ -409,21 +417,28 @@ int cli_history(int argc, char **argv)
         .options = history_options,
         .parser = parse_history,
         .children = cli_common_child,
-        .args_doc = "KEY",
+        .args_doc = "KEY\nPREFIX/",
         .doc =
-            "Lists the versions of an object, oldest first, including deletes.\v"
+            "Lists the versions of an object, or of all objects under a prefix, oldest first, including deletes.\v"
+            "A prefix is always listed in commit order, with late versions.\n"
             "Examples:\n"
             "  sluice history farm/cow2716/photo\n"
             "  sluice history farm/cow2716/photo --from -1h --desc --limit 10\n"
+            "  sluice history results/ --clock object --from -1d --label class=cow\n"
             "  sluice history cams/gate --from -10s --to -1s --clock object\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct history self = {0};
     cli_parse(&argp, argc, argv, &self);
 
     struct bytes path = {0};
-    cli_key_path(&path, "/v1/history/", self.key);
-    cli_query(&path, "from", self.from_set ? self.from : NULL);
-    cli_query(&path, "to", self.to_set ? self.to : NULL);
-    cli_query(&path, "clock", self.clock);
+    if (self.prefix) {
+        cli_must_status(bytes_printf(&path, "/v1/history"));
+        cli_query(&path, "prefix", self.key);
+    } else {
+        cli_key_path(&path, "/v1/history/", self.key);
+    }
+    cli_query(&path, self.by_event_time ? "object_from" : "from", self.from_set ? self.from : NULL);
+    cli_query(&path, self.by_event_time ? "object_to" : "to", self.to_set ? self.to : NULL);
+    cli_query(&path, "clock", self.prefix ? NULL : self.clock);
     cli_query(&path, "order", self.descending ? "desc" : NULL);
     cli_label_filter_query(&path, &self.filter);
     int code = follow_pages(&self.common, &path, self.key, self.limit, false, NULL, show_history, &self);

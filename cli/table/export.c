@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "cli/common/http.h"
+#include "cli/common/labels.h"
 #include "cli/common/output.h"
 #include "cli/table/command.h"
 #include "cli/table/input.h"
@@ -22,8 +23,11 @@
 struct exporter {
     struct cli_common common;
     const char *source, *path, *time_column, *key_column; /* key_column NULL: none */
-    char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
+    char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES], at[CLI_TIME_BYTES];
     uint64_t from_ns, to_ns;
+    struct sluice_labels filter;
+    bool ranged;            /* it asks for a range with those times, also of a single key */
+    json_t *gaps, *checked; /* the distinct gaps; by key, how many there were when it was last found intact */
     enum table_format format;
     struct csv_style style;
     FILE *lines;
@@ -43,6 +47,8 @@ enum {
     OPTION_FORMAT = 0x200,
     OPTION_FROM,
     OPTION_TO,
+    OPTION_AT,
+    OPTION_LABEL,
     OPTION_TIME_COLUMN,
     OPTION_KEY_COLUMN,
     OPTION_DELIMITER,
@@ -54,6 +60,8 @@ static const struct argp_option options[] = {
     {"format", OPTION_FORMAT, "FORMAT", 0, "csv or jsonl (default: by the file's extension, else csv)", 0},
     {"from", OPTION_FROM, "TIME", 0, "Earliest event time", 0},
     {"to", OPTION_TO, "TIME", 0, "Latest event time", 0},
+    {"at", OPTION_AT, "TIME", 0, "Export what was known at this commit timestamp (default: now)", 0},
+    {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
     {"time-column", OPTION_TIME_COLUMN, "NAME", 0, "Column for the event time (default: time)", 0},
     {"key-column", OPTION_KEY_COLUMN, "NAME", 0, "Column for the key (default: key, for a prefix)", 0},
     {"delimiter", OPTION_DELIMITER, "CHAR", 0,
@@ -121,6 +129,12 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
     case OPTION_FROM:
     case OPTION_TO:
         cli_store_time(state, arg, key == OPTION_FROM ? self->from : self->to);
+        return 0;
+    case OPTION_AT:
+        cli_store_time(state, arg, self->at);
+        return 0;
+    case OPTION_LABEL:
+        cli_label_filter_option(state, arg, &self->filter);
         return 0;
     case OPTION_TIME_COLUMN:
         self->time_column = arg;
@@ -265,6 +279,33 @@ static bool has_label(const struct version_line *version, const char *quoted_nam
     return false;
 }
 
+static bool is_filtered(const struct exporter *self)
+{
+    return self->from_ns > 0 || self->to_ns < UINT64_MAX || self->filter.size > 0;
+}
+
+/* Has a filter made the hole after this version? Retention would have removed the version first. */
+static bool is_still_kept(struct exporter *self, struct json_text key, json_int_t number)
+{
+    const json_int_t gaps = (json_int_t)json_object_size(self->gaps);
+    if (json_integer_value(json_object_getn(self->checked, key.data, key.size)) == gaps)
+        return true;
+    if (json_object_setn_new_nocheck(self->checked, key.data, key.size, json_integer(gaps)) != 0)
+        cli_must_status(SLUICE_MEMORY);
+    struct bytes path = {0};
+    struct http_answer answer = {0};
+    cli_key_path(&path, "/v1/objects/", cli_must((void *)decode_string(key, &self->scratch).data));
+    cli_must_status(bytes_printf(&path, "?version=%lld", (long long)number));
+    struct http_request request = {
+        .method = "HEAD", .path = cli_text(&path), .what = self->source, .quiet = {404, 410}};
+    CURL *stream = http_swap_handle(NULL);
+    const bool kept = http_call(&self->common, &request, &answer) == CLI_OK || answer.status == 404; /* a delete */
+    curl_easy_cleanup(http_swap_handle(stream));
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return kept;
+}
+
 /* A pool with retention nearly always reports a gap. Only a hole in a key's numbers shows that rows are missing. */
 static bool follows(struct exporter *self, const struct version_line *version)
 {
@@ -274,7 +315,8 @@ static bool follows(struct exporter *self, const struct version_line *version)
     const json_t *last = json_object_getn(self->numbers, version->key.data, version->key.size);
     const json_int_t step = number - llabs(json_integer_value(last));
     /* A history leaves out the restatement that follows a backdated version. */
-    if (last != NULL && step != 1 && (step != 2 || json_integer_value(last) > 0))
+    if (last != NULL && step != 1 && (step != 2 || json_integer_value(last) > 0) &&
+        !(is_filtered(self) && is_still_kept(self, version->key, number - step)))
         return overtaken(self);
     const bool backdated = has_label(version, "\"" BACKDATED_LABEL "\"");
     if (json_object_setn_new_nocheck(self->numbers, version->key.data, version->key.size,
@@ -283,8 +325,10 @@ static bool follows(struct exporter *self, const struct version_line *version)
     return true;
 }
 
-static bool take_gap(struct exporter *self)
+static bool take_gap(struct exporter *self, struct json_text gap)
 {
+    if (json_object_setn_new_nocheck(self->gaps, gap.data, gap.size, json_true()) != 0)
+        cli_must_status(SLUICE_MEMORY);
     if (self->numbers == NULL && self->versions > 0)
         return overtaken(self);
     if (self->numbers == NULL)
@@ -296,7 +340,7 @@ static bool take_line(struct exporter *self, struct json_text line)
 {
     const struct version_line version = split_line(line);
     if (version.gap.size > 0)
-        return take_gap(self);
+        return take_gap(self, version.gap);
     if (version.key.size == 0 || version.number.size == 0 || version.time.size == 0) {
         cli_complain(&self->common, "expected a version from the gateway, but got: %.200s", line.data);
         return false;
@@ -343,25 +387,74 @@ static bool on_data(void *arg, const char *data, size_t size)
     return true;
 }
 
+static void history_path(const struct exporter *self, bool ranged, struct bytes *path)
+{
+    if (!is_prefix(self) && !ranged) {
+        cli_key_path(path, "/v1/history/", self->source);
+        return;
+    }
+    append_text(path, "/v1/history");
+    cli_query(path, "prefix", self->source);
+    cli_query(path, "gaps", "true");
+    cli_query(path, "exact", is_prefix(self) ? NULL : "true");
+    if (ranged && self->from_ns > 0)
+        cli_must_status(bytes_printf(path, "&object_from=%" PRIu64 "ns", self->from_ns));
+    if (ranged && self->to_ns < UINT64_MAX)
+        cli_must_status(bytes_printf(path, "&object_to=%" PRIu64 "ns", self->to_ns));
+}
+
 /* In commit order, because a history by event time leaves out late versions. */
-static int write_lines(struct exporter *self, FILE *out)
+static int read_history(struct exporter *self, struct http_answer *answer)
 {
     struct bytes path = {0};
-    struct http_answer answer = {0};
-    if (is_prefix(self)) {
-        append_text(&path, "/v1/history");
-        cli_query(&path, "prefix", self->source);
-        cli_query(&path, "gaps", "true");
-    } else {
-        cli_key_path(&path, "/v1/history/", self->source);
-    }
+    history_path(self, self->ranged, &path);
     cli_query(&path, "data", "true");
-    struct http_request request = {
-        .method = "GET", .path = cli_text(&path), .what = self->source, .sink = on_data, .arg = self};
+    cli_query(&path, "to", self->at[0] != '\0' ? self->at : NULL);
+    cli_label_filter_query(&path, &self->filter);
+    struct http_request request = {.method = "GET",
+                                   .path = cli_text(&path),
+                                   .what = self->source,
+                                   .quiet = {self->ranged ? 400 : 0, self->ranged ? 403 : 0},
+                                   .sink = on_data,
+                                   .arg = self};
     http_add(&self->common, &request, "Accept", "application/x-ndjson");
+    const int code = http_call(&self->common, &request, answer);
+    bytes_free(&path);
+    return code;
+}
+
+/* An export that matches nothing is empty, but one of an unknown name fails. */
+static int find_any_version(const struct exporter *self)
+{
+    struct bytes path = {0};
+    json_t *page = NULL;
+    history_path(self, false, &path);
+    cli_query(&path, "limit", "1");
+    int code = http_get_json(&self->common, cli_text(&path), self->source, &page);
+    if (code == CLI_OK && json_array_size(json_object_get(page, "versions")) == 0)
+        code = CLI_NOT_FOUND;
+    json_decref(page);
+    bytes_free(&path);
+    return code;
+}
+
+static int write_lines(struct exporter *self, FILE *out)
+{
+    struct http_answer answer = {0};
     self->lines = out;
-    int code = http_call(&self->common, &request, &answer);
-    if ((code == CLI_OK && self->versions == 0) || answer.status == 404) {
+    int code = read_history(self, &answer);
+    /* An earlier release takes no bounds, and a token for just one key allows no range. */
+    if (answer.status == 400 || answer.status == 403) {
+        self->ranged = false;
+        http_answer_free(&answer);
+        code = read_history(self, &answer);
+    }
+    bool unknown = (code == CLI_OK && self->versions == 0) || answer.status == 404;
+    if (unknown && code == CLI_OK && (is_filtered(self) || self->at[0] != '\0')) {
+        code = find_any_version(self);
+        unknown = code == CLI_NOT_FOUND;
+    }
+    if (unknown) {
         cli_complain(&self->common, "%s has no versions%s", self->source,
                      is_prefix(self) ? "" : "; a prefix ends with a slash");
         code = CLI_NOT_FOUND;
@@ -369,7 +462,6 @@ static int write_lines(struct exporter *self, FILE *out)
     if (code != CLI_OK && self->versions > 0 && !self->stopped)
         cli_complain(&self->common, "the export is incomplete: the connection broke, or retention overtook it");
     http_answer_free(&answer);
-    bytes_free(&path);
     return code;
 }
 
@@ -456,7 +548,12 @@ int cli_export(int argc, char **argv)
         cli_complain(&self.common, "--from is later than --to");
         return CLI_USAGE;
     }
+    self.ranged = true;
+    self.gaps = cli_must(json_object());
+    self.checked = cli_must(json_object());
     const int code = run(&self);
+    json_decref(self.checked);
+    json_decref(self.gaps);
     json_decref(self.numbers);
     bytes_free(&self.scratch);
     bytes_free(&self.row);

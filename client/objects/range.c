@@ -2,18 +2,21 @@
  * for what a restore brought stands in its log later than its times say. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
+#include "client/objects/range.h"
 #include "client/objects/reads.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/stored_type.h"
 
 #define LIMIT_DEFAULT 1000u
 #define LIMIT_MAX     10000u
+#define SHARE_EXTRA   64u
 #define BYTES_MAX     (8u << 20) /* of one answer; the rest is another page */
 
 /* The place of a version in the stream, and the stream's end. */
@@ -62,6 +65,7 @@ struct range_job {
     struct range_token last; /* what was given before; time 0: nothing */
     uint32_t limit, pool;
     struct read_cut seen; /* until 0: everything */
+    struct range_filter where;
     struct gaps gaps;
     bool with_gaps, with_lost;
     bool names_shared; /* a shared pool's gap has its own name, not its host's */
@@ -184,7 +188,8 @@ static bool read_record(struct run *run)
         run->query->operation =
             run->view.record->revision == run->query->from ? (uint16_t)(run->view.record->operation + 1) : 0;
         const struct range_token here = place(run->view.record, self->to);
-        if (self->last.time == 0 || compare(&here, &self->last) > 0)
+        if ((self->last.time == 0 || compare(&here, &self->last) > 0) &&
+            range_filter_has_time(&self->where, run->view.record->object_time))
             return true;
     }
 }
@@ -249,6 +254,7 @@ static void page_came(struct ask *ask, const struct reply *reply)
     run->more = (reply->flags & WIRE_FLAG_MORE) != 0;
     run->query->from = reply->header->after;
     run->query->operation = 0;
+    run->query->limit = MAX(run->query->limit, (self->limit - (uint32_t)self->pages.object_count) / 2);
     if (reply->body_size > 0) {
         run->page = sluice_value_create((uint32_t)reply->body_size);
         const struct slice page = {run->page == NULL ? NULL : sluice_value_data(run->page), reply->body_size};
@@ -360,15 +366,18 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     size_t size;
     run->range = self;
     run->query = query__create_filtered(&(struct slice){self->prefix, self->prefix_size},
-                                        &(struct slice){self->filter, self->filter_size}, 0, &size);
+                                        &(struct slice){self->filter, self->filter_size}, sizeof(self->where), &size);
     if (run->query == NULL)
         return false;
+    if (range_filter_is_bounded(&self->where) || range_filter_is_exact(&self->where))
+        size = query__set_after(run->query, (const char *)&self->where, sizeof(self->where));
     run->query->flags = (uint16_t)(WIRE_QUERY_RANGE | WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
                                    (restored ? WIRE_QUERY_RESTORED : 0u));
     run->query->flags |= job__purged_flag(&self->job) | (self->skips_purged_later ? WIRE_QUERY_SKIP_PURGED_LATER : 0u);
     run->query->at = run->query->time_to = self->to;
     run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
-    run->query->limit = self->limit + 1;
+    /* What a shard sends beyond the end of the merged page is read again for the next one. */
+    run->query->limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1);
     run->query->object_version = self->with_held ? self->to : 0;
     if (self->with_gaps || (self->strict && sluice__retains(self->job.client)))
         run->query->flags |= WIRE_QUERY_RETAINED;
@@ -423,6 +432,21 @@ static void cut_known(struct cut *cut, const struct reply *failed)
     start(self);
 }
 
+static bool choose_shards(struct range_job *self)
+{
+    const struct sluice_client *client = self->job.client;
+    if (!route__shards_of_pool(client, self->pool, self->prefix, self->prefix_size, &self->shards, &self->shard_count))
+        return false;
+    const struct route *own =
+        range_filter_is_exact(&self->where) ? route__of_key(client, self->prefix, self->prefix_size) : NULL;
+    for (size_t i = 0; own != NULL && i < self->shard_count; i++)
+        if (route__find(client, self->shards[i]) == own) {
+            self->shards[0] = self->shards[i];
+            self->shard_count = 1;
+        }
+    return true;
+}
+
 static void go(struct job *job)
 {
     struct range_job *self = (struct range_job *)job;
@@ -431,10 +455,11 @@ static void go(struct job *job)
     self->with_gaps = self->with_gaps && sluice__retains(job->client);
     if (self->filter != NULL && !client__labels(job->client))
         job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+    else if (range_filter_is_exact(&self->where) && job->client->map->level < RANGE_FILTER_EXACT_LEVEL)
+        job__refuse(job, SLUICE_INVALID, "exact needs cluster level 6; finish the upgrade of all nodes");
     else if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
-    else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
-                                    &self->shard_count))
+    else if (!choose_shards(self))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
     else if (self->shard_count == 0)
         job__refuse(job, SLUICE_UNAVAILABLE, "no live pool can hold such keys; try again");
@@ -450,6 +475,10 @@ static void range_begin(struct range_job *self, const struct sluice_range *reque
     const char *why = query__prefix_error(request->prefix, request->prefix_size);
     if (why == NULL)
         why = sluice_label_filter_error(request->label_filter, request->label_filter_size);
+    if (why == NULL && !range_filter_has_time(&self->where, self->where.object_from))
+        why = "the earliest event time is after the latest one";
+    if (why == NULL && range_filter_is_exact(&self->where) && request->prefix_size == 0)
+        why = "exact needs a key as the prefix";
     if (why != NULL) {
         job__refuse(&self->job, SLUICE_INVALID, "%s", why);
         return;
@@ -483,10 +512,17 @@ static void range_begin(struct range_job *self, const struct sluice_range *reque
 
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
+    sluice__range_where(client, request, &(struct range_filter){0}, done, arg);
+}
+
+void sluice__range_where(struct sluice_client *client, const struct sluice_range *request,
+                         const struct range_filter *filter, sluice_done done, void *arg)
+{
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
     if (self == NULL)
         return;
     self->strict = true;
+    self->where = *filter;
     range_begin(self, request, &(struct read_cut){0});
 }
 

@@ -15,6 +15,7 @@
 struct history {
     struct sluice_history request;
     struct sluice_range range; /* instead, where `many` */
+    struct range_filter where;
     struct sample sample;
     struct sluice_labels filter;
     bool many, values;
@@ -113,7 +114,7 @@ static void history_ask(struct rpc *rpc)
     if (self->many) {
         range->cursor = self->cursor;
         range->limit = limit;
-        service_range(rpc_call(rpc), range, history_page, rpc);
+        service_range(rpc_call(rpc), range, &self->where, history_page, rpc);
         return;
     }
     request.cursor = self->cursor;
@@ -183,11 +184,19 @@ static void range_start(struct rpc *rpc)
     const Sluice__V1__RangeRequest *message = (const Sluice__V1__RangeRequest *)rpc->request;
     struct history from = {.many = true, .values = message->data};
     const char *error = convert_range(message, &from.range);
+    from.where = (struct range_filter){.object_from = (uint64_t)message->object_from_ns,
+                                       .object_to = (uint64_t)message->object_to_ns,
+                                       .flags = message->exact ? RANGE_FILTER_EXACT : 0};
+    if (message->object_from_ns < 0 || message->object_to_ns < 0)
+        error = "object_from_ns and object_to_ns must not be negative";
     if (error == NULL)
         error = rpc_label_filter_read(message->label, message->n_label, &from.filter, &from.range.label_filter,
                                       &from.range.label_filter_size);
-    if (error == NULL && !(rpc_time(rpc, "time_from_ns", false, NULL, 0, &from.range.time_from_ns) &&
-                           rpc_time(rpc, "time_to_ns", false, NULL, 0, &from.range.time_to_ns)))
+    if (error == NULL &&
+        !(rpc_time(rpc, "time_from_ns", false, NULL, 0, &from.range.time_from_ns) &&
+          rpc_time(rpc, "time_to_ns", false, NULL, 0, &from.range.time_to_ns) &&
+          rpc_time(rpc, "object_from_ns", true, from.range.prefix, from.range.prefix_size, &from.where.object_from) &&
+          rpc_time(rpc, "object_to_ns", true, from.range.prefix, from.range.prefix_size, &from.where.object_to)))
         return;
     if (error != NULL)
         rpc_fail(rpc, SLUICE_INVALID, error);

@@ -121,7 +121,8 @@ struct history_state {
     char *cursor;
     struct sluice_history history; /* of one key, as it was requested */
     struct sample sample;
-    bool renumbers; /* see old_export.h */
+    struct range_filter where; /* of many */
+    bool renumbers;            /* see old_export.h */
     json_t *renumbered;
     char boundary[BOUNDARY_BYTES]; /* drawn by lot: no value can hold it on purpose */
 };
@@ -177,6 +178,23 @@ static struct sluice_range read_range(const struct request *request)
                                  .gaps = service_flag(call, "gaps")};
     range.label_filter = labels__text(request, &range.label_filter_size);
     return range;
+}
+
+static bool read_event_time(struct request *request, const char *name, uint64_t *out)
+{
+    struct service_call *call = &request->call;
+    const char *text = service_text(call, name), *prefix = list_prefix(request);
+    struct timestamp time;
+    return text == NULL ||
+           request__passed(request, times_read_text(call, name, text, strlen(text), &time) &&
+                                        times_convert(call, name, time, true, prefix, strlen(prefix), out));
+}
+
+static bool read_range_filter(struct request *request, struct range_filter *out)
+{
+    *out = (struct range_filter){.flags = service_flag(&request->call, "exact") ? RANGE_FILTER_EXACT : 0};
+    return read_event_time(request, "object_from", &out->object_from) &&
+           read_event_time(request, "object_to", &out->object_to);
 }
 
 static enum format wanted_format(const struct request *request)
@@ -409,7 +427,7 @@ static void ask_range(struct history_state *self)
         range.cursor = self->cursor;
     range.limit = (uint32_t)(self->left < RANGE_PAGE ? self->left : RANGE_PAGE);
     self->asking = true;
-    service_range(&self->request->call, &range, on_page, self);
+    service_range(&self->request->call, &range, &self->where, on_page, self);
 }
 
 static void ask_page(struct history_state *self)
@@ -438,9 +456,9 @@ static void release_history(struct request *request)
         free_history(self);
 }
 
-/* `history` and `sample` are NULL for the history of a prefix. */
+/* `history` and `sample` are NULL for the history of a prefix, and `where` is NULL for that of a key. */
 static void stream_history(struct request *request, enum format format, const struct sluice_history *history,
-                           const struct sample *sample, uint32_t limit)
+                           const struct sample *sample, const struct range_filter *where, uint32_t limit)
 {
     struct history_state *self = calloc(1, sizeof(*self));
     if (self == NULL) {
@@ -454,6 +472,8 @@ static void stream_history(struct request *request, enum format format, const st
     if (sample != NULL) {
         self->history = *history;
         self->sample = *sample;
+    } else {
+        self->where = *where;
     }
     snprintf(self->boundary, sizeof(self->boundary), "sluice-%016llx%016llx", (unsigned long long)random_os(),
              (unsigned long long)random_os());
@@ -474,7 +494,7 @@ void history__run(struct request *request)
                                     service_text(call, "versions"))))
         return;
     if (wanted_format(request) != FORMAT_JSON)
-        stream_history(request, wanted_format(request), &history, &sample, history.limit);
+        stream_history(request, wanted_format(request), &history, &sample, NULL, history.limit);
     else if (sample_active(&sample))
         reply__problem(request, SLUICE_INVALID,
                        "step and versions need \"Accept: multipart/mixed\" or \"Accept: application/x-ndjson\"");
@@ -485,10 +505,13 @@ void history__run(struct request *request)
 void range__run(struct request *request)
 {
     struct sluice_range range = read_range(request);
+    struct range_filter where;
+    if (!read_range_filter(request, &where))
+        return;
     if (wanted_format(request) == FORMAT_JSON)
-        service_range(&request->call, &range, on_history, request);
+        service_range(&request->call, &range, &where, on_history, request);
     else if (range.gaps && wanted_format(request) == FORMAT_MULTIPART)
         reply__problem(request, SLUICE_INVALID, "gaps=true needs JSON or \"Accept: application/x-ndjson\"");
     else
-        stream_history(request, wanted_format(request), NULL, NULL, range.limit);
+        stream_history(request, wanted_format(request), NULL, NULL, &where, range.limit);
 }

@@ -1,6 +1,7 @@
 #include "gateway/service/data.h"
 
 #include "api/sluice_large.h"
+#include "client/objects/range.h"
 #include "client/objects/reads.h"
 #include "client/objects/steps.h"
 #include "core/base/text.h"
@@ -154,10 +155,11 @@ void service_history(struct service_call *call, struct sluice_history *history, 
         sluice_history(call->service->client, history, done, arg);
 }
 
-void service_range(struct service_call *call, struct sluice_range *range, sluice_done done, void *arg)
+void service_range(struct service_call *call, struct sluice_range *range, const struct range_filter *filter,
+                   sluice_done done, void *arg)
 {
     if (proceed(call, allow_prefix(call, range->prefix, range->prefix_size), &range->call, done, arg))
-        sluice_range(call->service->client, range, done, arg);
+        sluice__range_where(call->service->client, range, filter, done, arg);
 }
 
 void service_series(struct service_call *call, struct sluice_series *series, const struct step_options *options,

@@ -5,6 +5,7 @@
 #define GATEWAY_SERVICE_DATA_H
 
 #include "gateway/service/call.h"
+#include "protocol/range_filter.h"
 
 struct archive_wanted;
 struct sluice_copy;
@@ -18,7 +19,8 @@ void service_copy(struct service_call *call, struct sluice_write *write, struct 
 void service_get(struct service_call *call, struct sluice_get *get, sluice_done done, void *arg);
 void service_list(struct service_call *call, struct sluice_list *list, sluice_done done, void *arg);
 void service_history(struct service_call *call, struct sluice_history *history, sluice_done done, void *arg);
-void service_range(struct service_call *call, struct sluice_range *range, sluice_done done, void *arg);
+void service_range(struct service_call *call, struct sluice_range *range, const struct range_filter *filter,
+                   sluice_done done, void *arg);
 void service_snapshot(struct service_call *call, struct sluice_snapshot *snapshot, sluice_done done, void *arg);
 /* Is the key valid, and may the caller use it? For refusing a request before its body is read. */
 bool service_allow_key(struct service_call *call, const char *key, size_t size);

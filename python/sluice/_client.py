@@ -315,6 +315,7 @@ class Client:
                 labels: _labels.Filter | None = None) -> History:
         """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions.
 
+        A prefix comes in commit order, with late versions, whichever clock selects them.
         The result is an iterator, and an Arrow stream for DuckDB, Polars and PyArrow."""
         return History(lambda: self._history(key, start, end, prefix, clock, descending, limit, values, labels))
 
@@ -323,18 +324,21 @@ class Client:
         clock = _time.check_clock(clock)
         if (key is None) == (prefix is None):
             raise TypeError("history takes either a key or a prefix")
-        if prefix is not None and (descending or clock == "event"):
-            raise ValueError("a prefix can only be read by commit timestamp, ascending")
+        if prefix is not None and descending:
+            raise ValueError("a prefix can only be read in ascending order")
         low, high = (self._resolve(each, clock, key or prefix or "") for each in (start, end))
         if high == 0:  # which to the store means that there is no bound
             return
         required = _labels.requirements(labels)
+        first_name, last_name = ("object_from", "object_to") if clock == "event" else ("from", "to")
+        query: dict[str, object] = {"prefix": prefix, first_name: _time.to_text(low) if low else None,
+                                    last_name: _time.to_text(high) if high else None, "label": required}
         for retries in reversed(range(HISTORY_ATTEMPTS)):
             if key is not None:
                 found = self._source.history(key, clock, low, high, descending=descending, limit=limit, labels=required)
             else:
-                found = self._source.changes("/v1/history", {"prefix": prefix, "from": low or None, "to": high, "label": required}, limit)
-            versions = self._with_values(found) if values else iter(found)
+                found = self._source.changes("/v1/history", query, limit)
+            versions = self._with_values(found, query) if values else iter(found)
             try:
                 first = [*itertools.islice(versions, 1)]
                 break
@@ -345,11 +349,13 @@ class Client:
         yield from first
         yield from versions
 
-    def _with_values(self, found: Iterable[Object]) -> Iterator[Object]:
+    def _with_values(self, found: Iterable[Object], query: dict[str, object]) -> Iterator[Object]:
+        load = self._source.load if query["prefix"] is None else self._source.load_held
         for portion in portions(found, HISTORY_BYTES, 1024):
-            ordered = sorted(portion, key=lambda each: (each.key, each.version))
-            loaded = {(each.key, each.version): each for _, versions in itertools.groupby(ordered, lambda each: each.key)
-                      for each in self._source.load([*versions])}
+            loaded = self._source.load_range(query, portion)
+            ordered = sorted((each for each in portion if (each.key, each.version) not in loaded), key=lambda each: (each.key, each.version))
+            loaded |= {(each.key, each.version): each for _, versions in itertools.groupby(ordered, lambda each: each.key)
+                       for each in load([*versions])}
             yield from (loaded[each.key, each.version] for each in portion)
 
     def watch(self, prefix: str | None = None, *, key: str | None = None, glob: str | None = None, regex: str | None = None,

@@ -19,6 +19,8 @@ from ._source import Scan, Source, Unsuited, consecutive
 from ._time import LATEST, Clock, to_text
 
 T = TypeVar("T")
+BATCH_MAX = 1024
+REQUEST_BYTES, LINE_BYTES = 50_000, 1000  # of values in base64 that take as long as a request, and as a line of JSON
 PAGE_MAX = 10_000
 RANGE_CHARACTERS = 2_800  # keeps a request with the longest key within the gateway's 6 KiB
 SCAN_ROWS = 100_000
@@ -184,6 +186,28 @@ class RemoteSource(Source):
             except _http.BROKEN as error:
                 if not attempts.wait():
                     raise error if isinstance(error, Error) else _http.broken(error) from None
+
+    def load_held(self, versions: Sequence[Object]) -> Iterator[Object]:
+        """Like `load`, but the first versions may be ones that only a hold keeps, which the key's history lacks."""
+        for done, first in enumerate(versions):
+            with contextlib.suppress(Gone):
+                yield from [*self.load(versions[done:])]
+                return
+            yield first if first.deleted else self._large(first)
+
+    def load_range(self, query: dict[str, object], versions: Sequence[Object]) -> dict[tuple[str, int], Object]:
+        """Consecutive versions of a prefix's history, in one request if that is cheaper than one for each key. It may lack some."""
+        keys = len({each.key for each in versions})
+        if keys * REQUEST_BYTES < 2 * REQUEST_BYTES + sum(each.size + LINE_BYTES for each in versions):
+            return {}
+        bounds = {"from": versions[0].time_ns, "to": versions[-1].time_ns, "limit": min(len(versions) + BATCH_MAX, PAGE_MAX), "data": True}
+        try:
+            lines = self._transport.call(Request("GET", "/v1/history", query | bounds | {"gaps": True, "truncate": True}, {"Accept": "application/x-ndjson"}), _http.read_body)
+        except Error:
+            return {}  # `load` names the version that is the cause
+        found = (_objects.from_json(each) for each in map(json.loads, lines.splitlines()) if "data" in each)
+        values = {(each.key, each.etag): each.value for each in found}
+        return {(each.key, each.version): _objects.with_value(each, values[each.key, each.etag]) for each in versions if (each.key, each.etag) in values}
 
     def snapshot(self, document: dict[str, object]) -> dict[str, Any]:
         request = Request("POST", "/v1/snapshot", headers={"Content-Type": "application/json"}, body=json.dumps(document).encode())

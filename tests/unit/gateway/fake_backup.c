@@ -4,6 +4,7 @@
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
 #include "client/lambda/waiting.h"
+#include "client/objects/range.h"
 #include "core/base/panic.h"
 #include "protocol/map/map.h"
 
@@ -33,6 +34,13 @@ void sluice_backup_list(struct sluice_client *client, const struct sluice_list *
 
 void sluice_backup_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
+    sluice_range(client, request, done, arg);
+}
+
+void sluice__range_where(struct sluice_client *client, const struct sluice_range *request,
+                         const struct range_filter *filter, sluice_done done, void *arg)
+{
+    (void)filter;
     sluice_range(client, request, done, arg);
 }
 

@@ -3,9 +3,6 @@
 import base64
 import contextlib
 import json
-import os
-import pathlib
-import random
 import shutil
 import signal
 
@@ -13,13 +10,10 @@ import pytest
 from harness import BUILD, Cluster, Empty
 from lambda_upload import install_lambda
 from mixed import LEVEL, Mixed
+from byte_counts import SIZES, call, io_bytes, noise, restart
 from waiting import wait_for
 
-SEED = os.environ.get("SLUICE_SEED", "1")
 OPTIONS = ("--history-ms-min", 500, "--segment-bytes", 4 << 20)
-# Pages, bundled values, small entries, bundles, blocks, extents at levels 6 and 5, and checksummed pieces.
-EDGES = (256, 512, 4500, 10 << 10, 16200, 16 << 10, 32 << 10, 256 << 10)
-SIZES = [edge + side * random.Random(f"{SEED} {edge}").randint(1, 64) for edge in EDGES for side in (-1, 1)]
 DETECTOR = """
 from sluice_lambda import on_prefix
 
@@ -29,15 +23,6 @@ def detect(event, context):
     context.put(f"results/{pool}/{name}", "cow")
     context.put(f"{pool}/lambda/{name}", bytes(event.value)[::-1])
 """
-
-
-def noise(key, size):
-    return random.Random(f"{SEED} {key}").randbytes(size)
-
-
-def call(cluster, method, path, body):
-    answer = cluster.http().call(method, f"/v1/{path}", json.dumps(body), Content_Type="application/json")
-    assert answer.status == 200, answer.body
 
 
 def record(key, value):
@@ -119,13 +104,6 @@ def await_freed(cluster, results):
     await_values(cluster, results)
     assert all(cluster.http().get(key, "?version=2").status == 404 for key in results)
     cluster.cli("cluster", "scrub")
-
-
-def restart(cluster):
-    for node in cluster.nodes.values():
-        node.kill(signal.SIGTERM)
-        node.start()
-    cluster.wait_ready(60)
 
 
 @pytest.mark.deep
@@ -223,10 +201,6 @@ def test_the_frames_of_an_idle_detector_go_without_any_command(released_5, upgra
             assert stored_bytes(cluster, 1) > 250e6
             cluster.replace(1, BUILD / "sluiced", LEVEL)
         wait_for(lambda: stored_bytes(cluster, 1) < 100e6, 150, "the frames stay on the disk")
-
-
-def io_bytes(cluster, counter):
-    return int(pathlib.Path(f"/proc/{cluster.nodes[1].child.pid}/io").read_text().split(f"{counter}:")[1].split()[0])
 
 
 @pytest.mark.parametrize("size", [2000, 20_000])
