@@ -12,9 +12,10 @@
 #include "protocol/stored_type.h"
 
 #define SHORT_SLICE_NS 300000U
-#define SHORT_SLICES   256U  /* after a write */
-#define VERSION_WORK   64U   /* what a version costs besides the bytes of its value */
-#define CLOCK_WORK     4096U /* between two looks at the clock */
+#define SHORT_SLICES   256U   /* after a write */
+#define VERSION_WORK   64U    /* what a version costs besides the bytes of its value */
+#define SEEK_WORK      32768U /* what the start of a slice costs; it reads as much from pages before it may end */
+#define CLOCK_WORK     4096U  /* between two looks at the clock */
 
 struct scan {
     struct replica *replica;
@@ -29,7 +30,7 @@ struct scan {
     enum sluice_status status;
     uint64_t until_ns; /* monotonic */
     uint32_t left;     /* steps or rows */
-    uint32_t visited, work;
+    uint32_t visited, work, page_work;
     bool by_event_time;
     bool with_values; /* of the current walk */
     struct {
@@ -227,7 +228,11 @@ static bool visit(void *arg, const struct version *version)
     position->version = version->version;
     position->time = time;
     self->visited++;
-    self->work += VERSION_WORK + (self->with_values ? version->value_size : 0);
+    const uint32_t work = VERSION_WORK + (self->with_values ? version->value_size : 0);
+    if (version->owner == NULL && self->page_work < SEEK_WORK)
+        self->page_work += work;
+    else
+        self->work += work;
     if (self->work >= CLOCK_WORK) {
         self->work = 0;
         if (!has_time(self))
@@ -303,10 +308,8 @@ static enum sluice_status finish_body(struct scan *self)
 static uint64_t choose_slice_ns(const struct host *host, struct series_position *position)
 {
     const uint32_t writes = (uint32_t)(host->figures.writes + host->figures.applied);
-    if (position->version == 0)
-        position->short_slices = SHORT_SLICES / 16;
-    else if (position->writes != writes)
-        position->short_slices = SHORT_SLICES;
+    if (position->writes != writes) /* at a key's start, the count may be another node's, or none */
+        position->short_slices = position->version == 0 ? SHORT_SLICES / 16 : SHORT_SLICES;
     else if (position->short_slices > 0)
         position->short_slices--;
     position->writes = writes;
