@@ -45,6 +45,9 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
 /* Takes a current value, for a read of the past. GONE: it only stands in for a value that retention has removed.
  * On failure, `current` is released. */
 enum sluice_status versions_check_current(struct versions *self, struct version *current) SLUICE_MUST_CHECK;
+/* Has the key's current value this event time? It costs less than versions_current during a long import. */
+enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time,
+                                          bool *out) SLUICE_MUST_CHECK;
 /* Of a restated version: does the key's history have the reading before it too? */
 enum sluice_status versions_repeats(struct versions *self, const struct version *restated, bool *out) SLUICE_MUST_CHECK;
 /* As versions_count_ties, without such repetitions and superseded versions. */

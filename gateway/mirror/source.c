@@ -10,6 +10,7 @@
 #include "core/base/text.h"
 #include "gateway/mirror/mirror__.h"
 #include "protocol/backdated.h"
+#include "protocol/corrections.h"
 
 #define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
 #define SCAN_FIRST      16u
@@ -245,7 +246,8 @@ static bool was_sent(const struct reader *self, const struct sluice_object *befo
            (before->time_ns - 1) / every < (restated->time_ns - 1) / every;
 }
 
-/* An earlier release would count a restatement as another reading, so it gets one only in place of the original. */
+/* An earlier release would count a restatement as another reading, so it gets one only in place of the original.
+ * It would count a withdrawal too. */
 static bool skip_repetitions(struct reader *self, const struct sluice_object *objects, size_t count,
                              enum choice *choices)
 {
@@ -253,6 +255,8 @@ static bool skip_repetitions(struct reader *self, const struct sluice_object *ob
     bool asked[LOCAL_BATCH], good = true;
     for (size_t i = 0; i < count; i++) {
         const struct sluice_object *object = &objects[i];
+        if (labels_have(object->labels, object->labels_size, WITHDRAWS_LABEL))
+            choices[i] = SKIP;
         asked[i] = choices[i] == SEND && labels_restated(object->labels, object->labels_size, object->object_time_ns);
         if (asked[i])
             local__get(self->store, object, (struct sluice_get){.at_ns = object->time_ns - 1, .head = true},

@@ -75,6 +75,11 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry)
         if (!wire_is_bulk(view.operation) ||
             machine_made(versions, entry, command, &view, i, false, &version) != SLUICE_OK)
             continue;
+        if (view.key[7] == SIM_CORRECTED_KEY[7]) {
+            version_release(&version);
+            sim_corrections_check(versions);
+            continue;
+        }
         const unsigned key = view.key[7] == '1', row = *(const uint8_t *)view.value;
         if (!bulk_condition_of(view.operation).guarded) /* below its level */
             series.origin = 0;
@@ -126,6 +131,7 @@ static void tick(struct sim_event *event)
 void sim_bulk_start(void)
 {
     memset(&series, 0, sizeof(series));
+    sim_corrections_start();
     /* Tiny volatile budgets have no room for more objects. */
     if (sim.seed % 13 != 6 || sim.user_count == 0 || (sim.retains && sim.memory_only))
         return;
@@ -148,6 +154,7 @@ void sim_bulk_start(void)
 
 void sim_bulk_check_end(void)
 {
+    sim_corrections_check_end();
     for (uint32_t i = 0; series.call_count > 0 && i < KEYS; i++) {
         const struct slice key = {keys[i], strlen(keys[i])};
         const uint32_t group = sim_group_of(key.data, key.size);

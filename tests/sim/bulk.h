@@ -10,4 +10,10 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry);
 /* When all replicas have applied the whole log. */
 void sim_bulk_check_end(void);
 
+/* corrections.c, for the functions above. */
+#define SIM_CORRECTED_KEY "outbulk2"
+void sim_corrections_start(void);
+void sim_corrections_check(struct versions *versions);
+void sim_corrections_check_end(void);
+
 #endif

@@ -113,6 +113,21 @@ static enum sluice_status check_current(const struct machine *self, const struct
     return status;
 }
 
+/* The current value can go back in time while a client corrects the past. Only a new current value may replace it. */
+static enum sluice_status check_spares_current(const struct machine *self, const struct wire_operation_view *view,
+                                               bool *holds)
+{
+    const struct wire_operation *put = view->operation;
+    bool hits = false;
+    if (!machine_has_corrections(self) || !type_corrects(view->content_type, put->content_type_size) ||
+        !machine_is_backdated(view) || is_withdrawal(self, put, &(struct withdrawn_range){0}))
+        return SLUICE_OK;
+    const enum sluice_status status =
+        versions_current_is_at(self->versions, (struct slice){view->key, put->key_size}, put->object_time, &hits);
+    *holds = !hits;
+    return status;
+}
+
 void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view)
 {
     const struct bulk_condition condition = bulk_condition_of(view->operation);
@@ -121,6 +136,7 @@ void machine__bulk_look_ahead(const struct machine *self, const struct wire_oper
         (void)check_time_taken(self, view, &unused);
     if (condition.guarded && !machine_is_backdated(view))
         (void)check_current(self, view, &unused);
+    (void)check_spares_current(self, view, &unused);
 }
 
 enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out)
@@ -202,5 +218,7 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
     if (!condition.restates && machine_late_flag(self, entry, view->operation) != 0)
         return refuse(outcome, BULK_LATE, number);
     status = condition.guarded ? check_current(self, view, &holds) : SLUICE_OK;
+    if (status == SLUICE_OK && holds)
+        status = check_spares_current(self, view, &holds);
     return status != SLUICE_OK || holds ? status : refuse(outcome, BULK_NOT_CURRENT, number);
 }

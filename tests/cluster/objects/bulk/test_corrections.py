@@ -3,9 +3,11 @@
 import json
 import time
 
+import grpc
 import numpy
 import pytest
 import sluice
+from grpc_stubs import pb
 from harness import Cluster, Empty
 
 PAST, MINUTE = 1_700_000_000 * 10**9, 60 * 10**9
@@ -100,6 +102,20 @@ def test_final_results_change_only_with_backfill(cluster, client):
             change()
     assert client.withdraw("final/a", recent) == client.withdraw("final/a", end=PAST, backfill=True) == 1
     assert readings(cluster, "final/a") == exported(cluster, "final/") == [2]
+
+
+def test_grpc_replaces_and_withdraws(cluster, client):
+    client.put_many(rows("rpc", [1, 2, 3]))
+    before = client.get("rpc").time_ns
+    with grpc.insecure_channel(f"127.0.0.1:{cluster.grpc_port}") as channel:
+        def call(method, request, response):
+            return list(channel.stream_stream(f"/sluice.v1.Store/{method}", type(request).SerializeToString, response.FromString)(iter([request]), timeout=60))
+
+        record = pb.PutRequest(key="rpc", data=b"11", object_time_ns=PAST)
+        assert call("PutMany", pb.PutManyRequest(records=[record], replace=True), pb.PutManyResponse)[0].replaced == 1
+        assert call("Withdraw", pb.WithdrawRequest(key="rpc", time_from=str(minute(2))), pb.WithdrawResponse)[0].withdrawn == 1
+        for known, values in (0, [b"11", b"2"]), (before, [b"1", b"2", b"3"]):
+            assert [each.data for each in call("History", pb.HistoryRequest(key="rpc", clock="OBJECT", data=True, known_ns=known), pb.Object)] == values
 
 
 def test_bad_corrections_are_refused(client):

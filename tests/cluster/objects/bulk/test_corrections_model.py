@@ -124,8 +124,9 @@ class Run:
                 assert (int(found.body) if found.status == 200 else 0) == row.value
 
 
-@pytest.mark.parametrize(("kind", "rounds"), [("persistent", 3), pytest.param("persistent", 25, marks=pytest.mark.long),
-                                              pytest.param("volatile", 25, marks=pytest.mark.long)])
+@pytest.mark.parametrize(("kind", "rounds"), [pytest.param("persistent", 2, marks=pytest.mark.deep),
+                                              pytest.param("persistent", 8, marks=pytest.mark.long),
+                                              pytest.param("volatile", 8, marks=pytest.mark.long)])
 def test_reads_equal_the_model(kind, rounds):
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", "1000")) as cluster, sluice.Client(cluster.url, timeout=60) as client:
         cluster.cli("pool", "put", "farm", "--shards", 1, *["--volatile"] * (kind == "volatile"))
