@@ -698,6 +698,68 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
 
+  /v1/detections/{key}:
+    parameters:
+      - $ref: "#/components/parameters/Key"
+    get:
+      tags: [objects]
+      operationId: getDetections
+      summary: Merges a detector's results into events, each a span of time in which one label was seen.
+      description: >-
+        A result is uncompressed JSON of at most 64 KiB, as in docs/guides/console.md. An event comes in parts if it
+        spans pages, if its label is spelled with different escapes, or among hundreds of labels. Join the parts that
+        are at most `pause` apart. Needs cluster level 6.
+      parameters:
+        - {name: only, in: query, description: "Only the events of this label. Values without it are not parsed, so a rare one is found sooner.", schema: {type: string}}
+        - {name: pause, in: query, description: The longest time between two results of one event., schema: {type: string, default: 30s}}
+        - $ref: "#/components/parameters/StepGaps"
+        - $ref: "#/components/parameters/Clock"
+        - $ref: "#/components/parameters/SeriesFrom"
+        - $ref: "#/components/parameters/SeriesTo"
+        - $ref: "#/components/parameters/SeriesAt"
+        - $ref: "#/components/parameters/Cursor"
+        - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/After"
+      responses:
+        "200":
+          description: A page, which may be empty. Repeat the request with its cursor while it has one.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [events, at, at_ns]
+                properties:
+                  events:
+                    description: In the order of their starts.
+                    type: array
+                    items:
+                      type: object
+                      required: [label, first, first_ns, last, last_ns, version, score]
+                      properties:
+                        label: {description: Empty for boxes without one., type: string}
+                        first: {type: string, format: date-time}
+                        first_ns: {type: string}
+                        last: {type: string, format: date-time}
+                        last_ns: {type: string}
+                        version: {description: The first result with the highest score., type: integer}
+                        score: {description: "That score, to six digits.", type: [number, "null"]}
+                  skipped_version: {description: "If some values are not results, one of them.", type: integer}
+                  incomplete: {type: boolean}
+                  closed: {type: boolean}
+                  at: {type: string, format: date-time}
+                  at_ns: {type: string}
+                  cursor: {type: string}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
   /v1/call/{key}:
     post:
       tags: [objects]

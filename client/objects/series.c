@@ -9,6 +9,7 @@
 #include "client/objects/objects__.h"
 #include "client/objects/steps.h"
 #include "core/base/crc.h"
+#include "core/base/detections.h"
 #include "protocol/series/series.h"
 #include "protocol/series/table.h"
 
@@ -210,7 +211,8 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
     const uint8_t *data = reply->body + state_size;
     const size_t size = reply->body_size - state_size;
     memcpy(&head, data, MIN(size, sizeof(head)));
-    const size_t count = self->wanted.step_ns != 0 ? size / series_step_size(self->options.increase) : head.rows;
+    const size_t steps = self->options.detections ? 0 : size / series_step_size(self->options.increase);
+    const size_t count = self->wanted.step_ns != 0 ? steps : head.rows;
     if (count > self->left - self->taken)
         return SLUICE_INTERNAL;
     memcpy(&self->progress.position, reply->body, sizeof(struct series_position));
@@ -352,6 +354,8 @@ static void go(struct job *job)
     else if (self->tail_size != 0 && map->level < SERIES_TAIL_LEVEL)
         job__refuse(job, SLUICE_INVALID,
                     "calendar steps and increases need cluster level 6; finish upgrading the nodes");
+    else if (self->options.detections && map->level < DETECTIONS_LEVEL)
+        job__refuse(job, SLUICE_INVALID, "events of detections need cluster level 6; finish upgrading the nodes");
     else if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (self->progress.scanning != 0)
@@ -419,6 +423,8 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
                                             .from_ns = request->time_from_ns,
                                             .flags = (columns && request->times_only ? SERIES_TIMES_ONLY : 0) |
                                                      (cut != NULL ? SERIES_DELAYED : 0)};
+    if (self->options.detections)
+        self->request.flags |= SERIES_DETECTIONS;
     if (request->member != NULL)
         memcpy(self->request.member, request->member, strlen(request->member));
     self->cut = cut != NULL ? *cut : (struct read_cut){.time = UINT64_MAX, .until = UINT64_MAX};
@@ -441,10 +447,10 @@ static void start(struct sluice_client *client, const struct sluice_series *requ
     struct series_job *self = job__create(client, sizeof(*self), &request->call, done, arg, series_deinit);
     if (self == NULL)
         return;
-    if (options != NULL && (options->find_run != NULL || options->increase)) {
+    if (options != NULL)
         self->options = *options;
+    if (self->options.find_run != NULL || self->options.increase)
         self->tail_size = sizeof(struct series_tail);
-    }
     const enum sluice_status status = check(request, &why);
     if (status != SLUICE_OK)
         job__refuse(&self->job, status, "%s", why);

@@ -35,6 +35,7 @@ static const struct endpoint special[] = {
     {.name = "aggregateKey", .run = series__aggregate},
     {.name = "aggregatePrefix", .run = series__aggregate},
     {.name = "getColumns", .run = series__columns},
+    {.name = "getDetections", .run = series__detections},
     {.name = "pipeline", .check = check_pipeline, .run = control__run},
     {.name = "snapshot", .body = BODY_JSON, .run = snapshot__run},
     {.name = "batch", .body = BODY_BATCH, .run = batch__run},

@@ -5,10 +5,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "gateway/http/detections.h"
 #include "gateway/service/series.h"
 #include "gateway/service/times.h"
 #include "gateway/text/calendar.h"
 #include "gateway/text/number.h"
+#include "protocol/duration.h"
 #include "protocol/series/series.h"
 
 #define BINARY_TYPE "application/octet-stream"
@@ -77,6 +79,18 @@ static bool succeeded(struct request *request, const struct sluice_answer *answe
     return answer->status == SLUICE_OK;
 }
 
+static void finish_json(struct request *request, struct emit *json, const struct sluice_answer *answer)
+{
+    emit_times(json, "at", answer->at_ns);
+    reply__emit_closed(request, json);
+    if (answer->cursor != NULL) {
+        emit_text(json, ",\"cursor\":");
+        emit_string(json, answer->cursor, strlen(answer->cursor));
+    }
+    emit_char(json, '}');
+    reply__json_at(request, json, answer->at_ns);
+}
+
 static void reply_json(void *arg, const struct sluice_answer *answer)
 {
     struct request *request = arg;
@@ -89,14 +103,26 @@ static void reply_json(void *arg, const struct sluice_answer *answer)
         emit_series(&json, &request->call, &answer->objects[i]);
     }
     emit_text(&json, "],");
-    emit_times(&json, "at", answer->at_ns);
-    reply__emit_closed(request, &json);
-    if (answer->cursor != NULL) {
-        emit_text(&json, ",\"cursor\":");
-        emit_string(&json, answer->cursor, strlen(answer->cursor));
-    }
-    emit_char(&json, '}');
-    reply__json_at(request, &json, answer->at_ns);
+    finish_json(request, &json, answer);
+}
+
+/* 0 if it is not valid. */
+static uint64_t pause_of(const struct request *request)
+{
+    const char *text = service_text(&request->call, "pause");
+    uint64_t pause_ns = 0;
+    return duration_parse(text != NULL ? text : "30s", DURATION_NEEDS_UNIT, &pause_ns) ? MIN(pause_ns, INT64_MAX) : 0;
+}
+
+static void reply_detections(void *arg, const struct sluice_answer *answer)
+{
+    struct request *request = arg;
+    struct emit json = {0};
+    if (!succeeded(request, answer))
+        return;
+    emit_char(&json, '{');
+    detections__emit(&json, answer, pause_of(request), service_text(&request->call, "only"));
+    finish_json(request, &json, answer);
 }
 
 /* The cursor is in the body, because a proxy that dropped a header would end the result early. */
@@ -146,6 +172,10 @@ static void run(struct request *request, struct step_length step, sluice_done re
                                    .by_object_time = request->object_clock,
                                    .gaps = service_flag(call, "gaps"),
                                    .times_only = service_flag(call, "times_only")};
+    /* A label travels as the member, if it is valid as one. It only saves the node work; the gateway filters. */
+    const char *label = service_text(call, "only");
+    if (label != NULL && label[0] != '/' && strlen(label) <= SLUICE_MEMBER_BYTES_MAX)
+        series.member = label;
     if (series.prefix) {
         series.key = prefix != NULL ? prefix : "";
         series.key_size = strlen(series.key);
@@ -155,7 +185,7 @@ static void run(struct request *request, struct step_length step, sluice_done re
                                       read_time(call, "origin", &series, &series.origin_ns) &&
                                       times_commit(call, "at", times_at(call), &series.at_ns)))
         return;
-    struct step_options options = {.increase = service_flag(call, "increase")};
+    struct step_options options = {.increase = service_flag(call, "increase"), .detections = reply == reply_detections};
     const char *error = calendar_choose(step, service_text(call, "time_zone"), series.origin_ns, &options);
     if (error != NULL)
         reply__problem(request, SLUICE_INVALID, "%s", error);
@@ -173,6 +203,15 @@ void series__aggregate(struct request *request)
         reply__problem(request, SLUICE_INVALID, "step must be " STEP_EXPECTED);
     else
         run(request, length, binary ? reply_binary : reply_json);
+}
+
+void series__detections(struct request *request)
+{
+    const struct step_length pause = {.ns = pause_of(request)};
+    if (pause.ns == 0)
+        reply__problem(request, SLUICE_INVALID, "pause must be " DURATION_EXPECTED ", with a unit and above 0");
+    else
+        run(request, pause, reply_detections);
 }
 
 void series__columns(struct request *request)

@@ -1,4 +1,4 @@
-/* Aggregates and columns. */
+/* Aggregates, columns and detections. */
 #ifndef GATEWAY_HTTP_SERIES_H
 #define GATEWAY_HTTP_SERIES_H
 
@@ -6,5 +6,6 @@
 
 void series__aggregate(struct request *request);
 void series__columns(struct request *request);
+void series__detections(struct request *request);
 
 #endif

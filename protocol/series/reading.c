@@ -52,8 +52,8 @@ static inline size_t first_marked(uint64_t marks)
     return (size_t)__builtin_ctzll(marks) / 8;
 }
 
-/* Passes a short number without an exponent, and without a branch on its length. NULL: it may be anything else. */
-static inline const char *skip_short_number(const char *at, const char *end)
+/* Passes a number without an exponent, a short one without a branch on its length. NULL: it may be anything else. */
+static inline const char *skip_plain_number(const char *at, const char *end)
 {
     at += *at == '-';
     if (end - at < 8 || !is_digit(*at))
@@ -61,6 +61,12 @@ static inline const char *skip_short_number(const char *at, const char *end)
     uint64_t others = mark_from(load_word(at) ^ EACH_BYTE('0'), 10);
     if (others != 0)
         others &= others - (at[first_marked(others)] == '.');
+    while (others == 0 && end - at >= 16) {
+        at += 8;
+        others = mark_from(load_word(at) ^ EACH_BYTE('0'), 10);
+        if (others != 0 && at[first_marked(others)] == '.')
+            return NULL;
+    }
     return others == 0 || (at[first_marked(others)] | 0x20) == 'e' ? NULL : at + first_marked(others);
 }
 
@@ -262,7 +268,7 @@ scan_value(const struct parser *self, const char *at, size_t depth, bool on_path
         after = scan_string(at, self->end, &escaped);
     } else {
         const bool converts = wanted || (self->visit != NULL && depth == 1);
-        after = converts ? NULL : skip_short_number(at, self->end);
+        after = converts ? NULL : skip_plain_number(at, self->end);
         after = after != NULL ? after : scan_number(at, self->end, converts, out);
         after = after != NULL ? after : scan_word(at, self->end);
     }

@@ -20,7 +20,8 @@ struct series_position {
 _Static_assert(sizeof(struct series_position) == 104, "frozen layout");
 
 #define SERIES_TIMES_ONLY 1U
-#define SERIES_DELAYED    2U /* by event time: with the results of lambdas that lagged */
+#define SERIES_DELAYED    2U     /* by event time: with the results of lambdas that lagged */
+#define SERIES_DETECTIONS 0x100U /* the reply has the events of detections.h, and step_ns is their longest pause */
 
 struct series_request {
     struct series_position position;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/detections.h"
 #include "core/base/panic.h"
 #include "protocol/series/table.h"
 
@@ -45,6 +46,23 @@ static void tabulate(struct json_text text, const struct reading_path *path)
     table_destroy(table);
 }
 
+/* Only well-formed text is a detector's result, and its events can be read back. */
+static void detect(struct json_text text, const struct reading_path *path)
+{
+    struct bytes events = {0};
+    struct detections detections = {.pause_ns = 1, .events = &events};
+    struct reading_value value;
+    struct detection_event event;
+    for (uint64_t row = 0; row < ROWS; row++)
+        ASSERT(detections_add_result(&detections, row + 1, row * row, text) == SLUICE_OK);
+    const bool valid = reading_find(text, path, &value);
+    ASSERT(valid || events.size == 2 * (sizeof(event) + strlen(DETECTIONS_UNREADABLE)));
+    for (struct json_text rest = {(const char *)events.data, events.size}; rest.size > 0;)
+        ASSERT(detections_next(&rest, &event) != NULL && event.last_ns - event.first_ns <= 1);
+    detections_deinit(&detections);
+    bytes_free(&events);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const uint8_t *end = memchr(data, '\n', size);
@@ -57,6 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (reading_path_init(&path, member) == NULL && text.size <= READING_BYTES_MAX) {
         compare(text, &path);
         tabulate(text, &path);
+        detect(text, &path);
     }
     free(member);
     return 0;

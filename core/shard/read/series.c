@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "core/base/detections.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/superseded.h"
 #include "core/versions/backdated.h"
@@ -31,6 +32,7 @@ struct scan {
     uint64_t until_ns; /* monotonic */
     uint32_t left;     /* steps or rows */
     uint32_t visited, work, page_work;
+    struct detections *detections; /* NULL: steps or columns */
     bool by_event_time;
     bool with_values; /* of the current walk */
     struct {
@@ -92,7 +94,7 @@ static enum sluice_status close_step(struct scan *self)
     return status;
 }
 
-/* These two take an empty text for a value that is not readable. False: the slice ends before this version. */
+/* These three take an empty text for a value that is not readable. False: the slice ends before this version. */
 static bool add_to_step(struct scan *self, uint64_t time, struct json_text text)
 {
     struct series_position *position = &self->request.position;
@@ -135,6 +137,14 @@ static bool add_row(struct scan *self, const struct version *version, uint64_t t
                    (unsigned long long)version->version);
     self->status = SLUICE_UNPROCESSABLE;
     return false;
+}
+
+static bool add_result(struct scan *self, const struct version *version, uint64_t time, struct json_text text)
+{
+    if (self->slice->body.size >= READING_BYTES_MAX)
+        return false;
+    self->status = detections_add_result(self->detections, version->version, time, text);
+    return self->status == SLUICE_OK;
 }
 
 /* --- The walk --- */
@@ -192,8 +202,9 @@ static bool take(struct scan *self, const struct version *version, uint64_t time
     /* A camera's frames are thus counted without being read. */
     if (needed || version->value_size > CLOCK_WORK)
         self->request.position.eager = needed;
-    const bool taken =
-        self->table != NULL ? add_row(self, version, time, text) : add_to_step(self, MIN(time, INT64_MAX), text);
+    const bool taken = self->table != NULL        ? add_row(self, version, time, text)
+                       : self->detections != NULL ? add_result(self, version, time, text)
+                                                  : add_to_step(self, MIN(time, INT64_MAX), text);
     buf_unref(owner);
     return taken;
 }
@@ -288,6 +299,17 @@ static enum sluice_status run(struct scan *self)
     return self->table == NULL && has_open_step(&self->request.position) ? close_step(self) : SLUICE_OK;
 }
 
+static enum sluice_status run_detections(struct scan *self)
+{
+    struct detections detections = {
+        .pause_ns = self->request.step_ns, .events = &self->slice->body, .wanted = self->request.member};
+    self->detections = &detections;
+    const enum sluice_status status = run(self);
+    self->detections = NULL;
+    detections_deinit(&detections);
+    return status;
+}
+
 static enum sluice_status finish_body(struct scan *self)
 {
     struct bytes *body = &self->slice->body;
@@ -333,7 +355,7 @@ enum sluice_status series__scan(struct replica *replica, const struct wire_query
     self.until_ns = host__turn(replica->host) + choose_slice_ns(replica->host, &self.request.position);
     const bool columns = self.request.step_ns == 0;
     if (reading_path_init(&self.path, self.request.member) != NULL ||
-        (self.request.flags & ~(uint64_t)(SERIES_DELAYED | (columns ? SERIES_TIMES_ONLY : 0))) != 0)
+        (self.request.flags & ~(uint64_t)(SERIES_DELAYED | (columns ? SERIES_TIMES_ONLY : SERIES_DETECTIONS))) != 0)
         return SLUICE_INVALID;
     self.table = columns ? table_create() : NULL;
     if (columns && self.table == NULL)
@@ -344,7 +366,7 @@ enum sluice_status series__scan(struct replica *replica, const struct wire_query
     if (status == SLUICE_OK)
         status = superseded__open(replica, query, &self.corrections);
     if (status == SLUICE_OK)
-        status = run(&self);
+        status = (self.request.flags & SERIES_DETECTIONS) != 0 ? run_detections(&self) : run(&self);
     corrections_destroy(self.corrections);
     if (status != SLUICE_OK && (status != SLUICE_AGAIN || self.visited == 0))
         out->body.size = 0;

@@ -142,7 +142,8 @@ def objects(port):
     call(port, "PUT", "/v1/objects/meter", 201, b"7", JSON)
     for target, status in (("aggregates/meter?step=1h&clock=object", 200), ("aggregates/meter?step=1", 400), ("aggregates/farm/none?step=1h", 404),
                            ("aggregates?step=1h&limit=1", 200), ("aggregates", 400), ("columns/meter", 200), ("columns/meter?limit=0", 400),
-                           ("columns/farm/none", 404), ("columns/farm/cow", 422)):
+                           ("columns/farm/none", 404), ("columns/farm/cow", 422),
+                           ("detections/meter", 200), ("detections/meter?pause=1", 400), ("detections/farm/none", 404)):
         call(port, "GET", f"/v1/{target}", status)
     call(port, "GET", "/v1/cause/farm/cow", 200)
     call(port, "GET", "/v1/cause/farm/cow?version=0", 400)
@@ -382,6 +383,7 @@ def triggers(port):
     call(port, "GET", "/v1/cause/bell/door", 405)
     call(port, "GET", "/v1/aggregates/bell/door?step=1h", 405)
     call(port, "GET", "/v1/columns/bell/door", 405)
+    call(port, "GET", "/v1/detections/bell/door", 405)
     call(port, "POST", "/v1/batch", 405, b'{"operations":[{"op":"put","key":"bell/door"}]}', JSON)
     call(port, "POST", "/v1/bulk", 405, b'{"key":"bell/door","value":1}', JSON)
     cut = json.loads(call(port, "POST", "/v1/snapshot", 200, b'{"keys":["bell/door"],"prefixes":["bell/"]}', JSON)[2])

@@ -1,7 +1,7 @@
 /* Merges a detector's results into events: spans of time in which a label was seen without a long pause. A result is
  * [{"box": ..., "label": ..., "score": ...}, ...], or an object with that list as its member "detections". */
-#ifndef PROTOCOL_SERIES_DETECTIONS_H
-#define PROTOCOL_SERIES_DETECTIONS_H
+#ifndef CORE_BASE_DETECTIONS_H
+#define CORE_BASE_DETECTIONS_H
 
 #include "core/base/memory/buf.h"
 #include "protocol/series/reading.h"
@@ -20,10 +20,11 @@ struct detection_event {
 };
 _Static_assert(sizeof(struct detection_event) == 32, "frozen layout");
 
-/* Set the first two members, and zero the others. With hundreds of labels, an event can come out in several parts. */
+/* Set the first three members, and zero the others. With hundreds of labels, an event can come out in several parts. */
 struct detections {
     uint64_t pause_ns;    /* the longest within an event */
     struct bytes *events; /* is appended to, in the order of their starts */
+    const char *wanted;   /* not NULL: results that cannot have this label are not parsed */
     struct bytes boxes;   /* of the current result */
     enum sluice_status status;
     uint32_t latest[DETECTIONS_SLOTS]; /* a hash table: the offset of each label in its latest event, or 0 */

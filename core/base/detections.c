@@ -1,4 +1,4 @@
-#include "protocol/series/detections.h"
+#include "core/base/detections.h"
 
 #include <float.h>
 #include <math.h>
@@ -85,16 +85,29 @@ static bool read_boxes(struct detections *self, struct json_text value)
         .names = {[BOX] = {"box", 3}, [LABEL] = {"label", 5}, [SCORE] = {"score", 5}}, .visit = add_box, .arg = self};
     struct reading_value list;
     self->boxes.size = 0;
-    if (value.size >= 3 && memcmp(value.data, "\xef\xbb\xbf", 3) == 0)
-        value = (struct json_text){value.data + 3, value.size - 3};
-    return reading_records(value, &records) ||
+    const size_t mark = value.size >= 3 && memcmp(value.data, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    return reading_records((struct json_text){value.data + mark, value.size - mark}, &records) ||
            (reading_find(value, &member, &list) && list.kind == READING_ARRAY && reading_records(list.text, &records));
+}
+
+/* memmem builds a table in each call, which takes longer than the search. */
+static bool contains(struct json_text text, const char *part)
+{
+    const size_t size = strlen(part);
+    const char *end = text.data + text.size;
+    for (const char *at = text.data; (at = memchr(at, part[0], (size_t)(end - at))) != NULL; at++)
+        if ((size_t)(end - at) >= size && memcmp(at, part, size) == 0)
+            return true;
+    return size == 0;
 }
 
 enum sluice_status detections_add_result(struct detections *self, uint64_t version, uint64_t time_ns,
                                          struct json_text value)
 {
     static const struct box unreadable = {{DETECTIONS_UNREADABLE, sizeof(DETECTIONS_UNREADABLE) - 1}, -INFINITY};
+    if (self->wanted != NULL && value.size > 0 && memchr(value.data, '\\', value.size) == NULL &&
+        !contains(value, self->wanted))
+        return SLUICE_OK;
     const bool readable = read_boxes(self, value);
     const struct box *boxes = readable ? (const struct box *)self->boxes.data : &unreadable;
     const size_t count = readable ? self->boxes.size / sizeof(*boxes) : 1;

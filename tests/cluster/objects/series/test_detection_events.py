@@ -1,0 +1,73 @@
+"""A detector's results as events."""
+
+import json
+import os
+import random
+
+import pytest
+import sluice
+from harness import BUILD
+from mixed import Mixed
+
+T0, SECOND = 1_700_000_000 * 10**9, 10**9
+
+
+def pages_of(client, key, **query):
+    found = []
+    while not found or "cursor" in found[-1]:
+        cursor = found[-1]["cursor"] if found else None
+        found.append(client.request("GET", f"/v1/detections/{key}", query={"clock": "object", "pause": "5s", "cursor": cursor, **query}))
+    return found
+
+
+def merged(events):
+    """Each is [label, first, last, score, version]."""
+    found = []
+    for event in sorted(events, key=lambda each: each[:2]):
+        if found and found[-1][0] == event[0] and event[1] - found[-1][2] <= 5 * SECOND:
+            found[-1][2:] = max(found[-1][2], event[2]), *max(found[-1], event, key=lambda each: each[3])[3:]
+        else:
+            found.append(list(event))
+    return found
+
+
+@pytest.mark.parametrize("labels", [3, 2000])
+def test_events_equal_those_that_python_merges(client, pool, labels):
+    chance = random.Random(os.environ.get("SLUICE_SEED", "1"))
+    results, boxes, time = [], [], T0
+    for version in range(1, 1500):
+        time += chance.choice([1, SECOND, 5 * SECOND, 5 * SECOND + 1])
+        found = [{"box": [1, 2.5, 3, 4], "label": f'Bär "{chance.randrange(labels)}', "score": chance.randrange(16) / 16, "more": {"label": "x"}}
+                 for _ in range(500 if labels > 3 and version % 25 == 0 else chance.randrange(4))]
+        results.append((pool, chance.choice([found, {"model": [], "detections": found}]), time))
+        boxes += [[each["label"], time, time, each["score"], version] for each in found]
+    client.put_many(results)
+    start, end = results[100][2], results[-100][2]
+    pages = pages_of(client, pool, **{"from": start, "to": end})
+    events = [[[each["label"], int(each["first_ns"]), int(each["last_ns"]), each["score"], each["version"]] for each in page["events"]] for page in pages]
+    assert merged(each for page in events for each in page) == merged(each for each in boxes if start <= each[1] <= end)
+    assert len(pages) > 1 if labels > 3 else all(merged(page) == sorted(page) for page in events)
+
+
+def test_labels_are_text_and_other_values_are_reported(client, pool):
+    good = {b'\xef\xbb\xbf [ {"box":0} ]\n': ("", None), b'[{"box":0,"label":7,"score":1.23456789012345e-05}]': ("7", 1.23457e-05),
+            b'[{"box":0,"label":null,"score":NaN}]': ("", None), b'[{"box":0,"l\\u0061bel":"\\u00e4\\u0000","score":0.9876540000000001}]': ("ä\0", 0.987654),
+            b'[{"box":0,"label":"?"}]': ("?", None), b'[{"box":0,"label":"B\xe4r"}]': ("B\ufffdr", None)}
+    bad = [b"", b"7", b"{}", b'[{"box":0},{"label":"a"}]', b'[{"box":0},]', b'[{"box":0}]]', b'[{"box":0}', json.dumps([{"box": "x" * 65536}]).encode()]
+    for number, value in enumerate([*good, *bad], 1):
+        client.put(pool, value, event_time=T0 + number)
+        [page] = pages_of(client, pool, **{"from": T0 + number})
+        assert [(each["label"], each["score"]) for each in page["events"]] == ([good[value]] if value in good else [])
+        assert page.get("skipped_version") == (None if value in good else number)
+    client.put(pool, rb'[{"box":0,"label":"foxes"},{"box":0,"label":"/~"}]', event_time=T0)
+    client.put(pool, rb'[{"box":0,"label":"f\u006fx"}]', event_time=T0)
+    for label in "7", "fox", "foxes", "/~":
+        assert [each["label"] for page in pages_of(client, pool, only=label) for each in page["events"]] == [label]
+    with pytest.raises(sluice.Invalid, match="pause must be"):
+        pages_of(client, pool, pause="5")
+
+
+@pytest.mark.long
+def test_released_nodes_are_not_asked(released_5):
+    with Mixed(released_5, BUILD, nodes=1) as cluster, pytest.raises(sluice.Invalid, match="cluster level 6"):
+        pages_of(sluice.Client(cluster.url), "found")
