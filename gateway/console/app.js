@@ -3,12 +3,14 @@ import { session } from './base/api.js';
 import { h, render } from './base/dom.js';
 import { href, route } from './base/route.js';
 import { askForToken } from './base/sign_in.js';
+import * as cameras from './cameras/page.js';
+import { findSite } from './cameras/site.js';
 import { health } from './cluster/health.js';
 import * as cluster from './cluster/page.js';
 import * as objects from './objects/page.js';
 import * as pipelines from './pipelines/page.js';
 
-const PAGES = { objects: ['Objects', objects], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
+const PAGES = { cameras: ['Cameras', cameras], objects: ['Objects', objects], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
 const main = document.querySelector('main');
 const places = new Map(); // page -> its last address, to which the navigation leads back
 let mounted = null;
@@ -17,7 +19,7 @@ function drawFrame() {
   const { tone, label, headline } = health.summary();
   render(document.querySelector('#top'),
     h('button.skip', { onclick: () => main.focus() }, 'Skip to content'),
-    h('a.brand', { href: href('objects'), 'aria-label': 'Sluice' }, h('img', { src: 'console/icon.svg', alt: '' }), h('span', {}, 'Sluice')),
+    h('a.brand', { href: href(''), 'aria-label': 'Sluice' }, h('img', { src: 'console/icon.svg', alt: '' }), h('span', {}, 'Sluice')),
     h('nav', { 'aria-label': 'Pages' }, Object.entries(PAGES).map(([name, [title]]) =>
       h('a', { href: (name !== mounted?.name && places.get(name)) || href(name), 'aria-current': name === mounted?.name && 'page' }, title))),
     h('a#health.badge', { class: tone, href: href('cluster') }, label),
@@ -26,7 +28,17 @@ function drawFrame() {
     h('p', {}, headline, ' ', session.online && h('a', { href: href('cluster') }, 'See the cluster')));
 }
 
+// The first page is that of the cameras, if there are any. The Objects page reports what fails; signing in reloads.
+async function goHome() {
+  mounted?.life.abort();
+  mounted = null;
+  drawFrame();
+  const { cameras: found = [], status } = await findSite('').catch((error) => error);
+  if (route.home && status !== 401) location.replace(href(found.length > 0 ? 'cameras' : 'objects'));
+}
+
 function show() {
+  if (route.home) return void goHome();
   const name = Object.hasOwn(PAGES, route.page) ? route.page : 'objects';
   places.set(name, route.with());
   if (mounted?.name === name) return;

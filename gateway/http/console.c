@@ -9,7 +9,7 @@
  * so stored text stays text even if the console has a mistake. The exception is import(), which it must not use:
  * 'self' covers stored objects too. */
 static const char policy[] = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; "
-                             "media-src blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; "
+                             "media-src 'self' blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; "
                              "frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
 static const char *content_type(const char *name)

@@ -138,6 +138,12 @@ export async function send(method, target, { json, ...options } = {}) {
   return (await request(method, target, { ...content, ...options })).json();
 }
 
+// An address from which the browser reads a version itself. It cannot send the token there, so it gets a ticket.
+export async function addressOf({ key, version }, lifetime) {
+  const { ticket } = session.token ? await send('POST', 'v1/tickets', { json: { key, expires_in: lifetime } }) : {};
+  return url(path`v1/objects/${key}`, { version, ticket });
+}
+
 // For a part of a page that can fail alone: {error} instead of an exception, unless a retry may help.
 export function orError(error) {
   if (!(error instanceof ApiError) || error.transient) throw error;

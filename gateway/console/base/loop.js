@@ -46,3 +46,16 @@ export function loop(life, step, failed) {
   });
   return { wake, restart };
 }
+
+// Maps with few requests at a time, because a browser has six connections, and pictures come first.
+export async function mapLimited(items, action, width = 2) {
+  const results = [];
+  let next = 0;
+  await Promise.all(Array.from({ length: width }, async () => {
+    while (next < items.length) {
+      const index = next++;
+      results[index] = await action(items[index]);
+    }
+  }));
+  return results;
+}

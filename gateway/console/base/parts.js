@@ -14,6 +14,11 @@ const ICONS = {
   plus: 'M3 8h10M8 3v10',
   minus: 'M3 8h10',
   fit: 'M2 4v8M14 4v8M4.5 8h7',
+  start: 'M10 3H6v10h4',
+  end: 'M6 3h4v10H6',
+  left: 'M10 3L5 8l5 5',
+  right: 'M6 3l5 5-5 5',
+  download: 'M8 2v8M4.5 7L8 10.5 11.5 7M3 13.5h10',
   close: 'M4 4l8 8M12 4l-8 8',
 };
 let toastTimer;

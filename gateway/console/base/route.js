@@ -27,6 +27,7 @@ class Route extends EventTarget {
   #read(hash) {
     const [, page, query] = /^#?\/?([^?]*)\??(.*)$/s.exec(hash);
     this.page = page || 'objects';
+    this.home = page === '' && query === '';
     this.values = new URLSearchParams(query.replaceAll('+', '%2B'));
     this.dispatchEvent(new Event('change'));
   }

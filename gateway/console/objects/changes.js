@@ -1,5 +1,5 @@
 // Uploads, downloads and deletes.
-import { path, send, session, url } from '../base/api.js';
+import { addressOf, path, send } from '../base/api.js';
 import { confirm, field, openDialog } from '../base/dialog.js';
 import { element, h } from '../base/dom.js';
 import { plural, visible } from '../base/format.js';
@@ -55,10 +55,8 @@ export function openUpload(key, files) {
   if (files) form.elements.files.files = files;
 }
 
-// The browser streams the download itself. It cannot send the token with that, so it gets a ticket for this key.
-export async function download({ key, version }) {
-  const { ticket } = session.token ? await send('POST', 'v1/tickets', { json: { key } }) : {};
-  element('a', { href: url(path`v1/objects/${key}`, { version, ticket }), download: key.slice(folderOf(key).length) }).click();
+export async function download(version) {
+  element('a', { href: await addressOf(version), download: version.key.slice(folderOf(version.key).length) }).click();
 }
 
 export function confirmDelete({ key, version }) {

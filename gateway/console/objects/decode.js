@@ -6,14 +6,42 @@ export const PLOTTED_MAX = 1e300; // Chart.js does not return once the range of 
 const SIGNATURES = [
   [/^\x89PNG\r\n/, 'image/png'], [/^\xff\xd8\xff/, 'image/jpeg'], [/^GIF8[79]a/, 'image/gif'], [/^RIFF.{4}WEBP/s, 'image/webp'],
   [/^BM.{4}\0\0\0\0/s, 'image/bmp'], [/^.{4}ftypavi[fs]/s, 'image/avif'], [/^P[56]\s+(#|\d+\s+\d+\s+\d+\s)/, 'netpbm'],
+  [/^\x93NUMPY\x01/, 'numpy'],
 ];
 
 const latin1 = (bytes) => String.fromCharCode(...bytes);
 
-// The media type of a raster image, 'netpbm', or null.
+// The media type of a raster image, 'netpbm', 'numpy', or null.
 export function imageType(bytes) {
   const head = latin1(bytes.subarray(0, 64));
   return SIGNATURES.find(([pattern]) => pattern.test(head))?.[1] ?? null;
+}
+
+// MP4, QuickTime, WebM or Matroska. Sound and photographs use these containers too.
+export const isClip = (bytes) => /^(.{4}ftyp(?!avi[fs]|hei|m[is]f1|M4[AB])|\x1a\x45\xdf\xa3)/s.test(latin1(bytes.subarray(0, 12)));
+
+// A NumPy array of rows, columns and optionally RGB as ImageData, or null. Numbers other than bytes, such as a thermal
+// camera's, range from black for the lowest to white for the highest.
+export function decodeNumpy(bytes) {
+  const start = 10 + bytes[8] + 256 * bytes[9];
+  const header = /'descr': '[<|](u1|u2|f4|f8)', 'fortran_order': False, 'shape': \((\d+), (\d+)(, 3)?\)/.exec(latin1(bytes.subarray(10, 256)));
+  if (header === null) return null;
+  const Numbers = { u1: Uint8Array, u2: Uint16Array, f4: Float32Array, f8: Float64Array }[header[1]];
+  const [height, width, channels] = [Number(header[2]), Number(header[3]), header[4] ? 3 : 1];
+  if (Math.min(width, height) < 8 || bytes.length - start !== width * height * channels * Numbers.BYTES_PER_ELEMENT) return null;
+  const numbers = new Numbers(bytes.slice(start).buffer);
+  const range = Numbers === Uint8Array ? [0, 255] : numbers.filter(Number.isFinite);
+  const [low, high] = [Math.min, Math.max].map((choose) => range.reduce((a, b) => choose(a, b), range[0]));
+  return imageData(width, height, channels, (index) => (numbers[index] - low) / (high - low));
+}
+
+// `brightness(index)` is from 0 to 1.
+function imageData(width, height, channels, brightness) {
+  const pixels = new Uint8ClampedArray(width * height * 4).fill(255);
+  for (let pixel = 0; pixel < width * height; pixel++) {
+    for (let channel = 0; channel < 3; channel++) pixels[pixel * 4 + channel] = 255 * brightness(pixel * channels + channel % channels);
+  }
+  return new ImageData(pixels, width, height);
 }
 
 // A binary PGM or PPM file as ImageData, or null if it is malformed.
@@ -25,14 +53,7 @@ export function decodeNetpbm(bytes) {
   const wide = top > 255;
   const data = bytes.subarray(header[0].length);
   if ([width, height, top].includes(0) || top > 65535 || data.length < width * height * channels * (wide ? 2 : 1)) return null;
-  const pixels = new Uint8ClampedArray(width * height * 4).fill(255);
-  for (let pixel = 0; pixel < width * height; pixel++) {
-    for (let channel = 0; channel < 3; channel++) {
-      const index = pixel * channels + channel % channels;
-      pixels[pixel * 4 + channel] = (wide ? data[2 * index] * 256 + data[2 * index + 1] : data[index]) * 255 / top;
-    }
-  }
-  return new ImageData(pixels, width, height);
+  return imageData(width, height, channels, (index) => (wide ? data[2 * index] * 256 + data[2 * index + 1] : data[index]) / top);
 }
 
 // {kind: 'number' | 'json' | 'text', text} or {kind: 'binary'}. If `whole` is false, `bytes` are only the beginning.

@@ -27,8 +27,11 @@ export function faultOf(detections) {
   return fractions ? "The boxes must be in pixels, not in fractions of the frame's size." : null;
 }
 
-// A mirror renames keys, but not the labels that name them. If it copies found/ to north/found/, cams/ is in north/ too.
-async function mirrored(key, result, signal) {
+// The key in a result's label. A mirror renames keys, but not labels: if it copies found/ to north/found/, cams/ is in
+// north/ too.
+export async function keyInLabel(result, name, signal) {
+  const key = result.labels?.[name];
+  if (!key || !('sluice/source-time' in result.labels)) return key;
   const { mirrors = [] } = await get('v1/mirrors', {}, signal).catch(orError);
   const { prefix = '', into = '' } = mirrors.find((each) => each.role === 'target' && result.key.startsWith(each.into)) ?? {};
   if (key.startsWith(prefix)) return into + key.slice(prefix.length);
@@ -37,7 +40,7 @@ async function mirrored(key, result, signal) {
 
 async function byLabel(result, signal) {
   const time = timeOf(result, 'object');
-  const key = 'sluice/source-time' in result.labels ? await mirrored(result.labels.frame, result, signal) : result.labels.frame;
+  const key = await keyInLabel(result, 'frame', signal);
   const [version] = await history(key, { clock: 'object', from: time, to: time, order: 'desc', limit: 1 }, signal);
   return version && !version.deleted ? { version } : { why: `The frame is gone or not readable: ${visible(key)} has no version with this result's event time.` };
 }
@@ -67,15 +70,22 @@ export async function frameOf(version, signal) {
   return same ? caused : labeled;
 }
 
+export const labelOf = ({ label }) => (['string', 'number'].includes(typeof label) ? String(label) : '');
+export const colorOf = (label) => COLORS[[...label].reduce((sum, each) => sum + each.codePointAt(0), 3) % COLORS.length];
+
+export function shortLabel(label) {
+  const name = [...label];
+  return visible(name.slice(0, LABEL_CHARACTERS).join('')) + (name.length > LABEL_CHARACTERS ? '…' : '');
+}
+
 // A drawing to lay over a picture. `small` is for a tile, which has no space for scores.
 export function boxes(detections, { width, height }, small) {
   const font = Math.max(width, 1.6 * height) / (small ? 34 : 48);
   return h('svg.boxes', { viewBox: `0 0 ${width} ${height}`, 'font-size': font }, detections.map(({ box: [left, top, right, bottom], label, score }) => {
-    const name = ['string', 'number'].includes(typeof label) ? [...String(label)] : [];
-    const short = visible(name.slice(0, LABEL_CHARACTERS).join('')) + (name.length > LABEL_CHARACTERS ? '…' : '');
-    const text = `${short} ${!small && Number.isFinite(score) ? score.toFixed(2) : ''}`.trim();
+    const name = labelOf({ label });
+    const text = `${shortLabel(name)} ${!small && Number.isFinite(score) ? score.toFixed(2) : ''}`.trim();
     const x = Math.max(Math.min(left, width - 0.68 * font * text.length), 0);
-    return h('g', { color: COLORS[name.reduce((sum, each) => sum + each.codePointAt(0), 3) % COLORS.length] },
+    return h('g', { color: colorOf(name) },
       h('rect', { x: left, y: top, width: right - left, height: bottom - top }), h('text', { x, y: Math.max(top - 0.35 * font, font) }, text));
   }));
 }

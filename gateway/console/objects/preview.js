@@ -1,8 +1,8 @@
-// Shows a value. Whatever its content type says, it becomes text or an image, never markup.
+// Shows a value. Whatever its content type says, it becomes text, an image or video, never markup.
 import { h } from '../base/dom.js';
 import { plural, sentence, size, visible } from '../base/format.js';
 import { indent } from '../base/json.js';
-import { note } from '../base/parts.js';
+import { icon, note } from '../base/parts.js';
 import { boxes } from './detections.js';
 import { TEXT_BYTES_MAX } from './values.js';
 
@@ -19,8 +19,9 @@ function hexDump(bytes, rows, columns) {
 
 function plain(value, small) {
   const focusable = { tabindex: small ? null : 0 };
+  if (value.player) return h('div.picture', {}, small ? [value.image, h('span.play', {}, icon('play'))] : value.player());
   if (value.image) return h('div.picture', {}, value.image);
-  if (value.kind === 'none') return h('p.absent', {}, sentence(value.why));
+  if (value.why) return h('p.absent', {}, sentence(value.why));
   if (value.bytes.length === 0) return h('p.absent', {}, 'An empty value');
   if (value.kind === 'binary') {
     return [h('pre.value.hex', focusable, hexDump(value.bytes, small ? 8 : 16, small ? 6 : 16)), !small && value.bytes.length > 256 && note('The first 256 bytes.')];

@@ -1,5 +1,6 @@
 // Reads the histories of the keys on the page, for the slider's lanes, the plots and the film.
 import { fromBase64, orError, path, readLines, request } from '../base/api.js';
+import { mapLimited } from '../base/loop.js';
 import { max, min, timeOf } from '../time/time.js';
 import { FIELDS_MAX, chooseField, decodeText, numbersOf } from './decode.js';
 import { detectionsOf } from './detections.js';
@@ -10,7 +11,6 @@ const EXACT_MAX = 1000; // versions in the visible span; a longer history is sam
 const SAMPLES = 500n;
 const PLOTTED_BYTES_MAX = 8192;
 const STREAM_BYTES_MAX = 16 * 1024 * 1024;
-const READERS = 2; // a browser has six connections, and frames come first
 
 // Null if the stream is too long, which values that are much larger than the latest one can cause.
 async function stream(key, query, clock, signal) {
@@ -47,21 +47,10 @@ async function sample(ends, span, clock, withValues, signal) {
   const dense = many || exact?.length > EXACT_MAX;
   const parts = dense ? [await readSpan({ step: String(step) }), await read({ to, order: 'desc', limit: 1 })] : [earlier, exact];
   if (parts.includes(null)) return sample(ends, span, clock, false, signal);
-  const samples = parts.flat().filter((each, index, all) => each.version.version !== all[index - 1]?.version.version);
+  const samples = parts.flat().filter(({ version }) => version.labels?.['sluice/superseded'] === undefined)
+    .filter((each, index, all) => each.version.version !== all[index - 1]?.version.version);
   const fields = [...new Set(samples.flatMap(({ numbers }) => [...numbers?.keys() ?? []]))].slice(0, FIELDS_MAX);
   return { dense, samples, fields, grid: { from, to, step } };
-}
-
-async function mapLimited(items, action) {
-  const results = [];
-  let next = 0;
-  await Promise.all(Array.from({ length: READERS }, async () => {
-    while (next < items.length) {
-      const index = next++;
-      results[index] = await action(items[index]);
-    }
-  }));
-  return results;
 }
 
 // Sets the timeline's extent and lanes for a frame.

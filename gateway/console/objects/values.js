@@ -1,7 +1,7 @@
 // Fetches the values of versions for display, and keeps the recent ones: a version never changes.
 import { orError, path, readBytes, request } from '../base/api.js';
 import { size } from '../base/format.js';
-import { decodeNetpbm, decodeText, imageType } from './decode.js';
+import { decodeNetpbm, decodeNumpy, decodeText, imageType, isClip } from './decode.js';
 
 export const TEXT_BYTES_MAX = 256 * 1024;
 const IMAGE_BYTES_MAX = 32 * 1024 * 1024;
@@ -30,8 +30,9 @@ async function fetchBytes(version, limit, signal) {
 }
 
 async function imageSource(bytes, type) {
-  if (type !== 'netpbm') return new Blob([bytes], { type });
-  const pixels = decodeNetpbm(bytes);
+  const decode = { netpbm: decodeNetpbm, numpy: decodeNumpy }[type];
+  if (!decode) return new Blob([bytes], { type });
+  const pixels = decode(bytes);
   if (pixels === null) return null;
   const canvas = new OffscreenCanvas(pixels.width, pixels.height);
   canvas.getContext('2d').putImageData(pixels, 0, 0);
@@ -44,12 +45,12 @@ async function load(version, signal) {
   const type = bytes && imageType(bytes);
   if (type && !whole && !image && version.size <= IMAGE_BYTES_MAX) ({ bytes, whole } = await fetchBytes(version, IMAGE_BYTES_MAX, signal));
   if (bytes === null) return { kind: 'none', why: `The value could not be decoded as ${version.content_encoding}.`, doubtful: true };
-  if (type && !whole) return { kind: 'none', why: `Images over ${size(IMAGE_BYTES_MAX)} have no preview.` };
+  if (type && type !== 'numpy' && !whole) return { kind: 'none', why: `Images over ${size(IMAGE_BYTES_MAX)} have no preview.` };
   const blob = type && await imageSource(bytes, type);
   if (blob) return { kind: 'image', url: URL.createObjectURL(blob), cost: blob.size };
   whole &&= bytes.length <= TEXT_BYTES_MAX;
   bytes = bytes.slice(0, TEXT_BYTES_MAX);
-  const value = { ...decodeText(bytes, whole), bytes, whole, cost: 4 * bytes.length };
+  const value = { ...decodeText(bytes, whole), bytes, whole, clip: isClip(bytes), cost: 4 * bytes.length };
   // An SVG file can hold scripts. In an img element they do not run, and a data URL does not have the page's origin.
   if (!/^image\/svg\+xml/i.test(version.content_type) || value.kind !== 'text' || !whole) return value;
   return { kind: 'image', url: `data:image/svg+xml,${encodeURIComponent(value.text)}`, cost: value.cost };

@@ -1,4 +1,4 @@
-// The bar at the bottom of the Objects page: the slider and its controls.
+// The bar at the bottom of a page: the slider and its controls.
 import { element, h, render } from '../base/dom.js';
 import { duration } from '../base/format.js';
 import { act, iconButton } from '../base/parts.js';
@@ -10,7 +10,8 @@ const SPEEDS = ['auto', '0.1', '0.5', '1', '4', '16', '60', '3600'];
 const CLOCKS = [['platform', 'Commit time', 'When the store committed each version'], ['object', 'Event time', 'When the sensor says that it happened']];
 
 // `neighbor(direction)` finds the time of the previous or next version, or null. `present()` asks for cluster time.
-export function createBar(timeline, { neighbor, present }, life) {
+// A page with one clock can step by another `unit`, and has its `tools()` in place of the choice of clocks.
+export function createBar(timeline, { neighbor, present, unit = 'version', tools }, life) {
   const root = element('section#timebar', { 'aria-label': 'Time' });
   const input = element('input#instant', {
     'aria-label': 'The time shown', spellcheck: 'false', autocomplete: 'off', title: 'Type a time, such as 14:05:09, 2026-11-23 14:05 or -5m',
@@ -64,14 +65,14 @@ export function createBar(timeline, { neighbor, present }, life) {
     render(root,
       h('div.controls', {},
         h('div.group', {},
-          iconButton('previous', 'Previous version', () => step(-1), idle),
+          iconButton('previous', `Previous ${unit}`, () => step(-1), idle),
           iconButton(playing ? 'pause' : 'play', playing ? 'Pause' : 'Play', () => timeline.togglePlay(), { ...idle, class: 'primary' }),
-          iconButton('next', 'Next version', () => step(1), idle)),
+          iconButton('next', `Next ${unit}`, () => step(1), idle)),
         h('select#speed', { 'aria-label': 'Playback speed', value: timeline.speed, onchange: (event) => { timeline.speed = event.target.value; } },
           SPEEDS.map((each) => h('option', { value: each }, each === 'auto' ? 'Auto' : `${each}×`))),
         h('form', { onsubmit: (event) => { event.preventDefault(); act(enter); } }, input),
         h('button#live', { 'aria-pressed': String(at === null), onclick: () => timeline.seek(at === null ? shown : null) }, 'Live'),
-        h('div.group.clocks', { role: 'group', 'aria-label': 'Clock' }, CLOCKS.map(([clock, label, title]) =>
+        tools?.() ?? h('div.group.clocks', { role: 'group', 'aria-label': 'Clock' }, CLOCKS.map(([clock, label, title]) =>
           h('button', { title, 'aria-pressed': String(timeline.clock === clock), onclick: () => setClock(clock) }, label))),
         h('span.length', {}, span && duration(span.to - span.from)),
         h('div.group.zoom', {},

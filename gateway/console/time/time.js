@@ -10,6 +10,7 @@ const CALENDAR = /^(?:(\d{4})-(\d\d?)-(\d\d?))?(?:(?:^|[t ]\s*)(\d\d?):(\d\d)(?:
 export const min = (...times) => times.reduce((a, b) => (b < a ? b : a));
 export const max = (...times) => times.reduce((a, b) => (b > a ? b : a));
 export const clamp = (time, from, to) => max(from, min(time, to));
+export const compareTimes = (a, b) => (a > b) - (a < b);
 
 // The time of a version by the clock 'platform' (commit time) or 'object' (event time).
 export const timeOf = (version, clock) => BigInt(clock === 'object' ? version.object_time_ns ?? version.time_ns : version.time_ns);
@@ -21,6 +22,13 @@ const scaled = (whole, fraction, unit) => BigInt(whole + fraction) * unit / 10n 
 export function formatDay(time) {
   const date = dateOf(time);
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
+}
+
+// The day of the browser's zone that is `days` after that of a time. It need not have 24 hours, or start at 00:00.
+export function dayAround(time, days = 0) {
+  const date = dateOf(time);
+  const [from, next] = [0, 1].map((more) => BigInt(new Date(date.getFullYear(), date.getMonth(), date.getDate() + days + more).getTime()) * MS);
+  return { name: formatDay(from), from: clamp(from, 1n, TIME_MAX), to: clamp(next - 1n, 1n, TIME_MAX) };
 }
 
 export function formatClock(time, decimals = 3) {

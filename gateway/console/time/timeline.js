@@ -9,7 +9,8 @@ const WAIT_MS = 200; // during playback, the handle waits this long for the page
 
 export class Timeline extends EventTarget {
   extent = null; // {from, to} of the histories on the page; null: there are none
-  lanes = []; // {key, samples, dense}
+  lanes = []; // {key, samples, dense}; a sample with an `end` is a span
+  selection = null; // {from, to}
   shown = null; // the instant that the page shows, which follows `at` once its data has arrived
   now = 0n; // the latest cluster time seen
   held = false; // the user is dragging
@@ -88,12 +89,17 @@ export class Timeline extends EventTarget {
     this.#zoomTo(max(BigInt(Math.round(Number(span.to - span.from) * factor)), SPAN_MIN), anchor, position ?? 0.5);
   }
 
+  // Zooms to a span of this length around an instant.
+  zoomAround(at, length) {
+    if (this.extent !== null) this.#zoomTo(length, at, 0.5);
+  }
+
   fit() {
     if (this.zoomed) this.#setZoom(null);
   }
 
-  // Plays from the chosen instant, or from the start if that is the end. At the end the page is live again.
-  play() {
+  // Plays from the chosen instant, or from the start if that is the end. It pauses at `until`, or else is live at the end.
+  play(until) {
     const span = this.span;
     if (span === null) return;
     let at = this.at === null || this.at >= this.extent.to ? span.from : max(this.at, this.extent.from);
@@ -105,7 +111,8 @@ export class Timeline extends EventTarget {
       const speed = this.speed === 'auto' ? Math.max(1, seconds / AUTO_SECONDS) : Number(this.speed);
       at += BigInt(Math.round(Math.min(clock - (before ?? clock), 1000) * 1e6 * speed));
       before = clock;
-      if (at >= this.extent.to) return this.seek(null);
+      const end = min(until ?? TIME_MAX, this.extent.to);
+      if (at >= end) return this.seek(until ? end : null);
       this.#playing = requestAnimationFrame(tick);
       if (this.shown !== this.at && clock - moved < WAIT_MS) return; // a slow computer needs the time for the page
       moved = clock;

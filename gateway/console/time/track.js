@@ -4,7 +4,7 @@ import { keyName } from '../base/parts.js';
 import { labels, positionOf, timeAt } from './axis.js';
 import { formatZoned } from './time.js';
 
-const LANES_MAX = 6;
+export const LANES_MAX = 6;
 const WIDTH = 1000; // of a lane's drawing, which is stretched to fit
 const LABEL_PIXELS = 110; // from one label to the next
 const MARGIN_PIXELS = 40; // half of the widest label
@@ -16,8 +16,9 @@ const along = (position) => `${(position * 100).toFixed(3)}%`;
 function marksOf({ samples }, span) {
   const name = `${span.from} ${span.to}`;
   if (drawn.get(samples)?.span !== name) {
-    const line = (deleted) => samples.filter((each) => each.deleted === deleted && each.time >= span.from && each.time <= span.to)
-      .map((each) => `M${(positionOf(span, each.time) * WIDTH).toFixed(1)} 0v1`).join('');
+    const x = (time) => (within(positionOf(span, time)) * WIDTH).toFixed(1);
+    const line = (deleted) => samples.filter((each) => each.deleted === deleted && (each.end ?? each.time) >= span.from && each.time <= span.to)
+      .map((each) => `M${x(each.time)} 0v1${each.end ? `H${x(each.end)}v-1z` : ''}`).join('');
     drawn.set(samples, { span: name, marks: [line(false), line(true)] });
   }
   return drawn.get(samples).marks;
@@ -70,7 +71,7 @@ function handlers(timeline, step) {
 
 // `step(direction)` moves to the previous or the next version.
 export function track(timeline, step) {
-  const { span, at } = timeline;
+  const { span, at, selection } = timeline;
   const lanes = span === null ? [] : timeline.lanes.slice(0, LANES_MAX);
   const position = span === null || at === null ? 1 : within(positionOf(span, at));
   const pixels = innerWidth > 760 ? innerWidth - 220 : innerWidth;
@@ -84,6 +85,7 @@ export function track(timeline, step) {
     },
     h('div.marks', {}, lanes.map((each) => lane(each, span))),
     h('div.future', { style: { left: along(position) } }),
+    selection && span && h('div.selection', { style: { left: along(within(positionOf(span, selection.from))), right: along(1 - within(positionOf(span, selection.to))) } }),
     h('div.axis', {}, axis.map((each) => h('span', { style: { left: along(each.position) } }, each.text))),
     h('div.handle', { class: at === null && 'live', style: { left: along(position) } })));
 }

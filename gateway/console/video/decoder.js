@@ -9,11 +9,13 @@ const STALL_MS = 1500;
 const TIMEOUT_MS = 15_000;
 const POLL_MS = 8;
 
-export const supports = (type) => Boolean(globalThis.MediaSource?.isTypeSupported(type) && globalThis.VideoFrame);
+const Source = globalThis.MediaSource ?? globalThis.ManagedMediaSource; // an iPhone has only the second
+
+export const supports = (type) => Boolean(Source?.isTypeSupported(type) && globalThis.VideoFrame);
 
 export class Decoder {
-  #video = Object.assign(document.createElement('video'), { muted: true, playsInline: true });
-  #source = new MediaSource();
+  #video = Object.assign(document.createElement('video'), { muted: true, playsInline: true, disableRemotePlayback: true });
+  #source = new Source();
   #pictures = new Map(); // rank -> VideoFrame or ImageBitmap
   #buffer = null;
   #appended = 0;

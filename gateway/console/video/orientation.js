@@ -2,7 +2,7 @@
 
 const MATRICES = [[1, 0, 0, 1], [-1, 0, 0, 1], [-1, 0, 0, -1], [1, 0, 0, -1], [0, 1, 1, 0], [0, 1, -1, 0], [0, -1, -1, 0], [0, -1, 1, 0]];
 
-const matrixOf = (orientation) => MATRICES[orientation - 1] ?? MATRICES[0];
+export const matrixOf = (orientation) => MATRICES[orientation - 1] ?? MATRICES[0];
 
 export const uprightSize = ({ width, height }, orientation) => (matrixOf(orientation)[0] ? { width, height } : { width: height, height: width });
 

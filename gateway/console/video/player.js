@@ -14,7 +14,7 @@ const LAG_MAX = 1500n * MS;
 const EXTRA_GROUPS_MAX = 3;
 const IDLE_MS = 10_000;
 const PICTURE_HEIGHT = 0.42; // of the window, as in objects.css; moving video is drawn at about that size
-const PLAYERS_MAX = 16;
+const PLAYERS_MAX = 17; // the cameras' wall, and the thumbnails
 const players = new Map(); // in the order of their last use
 
 class Player {
@@ -67,7 +67,7 @@ class Player {
       const slack = motion.moving && !motion.exact ? SLACK : 0n;
       const { frame: { version }, picture } = await this.#decoder.picture(wanted, { ...motion, slack }, signal);
       const { width, height, orientation } = this.#sequence.format;
-      const small = slack > 0n ? await reduce(picture, PICTURE_HEIGHT * innerHeight * devicePixelRatio) : null;
+      const small = slack > 0n ? await reduce(picture, (motion.height ?? PICTURE_HEIGHT * innerHeight) * devicePixelRatio) : null;
       const size = small ? { width: small.displayWidth, height: small.displayHeight } : { width, height };
       const image = element('canvas', { ...uprightSize(size, orientation), role: 'img', 'aria-label': `Version ${version.version} of ${version.key}` });
       drawUpright(image, small ?? picture, size, orientation);
@@ -99,7 +99,7 @@ export const isVideo = (version) => ['video/h264', 'video/h265'].includes(versio
 
 // {kind: 'video', version, image, width, height}, {kind: 'none', why}, or null if the version lacks a frame's labels.
 // `owner` names the player. If `motion` is {moving: true} and not `exact`, the result can be a slightly earlier version,
-// and its image can be `reduced` to the size at which it is shown.
+// and its image can be `reduced` to the `height` at which it is shown.
 export async function videoOf(version, owner, motion, signal) {
   const place = placeOf(version);
   if (place === null) return null;

@@ -25,14 +25,16 @@ export function placeOf(version) {
   return { version, time, group, follows, index: Number(index), leading: time < BigInt(group), refreshing: 'video-refresh' in version.labels };
 }
 
+export const sizeOf = (labels) => /^([1-9]\d{0,3})x([1-9]\d{0,3})$/.exec(labels['video-size'])?.slice(1).map(Number) ?? [];
+
 function formatOf({ labels }, units) {
-  const [width, height] = /^([1-9]\d{0,3})x([1-9]\d{0,3})$/.exec(labels['video-size'])?.slice(1).map(Number) ?? [];
+  const [width, height] = sizeOf(labels);
   const init = width && initSegment(units, width, height);
   return init && { ...init, width, height, orientation: labels['video-orientation'], reorder: /^\d\d?$/.test(labels['video-reorder']) ? Number(labels['video-reorder']) : 0 };
 }
 
 // The version number of the key frame that is `groups` before a frame's own, or less than 1 if there is none.
-async function startOf({ version, index }, groups, signal) {
+export async function startOf({ version, index }, groups, signal) {
   let number = version.version - index;
   for (; groups > 0 && number > 0; groups--) {
     const [key] = await history(version.key, { from: number, to: number }, signal);

@@ -10,7 +10,8 @@ import video
 from pictures_kit import FRAMES, KINDS, digests, look, put_frames, seen
 from waiting import wait_for
 
-EXAMPLES = {body.split()[1]: body for _, language, body in pages.blocks(pages.read("docs/guides/cameras/pictures.md")) if language == "python"}
+EXAMPLES = {body.split()[1]: body for name in ("pictures", "alerts")
+            for _, language, body in pages.blocks(pages.read(f"docs/guides/cameras/{name}.md")) if language == "python"}
 READS = """
 import zlib, sluice
 from sluice_lambda import config, on_key

@@ -1,11 +1,13 @@
 """The console's parsers, in the browser, against Python's results and against mutated input."""
 
+import base64
 import datetime
 import io
 import json
 import random
 import zoneinfo
 
+import numpy
 import pytest
 from browser import ZONE
 from PIL import Image
@@ -112,6 +114,30 @@ def test_netpbm_pictures_and_arbitrary_values(apply, chance):
     assert apply("objects/decode.js", """{ const bytes = new Uint8Array(input);
       module.imageType(bytes); module.decodeNetpbm(bytes); return [...module.numbersOf(module.decodeText(bytes, true)).values()].every(Number.isFinite); }""",
                  mutated) == [True] * len(mutated)
+
+
+@pytest.mark.deep
+def test_numpy_pictures(apply, chance):
+    def saved(array):
+        out = io.BytesIO()
+        numpy.save(out, array)
+        return list(out.getvalue())
+
+    ramp = numpy.arange(256).reshape(8, 32)
+    files = [saved(each) for each in (ramp.astype("u1"), ramp.astype("u2") * 9, ramp.astype("f4") - 20, numpy.dstack([ramp / 7] * 3))]
+    green = "Array.from(module.decodeNumpy(new Uint8Array(input))?.data ?? []).filter((_, index) => index % 4 === 1)"
+    assert apply("objects/decode.js", green, [*files, saved(ramp.astype("u1").T), saved(ramp.astype(">f4")), files[0][:-1]]) == [list(range(256))] * 4 + [[]] * 3
+    mutated = [mutate(chance, files[0][:80], b"0189(), uf\xff") + files[0][80:] for _ in range(500)]
+    assert set(apply("objects/decode.js", green + ".length", mutated)) == {0, 256}
+
+
+@pytest.mark.deep
+def test_the_configuration_of_h265_is_ffmpegs(apply, chance, footage):
+    source = footage("h265")
+    vps, sps, pps = (list(each.rstrip(b"\0")) for each in base64.b64decode(source.versions[0]["data"]).split(b"\0\0\1")[1:4])
+    inputs = [[vps, each, pps] for each in [sps, sps[:18], *(mutate(chance, sps, b"\0\1\3\x0e\xff") for _ in range(500))]]
+    own, cut, *mutated = apply("clips/codecs.js", "[...module.hevcConfiguration(input.map((each) => new Uint8Array(each))) ?? []]", inputs)
+    assert bytes(own) in source.file.read_bytes() and cut == [] and all(isinstance(each, list) for each in mutated)
 
 
 @pytest.mark.deep

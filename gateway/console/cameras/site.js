@@ -1,0 +1,93 @@
+// Finds the cameras under a prefix, and the keys with their detectors' results, from what is stored.
+import { fromBase64, orError, send } from '../base/api.js';
+import { compareKeys } from '../base/format.js';
+import { mapLimited } from '../base/loop.js';
+import { decodeText } from '../objects/decode.js';
+import { detectionsOf, frameOf, keyInLabel } from '../objects/detections.js';
+import { list } from '../objects/reads.js';
+import { max, min, timeOf } from '../time/time.js';
+import { isVideo } from '../video/player.js';
+
+const PAGE = 500;
+const FOLDERS_MAX = 64;
+const RESULT_KEYS_MAX = 256;
+const RESULT_BYTES_MAX = 64 * 1024;
+const VERSIONS_MIN = 10; // a picture with fewer is rather a file than a camera
+const FRESH_MS = 2000;
+const causes = new Map(); // result key -> the key of the frame that caused one of its versions
+let recent = null;
+
+const lastSegment = (key) => key.slice(key.lastIndexOf('/') + 1);
+
+function isCamera(version) {
+  const named = version.version > 1 && /(^|[/_-])(web)?cam(era)?s?(?![a-z])/i.test(version.key);
+  if (/^image\//i.test(version.content_type)) return named || version.version >= VERSIONS_MIN;
+  return isVideo(version) || (named && version.content_type === 'application/x-npy');
+}
+
+// A folder with many keys is searched by its subfolders, breadth first, so that it does not hide the others.
+async function walk(root, signal) {
+  const versions = new Map();
+  let now;
+  const read = async (query) => {
+    const page = await list({ ...query, limit: PAGE }, {}, signal);
+    for (const each of page.objects) versions.set(each.key, each);
+    now = BigInt(page.at_ns);
+    return page;
+  };
+  let partial = false;
+  for (let folders = [root], left = FOLDERS_MAX; folders.length > 0;) {
+    const visited = folders.slice(0, left);
+    const pages = await mapLimited(visited, async (prefix) => ((await read({ prefix })).cursor ? read({ prefix, delimiter: '/' }) : { prefixes: [] }), 4);
+    partial ||= folders.length > left || pages.some(({ cursor }) => cursor);
+    left -= visited.length;
+    folders = pages.map(({ prefixes }) => prefixes).sort((a, b) => a.length - b.length).flat();
+  }
+  return { versions: [...versions.values()], partial, now };
+}
+
+// {key, label, stream, camera} if the version is a result. `stream` has the frames that it was computed from.
+async function detectorOf(result, data, namesakes, signal) {
+  const detections = data && detectionsOf(decodeText(fromBase64(data), true).json);
+  if (!detections) return null;
+  // An empty list need not come from a detector.
+  const caused = async () => {
+    const { version } = causes.has(result.key) || (detections.length === 0 && result.version === 1) ? {} : await frameOf(result, signal);
+    if (version && (detections.length > 0 || isCamera(version))) causes.set(result.key, version.key);
+    return causes.get(result.key);
+  };
+  // Once retention has removed the latest result's frame, only the names tell its camera.
+  const stream = await keyInLabel(result, 'frame', signal) || await caused() || (namesakes?.length === 1 ? namesakes[0] : detections.length > 0 && result.key);
+  return stream && { key: result.key, label: result.labels?.frame, stream, camera: await keyInLabel(result, 'camera', signal) };
+}
+
+async function search(prefix, signal) {
+  const { versions, partial, now } = await walk(prefix, signal);
+  const streams = versions.filter(isCamera).map(({ key }) => key);
+  const names = Map.groupBy(streams, lastSegment);
+  const rank = ({ key, labels }) => 2 * Boolean(labels?.frame) + names.has(lastSegment(key));
+  const candidates = versions.filter((each) => each.size <= RESULT_BYTES_MAX && !/^(image|video)\//i.test(each.content_type) && (streams.length > 0 || each.labels?.frame))
+    .sort((a, b) => rank(b) - rank(a) || b.version - a.version);
+  const examined = candidates.slice(0, RESULT_KEYS_MAX).sort((a, b) => compareKeys(a.key, b.key));
+  const { objects = [] } = examined.length > 0 ? await send('POST', 'v1/snapshot', { json: { keys: examined.map(({ key }) => key) }, signal }) : {};
+  const values = new Map(objects.map(({ key, data }) => [key, data]));
+  const detectors = (await mapLimited(examined, (each) => detectorOf(each, values.get(each.key), names.get(lastSegment(each.key)), signal), 4)).filter(Boolean);
+  // A substream stands for its camera. Other users of the label have names in it, not keys.
+  const mains = new Map(detectors.filter(({ camera }) => streams.includes(camera)).map(({ stream, camera }) => [stream, camera]));
+  const substreams = new Map([...mains].map(([stream, camera]) => [camera, stream]));
+  const cameraOf = (stream) => mains.get(stream) ?? stream;
+  const cameras = [...new Set([...streams, ...detectors.map(({ stream }) => stream)].map(cameraOf))].sort(compareKeys)
+    .map((key, index) => ({ key, hue: index % 6, stream: substreams.get(key) ?? key, detectors: detectors.filter(({ stream }) => cameraOf(stream) === key) }));
+  const used = new Set([...streams, ...detectors.map(({ key }) => key)]);
+  const newest = min(now, max(1n, ...versions.filter(({ key }) => used.has(key)).map((each) => timeOf(each, 'object'))));
+  return { cameras, newest, partial: partial || candidates.length > RESULT_KEYS_MAX };
+}
+
+// {prefix, cameras, newest, partial, error}. A camera is {key, hue, stream, detectors}. `newest` is the event time of the
+// latest data, and `partial` says that not all keys were examined.
+export async function findSite(prefix, signal) {
+  if (recent?.prefix !== prefix || performance.now() - recent.read > FRESH_MS) {
+    recent = { prefix, cameras: [], ...await search(prefix, signal).catch(orError), read: performance.now() };
+  }
+  return recent;
+}
