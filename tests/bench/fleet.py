@@ -45,12 +45,15 @@ class Query:
 
 
 def queries(rows: pandas.DataFrame) -> list[Query]:
-    member = rows.columns[-1]
+    member, since = rows.columns[-1], rows["time"].max() + PERIOD - 600
     return [
         Query("Hourly means", ["aggregate", "--prefix", "field/", "--member", member, "--step", "1h", "--clock", "object", "--json"],
               lambda text: pandas.read_json(text, lines=True, precise_float=True)["mean"],
               f"SELECT sensor, time - time % {HOUR} AS hour, avg({member}) FROM readings GROUP BY sensor, hour",
               rows.groupby(["sensor", rows["time"] // HOUR])[member].mean(), {3: 1, 6: 1, 20: 2}),
+        Query("The last ten minutes, exported", ["export", "field/", "--from", time.strftime("%FT%TZ", time.gmtime(since))],
+              lambda text: pandas.read_csv(text)[member], f"SELECT * FROM readings WHERE time >= {since}",
+              rows[member][rows["time"] >= since], {3: 3, 6: 3, 20: 3}),
     ]
 
 

@@ -10,11 +10,12 @@ from collections.abc import Iterator
 
 import servers
 from cameras import disk_bytes
-from table import Line, Options, Row
+from table import Line, Options, Row, alternate
 
 LIMIT = 2 * 10**9
 TURNOVER = 1.5  # times the limit is written
 CAMERAS = 4
+BLOCK = 4096
 RESULT_EVERY = 100  # frames
 
 
@@ -42,7 +43,9 @@ def record(options: Options, what: str, frames: list[bytes]) -> Iterator[Line]:
             if sent >= TURNOVER * LIMIT:
                 break
         ours.settle()
-        yield Line(f"Bytes written per byte of {what}, under retention", [(ours.written_bytes() - before) / sent], at_most=1.5, note=f"{sent // (number + 1):,} bytes a frame")
+        padding = sum(len(frame) + -len(frame) % BLOCK for frame in frames) / sum(map(len, frames))
+        yield Line(f"Bytes written per byte of {what}, under retention", [(ours.written_bytes() - before) / sent], at_most=1.5,
+                   note=f"{sent // (number + 1):,} bytes a frame; writing each once, in whole blocks, takes {padding:.2f}")
         yield Line("Peak disk use against that pool's limit of 2 GB", [peak / LIMIT], at_most=1.25)
 
 
@@ -50,4 +53,16 @@ def video(options: Options, megabits: int) -> Iterator[Line]:
     return record(options, f"H.264 at {megabits} Mbit/s", h264(megabits))
 
 
+def single_puts(options: Options) -> Iterator[Line]:
+    with servers.released(options, nodes=1) as released, servers.sluice(options, nodes=1) as ours:
+        for prefix, policy in {"unlimited/": {}, "limited/": {"retention": {"bytes": LIMIT}}}.items():
+            for each in ours, released:
+                each.pool(prefix, shards=1, **policy)
+            turns = alternate(options.rounds, {name: functools.partial(each.load, prefix=prefix, bytes=20 << 10, depth=1, seconds=options.seconds)
+                                               for name, each in (("ours", ours), ("released", released))})
+            own, earlier = ([turn["p50_us"] for turn in each] for each in turns.values())
+            yield Line(f"Single puts of 20 KiB, {prefix[:-1]} pool, p50, against the release", own, earlier, unit=" µs", at_most=1)
+
+
 ROWS: dict[str, Row] = {f"h264-{megabits}M": functools.partial(video, megabits=megabits) for megabits in (1, 4)}
+ROWS["put-20K"] = single_puts

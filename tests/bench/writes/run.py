@@ -53,6 +53,7 @@ def main() -> int:
     parser.add_argument("--keys", type=int, default=10_000_000, help="of the row keys")
     parser.add_argument("--key-value-bytes", type=int, default=1024, help="the size of their values")
     parser.add_argument("--build", type=pathlib.Path, default=os.environ.get("SLUICE_BUILD", ROOT / "build"), help="the programs to measure")
+    parser.add_argument("--release", default=Options.release, help="the released commit to compare with")
     parser.add_argument("--disk", type=pathlib.Path, default=ROOT / "build", help="a directory on the disk to measure")
     parser.add_argument("--json", type=pathlib.Path, help="write every round's figures to this file")
     parser.add_argument("--markdown", type=pathlib.Path, help="write the table to this file as the manual has it, without targets")
@@ -61,7 +62,8 @@ def main() -> int:
         parser.error("--rounds, --seconds and --keys must be above 0")
     skipped = names(parser, given.skip, list(ROWS))
     rows = [name for name in names(parser, given.rows, list(ROWS)) if name not in skipped]
-    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, names(parser, given.peers, list(PEERS)), given.keys, given.key_value_bytes)
+    options = Options(given.build.resolve(), given.disk.resolve(), given.rounds, given.seconds, names(parser, given.peers, list(PEERS)), given.keys, given.key_value_bytes,
+                      given.release)
     if not (options.build / "tests/bench/write_load").exists():
         parser.error(f"{options.build}/tests/bench/write_load is missing: run `make all tests`")
     lines: list[tuple[str, Line]] = []

@@ -26,7 +26,6 @@ from waiting import wait_for
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 PREFIX = "bench/"
-RELEASE = "67483e2b"
 # By default, retention would not begin within a short run.
 SHORT_HISTORY = ("--history-ms-min", 1000)
 Figures = dict[str, float]
@@ -117,11 +116,11 @@ class Sluice(Server):
 
 def last_release(options: Options) -> pathlib.Path:
     """Its build folder. That of the compatibility tests serves only if it is optimized."""
-    build = pathlib.Path(os.environ.get("SLUICE_RELEASED", options.build / "released"), RELEASE, "build")
+    build = pathlib.Path(os.environ.get("SLUICE_RELEASED", options.build / "released"), options.release, "build")
     if (build / "sluiced").exists() and "-O2" in (build / "flags").read_text().split():
         return build
-    subprocess.run([ROOT / "scripts/released", "--optimized", RELEASE], env={**os.environ, "BUILD": str(options.build)}, stdout=2, check=True)
-    return options.build / f"released-optimized-{RELEASE}/build"
+    subprocess.run([ROOT / "scripts/released", "--optimized", options.release], env={**os.environ, "BUILD": str(options.build)}, stdout=2, check=True)
+    return options.build / f"released-optimized-{options.release}/build"
 
 
 @contextlib.contextmanager
