@@ -61,6 +61,8 @@ static bool start_round(struct bulk *self)
         bulk__each_key(self, bulk__plan);
     else if (pending)
         bulk__send(self);
+    else if (take(&self->must_flush))
+        bulk__flush_restatements(self);
     else if (take(&self->must_restate))
         bulk__each_key(self, bulk__restate);
     else if (self->status == SLUICE_OK && take(&self->must_count))

@@ -69,6 +69,7 @@ struct bulk_lane {
     uint32_t refusals; /* earlier rounds that ended for lack of space */
     bool refused;      /* so does this one */
     struct bulk_record *unsent;
+    struct bulk_restatements *restatements; /* not sent yet, or NULL */
     size_t cost_in_flight, bytes_in_flight;
     uint64_t sequence; /* of the latest command */
     bool open;         /* a command of this round has succeeded */
@@ -100,6 +101,7 @@ struct bulk {
     uint64_t done_before;                                   /* records that were done when this round began */
     bool interrupted;                                       /* this round sends no more */
     bool must_compare, must_plan, must_restate, must_count; /* rounds that are due, in this order */
+    bool must_flush, restates_singly;                       /* see restatements.c */
     bool has_compared, has_count_limit;
     struct bulk_key *keys;
     size_t key_count, visited;
@@ -152,6 +154,11 @@ struct bulk_condition bulk__restatement(const struct sluice_object *current);
 /* Stores a version again with other labels. False: the client is overloaded, and `done` will not be called. */
 bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct sluice_labels *labels,
                     struct bulk_condition condition, sluice_done done, void *arg);
+
+/* restatements.c. Copies the put into its shard's batch. False: it must go alone. */
+bool bulk__queue_restatement(struct bulk_key *key, struct sluice_operation put);
+/* Starts a round. */
+void bulk__flush_restatements(struct bulk *self);
 
 /* send.c and compare.c. Each starts a round. */
 void bulk__send(struct bulk *self);

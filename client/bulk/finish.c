@@ -17,21 +17,27 @@ struct bulk_condition bulk__restatement(const struct sluice_object *current)
         .guarded = true, .restates = true, .follows = current->version, .backfill = !current->late};
 }
 
+static struct sluice_operation copy_of(const struct sluice_object *source, const struct sluice_labels *labels,
+                                       struct bulk_condition condition)
+{
+    return (struct sluice_operation){.kind = SLUICE_PUT,
+                                     .key = source->key,
+                                     .key_size = source->key_size,
+                                     .content_type = source->content_type,
+                                     .content_type_size = source->content_type_size,
+                                     .data = source->data,
+                                     .data_size = source->data_size,
+                                     .if_version = bulk_condition_pack(condition),
+                                     .has_object_time = true,
+                                     .object_time_ns = source->object_time_ns,
+                                     .labels = labels->text,
+                                     .labels_size = labels->size};
+}
+
 bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct sluice_labels *labels,
                     struct bulk_condition condition, sluice_done done, void *arg)
 {
-    const struct sluice_operation put = {.kind = SLUICE_PUT,
-                                         .key = source->key,
-                                         .key_size = source->key_size,
-                                         .content_type = source->content_type,
-                                         .content_type_size = source->content_type_size,
-                                         .data = source->data,
-                                         .data_size = source->data_size,
-                                         .if_version = bulk_condition_pack(condition),
-                                         .has_object_time = true,
-                                         .object_time_ns = source->object_time_ns,
-                                         .labels = labels->text,
-                                         .labels_size = labels->size};
+    const struct sluice_operation put = copy_of(source, labels, condition);
     const struct sluice_write write = {
         .call = task->call, .operations = &put, .operation_count = 1, .trace = source->trace};
     return write__bulk(task->client, &write, done, arg) != 0;
@@ -70,7 +76,11 @@ static void on_current(void *arg, const struct sluice_answer *answer)
         on_restated(key, &(struct sluice_answer){.status = SLUICE_UNPROCESSABLE, .detail = why});
         return;
     }
-    if (!bulk__put_copy(&self->task, current, &labels, bulk__restatement(current), on_restated, key))
+    const struct bulk_condition condition = bulk__restatement(current);
+    /* A command has one trace. */
+    if (current->trace == NULL && bulk__queue_restatement(key, copy_of(current, &labels, condition)))
+        bulk__key_done(key);
+    else if (!bulk__put_copy(&self->task, current, &labels, condition, on_restated, key))
         on_restated(key, &(struct sluice_answer){.status = SLUICE_UNAVAILABLE, .detail = BULK_OVERLOADED_TEXT});
 }
 

@@ -78,6 +78,22 @@ def test_the_current_value_stays_at_every_timestamp_and_counts_once(cluster, cli
     assert [json.loads(line)["version"] for line in events] == [2, 3, 4, 6, 7, 9, 10]
 
 
+def test_many_keys_are_restated_together_and_a_live_writer_keeps_none_from_it(cluster, client):
+    make_pool(cluster, "fleet", shards=1)
+    keys = [f"fleet/{n:03}" for n in range(150)]
+    client.put_many((key, key.encode(), NOW) for key in keys)
+    client.put_many(record for key in keys for record in past(key, [0]))
+    found = list(client.list("fleet/"))
+    assert [each.version for each in found] == [3] * 150
+    assert len({each.time_ns for each in found}) == 3
+    with ThreadPoolExecutor(1) as thread:
+        running = thread.submit(lambda: [client.put_many(past(key, [n])[0] for key in keys) for n in range(1, 6)])
+        while not running.done():
+            client.put(keys[0], b"live")
+    assert [result.stored for result in running.result()] == [150] * 5
+    assert [(each.version, each.value) for each in map(client.get, keys[1:])] == [(13, key.encode()) for key in keys[1:]]
+
+
 def test_live_writers_with_unusual_clocks_stay_current(client):
     client.put("clocks/ahead", 0, event_time=NOW + 10**6 * MINUTE)
     client.put_many([("clocks/ahead", 1, NOW), ("clocks/uptime", 0, "500s"), ("clocks/uptime", 1, "2s")])
