@@ -304,7 +304,8 @@ const char *date_read(const char *text, const struct date_format *format, struct
         return not_a_date;
     if (spell_out(text, number))
         return read_number(number, format, out);
-    if (parse_with(text, "", &out->ns) == NULL)
+    const bool lacks_zone = strlen(text) == strlen("2024-03-01 06:00:00") && text[13] == ':' && text[16] == ':';
+    if (!lacks_zone && parse_with(text, "", &out->ns) == NULL)
         return has_unsigned_offset(text) ? not_a_date : NULL;
     out->local = true;
     return parse_with(text, "Z", &out->ns) == NULL ? NULL : read_fields(text, format->order, out);

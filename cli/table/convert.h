@@ -38,6 +38,10 @@ struct conversion {
     uint64_t previous_ns;
     bool warned_of_short_row, warned_of_year;
     struct repeated_hours repeated;
+    struct {
+        uint64_t hour, offset_ns; /* the latest local hour that was looked up; the offset wraps around */
+        bool steady;              /* the clocks do not change in it */
+    } zone;
     struct bytes time, key, record, scratch;
     char problem[512];
 };

@@ -12,8 +12,26 @@ static const char *read_date(struct conversion *self, const char *text, struct d
     return date_read(text, &self->dates, out);
 }
 
+/* event_time_instants, with few lookups for the rows of one hour. */
+static size_t look_up(struct conversion *self, uint64_t wall_ns, uint64_t out[2])
+{
+    const uint64_t hour = wall_ns / DATE_HOUR_NS, start = hour * DATE_HOUR_NS;
+    uint64_t first[2] = {0}, last[2] = {0};
+    if (hour != self->zone.hour) {
+        self->zone.hour = hour;
+        self->zone.steady = false;
+    } else if (!self->zone.steady) {
+        self->zone.steady = event_time_instants(start, first) == 1 &&
+                            event_time_instants(start + DATE_HOUR_NS - 1, last) == 1 &&
+                            last[0] - first[0] == DATE_HOUR_NS - 1;
+        self->zone.offset_ns = first[0] - start;
+    }
+    out[0] = wall_ns + self->zone.offset_ns;
+    return self->zone.steady ? 1 : event_time_instants(wall_ns, out);
+}
+
 /* Finds the one or two instants that a date can mean. If there is one, both results are equal. */
-static const char *find_instants(const struct conversion *self, const struct date *date, uint64_t out[2])
+static const char *find_instants(struct conversion *self, const struct date *date, uint64_t out[2])
 {
     out[0] = out[1] = date->ns;
     if (!date->local)
@@ -22,7 +40,7 @@ static const char *find_instants(const struct conversion *self, const struct dat
         return date->zone_name[0] != '\0'
                    ? "abbreviations of time zones are ambiguous; give --time-zone, such as Europe/Berlin"
                    : "it has no time zone; give --time-zone, such as UTC, Europe/Berlin or +01:00";
-    const size_t count = event_time_instants(date->ns, out);
+    const size_t count = look_up(self, date->ns, out);
     if (count == 0)
         return "the zone's clocks skip that time; if the logger ignores daylight saving time, give --time-zone as an "
                "offset";
