@@ -43,6 +43,7 @@ struct range {
     size_t head;         /* bytes of the body that report a gap */
     uint64_t held_until; /* a backup leaves out the versions up to this time that only other holds keep */
     bool internal, values, restored, unordered;
+    bool prepared;              /* the index walk has advanced, though the position has not */
     bool full, end;             /* the page; the run, within the times that were asked for */
     uint64_t corrupt;           /* the revision whose repair it waits for */
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
@@ -357,6 +358,7 @@ static enum sluice_status step_in_index(struct range *self, uint64_t last)
     struct walk_place at = {self->next, self->skip, self->query->time_from};
     struct version version;
     enum sluice_status status = index_walk_next(self->walk->index, &at, &version);
+    self->prepared |= status == SLUICE_BUSY && at.revision == self->next && at.operation == self->skip;
     self->next = at.revision;
     self->skip = at.operation;
     /* The pages of other shards go on, and ask this one again with later times. */
@@ -582,6 +584,9 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
         status = SLUICE_OK;
         damaged = 0;
     }
+    /* On a slow disk, a walk over many keys takes longer than one page may wait. */
+    if (status == SLUICE_AGAIN && range.prepared && may_stop(&range))
+        status = SLUICE_OK;
     if (status == SLUICE_OK)
         reply(&range, link, header, status, range.next, range.body.data, range.body.size);
     else if (range.lost[0] != '\0')

@@ -133,6 +133,35 @@ Test(trim, every_size_and_way_of_writing_frees_its_bytes)
     packed_end();
 }
 
+Test(trim, sections_are_repaired_and_trimmed_and_go_with_their_last_version)
+{
+    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_put(0, 40, 5001);
+    packed_tidy();
+    const uint64_t sections = packed_take_census(slice_of(TYPE)).records['B'];
+    cr_assert_gt(sections, 6);
+    for (uint32_t piece = 0; piece < 3; piece++) { /* the directory, the head, and the first values */
+        struct store *store = packed.stored.store;
+        struct entry entry;
+        cold_key key;
+        char *failure = NULL;
+        const uint32_t group = packed.stored.versions->group;
+        rocksdb_put(store->cold.db, store->write_options, (const char *)key,
+                    cold__piece_key(key, group, 1, 0x80000000u + piece), "garbage!", 8, &failure);
+        cr_assert_eq(cold_entry(&store->cold, group, 1, &entry), SLUICE_CORRUPT);
+        cr_assert_eq(versions_repair(packed.stored.versions, &packed.log[1].entry), SLUICE_OK);
+        cr_assert_eq(packed_take_census(slice_of(TYPE)).records['B'], sections);
+        check_bytes();
+    }
+    packed_put(5, 15, 5);
+    keep_newest();
+    check_bytes();
+    packed_put(0, 40, 5);
+    keep_newest();
+    cr_assert_eq(packed_take_census(slice_of(TYPE)).records['B'], 0);
+    packed_end();
+}
+
 static void upgrade_from(uint32_t format)
 {
     packed_begin(format, 0);

@@ -1,5 +1,6 @@
 """The history of a prefix by event time and label, against the histories of its keys."""
 
+import contextlib
 import json
 import os
 import random
@@ -41,6 +42,8 @@ def site():
             put_pool(cluster, name, policy)
         for name in ("plain", "strict"):
             write(cluster.client, name, random.Random(SEED))
+        put_pool(cluster, "fleet", {"shards": 2})
+        cluster.client.put_many((f"fleet/{sensor}", {"n": n}, START + n * SECOND) for n in range(12) for sensor in range(300))
         cluster.nodes[1].kill(signal.SIGTERM)
         cluster.nodes[1].start()
         cluster.wait_ready(60)
@@ -76,7 +79,7 @@ def test_bounds_and_labels_select_from_the_history(site, pool):
     compare(site, pool)
 
 
-@pytest.mark.deep
+@pytest.mark.long
 def test_a_restored_history_has_the_same_ranges(site, tmp_path):
     site.cli("backup", "--history", tmp_path / "backup")
     with Empty(nodes=1) as restored:
@@ -98,6 +101,24 @@ def test_nodes_of_the_last_release_give_the_same(released_5):
         write(sluice.Client(cluster.url, timeout=90), "plain", random.Random(SEED))
         compare(cluster, "plain")
         assert exported(cluster, "plain/s2", "--from", "-1d") == [-2]
+
+
+def test_many_keys_lose_and_repeat_nothing_where_the_index_takes_over(site):
+    def evict():
+        for path in site.directory.glob("node1/store/*"):
+            with contextlib.suppress(OSError), path.open() as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def readings(versions):
+        return sorted((each.key, json.loads(each.value)["n"]) for each in versions)
+
+    for first in (9, 0):
+        expected = sorted((f"fleet/{sensor}", n) for n in range(first, 12) for sensor in range(300))
+        evict()
+        assert readings(site.client.history(None, START + first * SECOND, prefix="fleet/", clock="event")) == expected
+    evict()
+    with site.client.watch("fleet/", start=START) as watch:
+        assert readings(watch.poll(90) for _ in expected) == expected
 
 
 def test_grpc_takes_the_bounds(site, stubs):
