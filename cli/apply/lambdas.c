@@ -134,6 +134,7 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
          json_equal(json_object_get(current, "to"), json_object_get(entry->wanted, "to")))) {
         json_object_del(entry->fields, "from"); /* an upload with it would repeat the backfill */
         json_object_del(entry->fields, "to");
+        json_object_del(entry->fields, "in_order");
         json_object_del(entry->fields, "pins");
     }
     if (site_changes(entry))

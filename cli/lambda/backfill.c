@@ -59,18 +59,32 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
     return CLI_OK;
 }
 
-bool cli_lambda_is_live(const struct cli_common *common, const char *name)
+/* NULL: it cannot be had. */
+static json_t *fetch_status(const struct cli_common *common, const char *name)
 {
     struct bytes path = {0};
     struct http_answer answer = {0};
     cli_lambda_path(&path, name, NULL);
     const struct http_request request = {.method = "GET", .path = cli_text(&path)};
     const bool found = http_attempt(common, &request, STATUS_TIMEOUT_MS, &answer) == CURLE_OK && answer.status == 200;
-    json_auto_t *status = found ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
-    const char *state = json_string_value(json_object_get(status, "state"));
-    const json_t *backfill = json_object_get(status, "backfill");
+    json_t *status = found ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
     http_answer_free(&answer);
     bytes_free(&path);
+    return status;
+}
+
+void cli_lambda_suggest_end(const struct cli_common *common, const char *name)
+{
+    json_auto_t *status = fetch_status(common, name);
+    if (status != NULL && json_object_get(json_object_get(status, "backfill"), "to") == NULL)
+        cli_complain(common, "%s: new events wait for this backfill; with --to now, they continue beside it", name);
+}
+
+bool cli_lambda_is_live(const struct cli_common *common, const char *name)
+{
+    json_auto_t *status = fetch_status(common, name);
+    const char *state = json_string_value(json_object_get(status, "state"));
+    const json_t *backfill = json_object_get(status, "backfill");
     return state != NULL && strcmp(state, "active") == 0 && json_array_size(json_object_get(status, "timers")) == 0 &&
            (!json_is_false(json_object_get(backfill, "finished")) || json_object_get(backfill, "to") != NULL);
 }

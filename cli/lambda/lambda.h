@@ -26,6 +26,7 @@ enum {
     OPTION_FROM,
     OPTION_TO,
     OPTION_NO_WAIT,
+    OPTION_IN_ORDER,
     OPTION_ENVIRONMENT,
     OPTION_READ,
     OPTION_WRITE,
@@ -56,7 +57,7 @@ struct lambda {
     json_t *permissions; /* --read, --write and --owner, or NULL */
     json_t *pins;        /* --pin, or NULL */
     double canary;       /* --canary, or 0 */
-    bool for_graphs, force, no_wait, from_now;
+    bool for_graphs, force, no_wait, from_now, in_order;
 };
 
 /* An argp parser for the one argument that `expected` names. */
@@ -73,6 +74,8 @@ int cli_lambda_put(int argc, char **argv);
 int cli_lambda_set(int argc, char **argv);
 /* Is the lambda handling new events, which a backfill in order would hold up? */
 bool cli_lambda_is_live(const struct cli_common *common, const char *name);
+/* Warns if its backfill runs in order. */
+void cli_lambda_suggest_end(const struct cli_common *common, const char *name);
 int cli_lambda_config(int argc, char **argv);
 int cli_lambda_parked(int argc, char **argv);
 int cli_lambda_replay(int argc, char **argv);

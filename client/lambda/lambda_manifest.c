@@ -134,7 +134,7 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
         job__refuse(&self->job, SLUICE_INVALID, "the manifest's from: %s", time_error);
         return false;
     }
-    const json_t *to = json_object_get(manifest, "to");
+    const json_t *to = json_object_get(manifest, "to"), *in_order = json_object_get(manifest, "in_order");
     if (json_is_string(to) && strcmp(json_string_value(to), "now") == 0) {
         self->to_ns = INT64_MAX; /* the map lowers it to the time of the upload */
     } else if (to != NULL && !read_from(to, &self->to_ns, time_error)) {
@@ -145,6 +145,10 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
         why = error;
     else if (to != NULL && (from == NULL || self->to_ns < self->from_ns))
         why = "to ends a backfill, so it needs an earlier from (--from)";
+    else if (in_order != NULL && !json_is_boolean(in_order))
+        why = "in_order must be true or false";
+    else if (json_is_true(in_order) && (from == NULL || to != NULL))
+        why = "in_order applies to a backfill without an end, so it needs from (--from) and excludes to";
     else if (from != NULL && self->options.sample != 0 && strcmp(self->order, "latest") != 0)
         why = "sample needs the order \"latest\"";
     else if (identity != NULL && !is_identity(self->identity))
@@ -188,9 +192,9 @@ static bool take_limits(struct lambda_job *self)
 
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",     "config",      "placement", "isolation", "order",
-                                        "enabled",  "signature",   "canary",    "from",      "to",
-                                        "identity", "permissions", LAMBDA_PINS, "backfilled"};
+    static const char *const known[] = {"name",     "config",      "placement", "isolation",  "order",
+                                        "enabled",  "signature",   "canary",    "from",       "to",
+                                        "identity", "permissions", LAMBDA_PINS, "backfilled", "in_order"};
     json_error_t where = {0};
     const char *name;
     json_t *value;

@@ -57,7 +57,10 @@ static void write_one(struct sluice_client *client, const struct sluice_call *ca
     as->watermark = write->watermark;
     as->origin_time = write->origin.time;
     as->reference = write->reference.magic != 0 ? &write->reference : NULL;
-    write__as(client, &request, as, done, arg);
+    if (as->run != NULL && run_origin_in_background(&write->origin))
+        run_backfill__write(client, write, &request, as, done, arg);
+    else
+        write__as(client, &request, as, done, arg);
 }
 
 void sluice__run_write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,

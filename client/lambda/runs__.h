@@ -61,6 +61,13 @@ static inline struct run_head run_head__make(struct wire_run run, uint64_t map_s
 struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
                                        uint64_t number);
 
+/* run_backfill.c: write__as for an effect whose origin has RUN_ORIGIN_BACKGROUND. Borrows `write`, and what that points
+ * to, until `done`. */
+struct write__identity;
+void run_backfill__write(struct sluice_client *client, const struct lambda_write *write,
+                         const struct sluice_write *request, const struct write__identity *as, sluice_done done,
+                         void *arg);
+
 /* Starts an ask that job__ask has set up for WIRE_OUTBOX. */
 void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *revision);
 

@@ -53,7 +53,7 @@ static size_t value_bytes(const struct sluice_operation *operation)
     return operation->data_size + (operation->kind == SLUICE_PATCH ? sizeof(struct wire_delta) : 0);
 }
 
-/* Only a bulk write and a mirror may set the labels of protocol/backdated.h. */
+/* Only a bulk write, a mirror and a backfill may set the labels of protocol/backdated.h. */
 static bool keeps_marks(const struct sluice_operation *operation)
 {
     const struct wire_operation head = {.if_version = operation->if_version};

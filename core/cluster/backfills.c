@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "protocol/lambda/backfill.h"
+
 void change__backfill_range(struct edit *edit, struct map_lambda *lambda)
 {
     const uint64_t now = edit->change->time;
@@ -19,6 +21,27 @@ void change__backfill_range(struct edit *edit, struct map_lambda *lambda)
         .from_ns = lambda->from_ns, .to_ns = to < now ? to : now, .started_ns = now, .pins = lambda->pins};
     lambda->from_ns = 0;
     lambda->pins = NULL;
+}
+
+/* Do its options suggest that it keeps values in its process, or needs all events in order? */
+static bool needs_order(const struct map_lambda *lambda)
+{
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (lambda->watches[i].kind == MAP_WATCH_TIMED)
+            return true;
+    return strcmp(lambda->placement, "leader") == 0 || strcmp(map_lambda_order(lambda), "shard") == 0 ||
+           lambda->options.limits.processes == 1;
+}
+
+void change__backfill_split(const struct edit *edit, struct map_lambda *fresh, const struct map_lambda *former)
+{
+    if (edit->next->level < MAP_LEVEL_BACKGROUND || !json_is_true(json_object_get(edit->document, "may_split")) ||
+        fresh->from_ns == 0 || fresh->from_ns > fresh->registered_ns || !former->enabled || needs_order(fresh))
+        return;
+    fresh->background = backfill_split(fresh->from_ns, fresh->registered_ns);
+    fresh->background.pins = fresh->pins;
+    fresh->pins = NULL;
+    fresh->from_cancelled = true;
 }
 
 void change__backfill_restore(struct edit *edit, struct map_lambda *lambda)

@@ -12,5 +12,7 @@ void change__backfill_restore(struct edit *edit, struct map_lambda *lambda);
 void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda *former);
 /* The change "lambda_cancel_backfill". */
 enum sluice_status change__backfill_cancel(struct edit *edit) SLUICE_MUST_CHECK;
+/* Lets a running lambda's new events continue beside the backfill of `fresh`, if its options allow that. */
+void change__backfill_split(const struct edit *edit, struct map_lambda *fresh, const struct map_lambda *former);
 
 #endif

@@ -253,6 +253,8 @@ enum sluice_status change__lambda_put(struct edit *edit)
             if (runs_everywhere(lambda) == runs_everywhere(&fresh) && fresh.from_ns == 0) {
                 fresh.registered_ns = lambda->registered_ns; /* its cursors go on */
                 change__backfill_inherit(&fresh, lambda);
+            } else {
+                change__backfill_split(edit, &fresh, lambda);
             }
             map_lambda_clear(lambda);
             *lambda = fresh;

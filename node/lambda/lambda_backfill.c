@@ -4,9 +4,7 @@
 #include "core/base/pattern.h"
 #include "core/versions/scopes.h"
 #include "node/lambda/lambda_env.h"
-
-/* The cursor of a finished background backfill. The log cannot tell its end once retention has passed that. */
-#define FINISHED (UINT64_C(1) << 43)
+#include "protocol/lambda/backfill.h"
 
 /* Can the pool hold a key that the lambda watches? A backfill neither reads other pools nor reports their gaps. */
 bool lambda_backfill__watches(const struct map *map, const struct map_pool *pool, const struct lambda *lambda)
@@ -103,10 +101,10 @@ void lambda_backfill__passed(struct node__feed *feed, uint64_t revision)
     if (feed->background.end_known ? revision + 1 >= feed->backfill.end
                                    : is_past_range(feed, &applied) && revision >= applied)
         feed->background.read = true;
-    lambda_feed_passed(feed->sink, feed->background.read ? FINISHED : revision);
+    lambda_feed_passed(feed->sink, feed->background.read ? BACKFILL_FINISHED : revision);
 }
 
 bool lambda_backfill__finished(const struct node__feed *feed)
 {
-    return feed->background.read && lambda_feed_settled(feed->sink) >= FINISHED;
+    return feed->background.read && lambda_feed_settled(feed->sink) >= BACKFILL_FINISHED;
 }

@@ -75,6 +75,16 @@ struct run_origin {
     uint32_t cycle_hops; /* those of them that were stages in a marked cycle of a graph */
 };
 _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
+/* From cluster level 6, in cycle_hops: one of the runs belonged to a background backfill. See precedence.h. */
+#define RUN_ORIGIN_BACKGROUND 0x80000000u
+static inline bool run_origin_in_background(const struct run_origin *origin)
+{
+    return (origin->cycle_hops & RUN_ORIGIN_BACKGROUND) != 0;
+}
+static inline uint32_t run_origin_cycle_hops(const struct run_origin *origin)
+{
+    return origin->cycle_hops & ~RUN_ORIGIN_BACKGROUND;
+}
 
 /* The shard records that the event has been handled, whether it applies the operations or refuses them. It keeps the
  * outbox. It answers EPOCH_LOST if the feed is fenced and CONFLICT if a check fails, and then changes nothing. */
@@ -197,6 +207,7 @@ struct lambda_write {
     uint64_t map_stamp;  /* as in struct run_feed */
     uint64_t generation; /* likewise; 0 when one feed finishes the run of another */
     struct run_origin origin;
+    uint64_t backfill_to;             /* with RUN_ORIGIN_BACKGROUND: the end of the range; 0: unknown */
     const struct sluice_trace *trace; /* of the run; NULL: none */
     uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than
                             the watermark stays behind could otherwise apply again what its shard has forgotten */

@@ -2,6 +2,7 @@
 #include <jansson.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "protocol/lambda/backfill.h"
 
 const char *lambda_cursor_name(const struct lambda *self)
 {
@@ -29,6 +30,39 @@ static const struct lambda_feed *backfilling(const struct lambda_feed *live)
                             feed->background != lambda->background.started_ns))
         feed = feed->next;
     return feed;
+}
+
+static bool starts_a_run(const struct lambda_host *host, const struct lambda__effect *effect)
+{
+    for (const struct lambda__slot *slot = host->slots; slot != NULL; slot = slot->next)
+        if (slot->current != NULL && lambda__watched(slot->current, effect->key, effect->key_size))
+            return true;
+    return false;
+}
+
+/* A plain put ends as the current value whether the old events' writes come before or after it. */
+static bool depends_on_order(const struct lambda__event *event)
+{
+    for (const struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next)
+        if (effect->purpose == LAMBDA__EFFECT &&
+            (effect->remove || effect->codec != 0 || effect->was_read || (effect->flags & ~WIRE_OBJECT_TIME) != 0 ||
+             starts_a_run(event->lambda->host, effect)))
+            return true;
+    return event->outbox.states != NULL;
+}
+
+bool lambda__backfill_holds(const struct lambda__event *event)
+{
+    struct lambda_feed *live = event->item.feed;
+    const struct lambda_feed *old = backfilling(live);
+    live->beside_split = old != NULL && old->background == backfill_split(0, live->registered_ns).started_ns &&
+                         lambda__feed_cursor(old, old->passed_seen) < BACKFILL_FINISHED;
+    if (!live->beside_split || event->outbox.committed || !depends_on_order(event))
+        return false;
+    (void)snprintf(live->stall, sizeof(live->stall),
+                   "new events wait for the backfill, because their results depend on the order; with --to now, they "
+                   "continue beside it");
+    return true;
 }
 
 void lambda__backfill_show(const struct lambda_feed *feed, json_t *entry)

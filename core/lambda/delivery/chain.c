@@ -52,8 +52,9 @@ void lambda__chain_sample(const struct lambda__event *event)
 {
     struct lambda__slot *slot = event->item.feed->slot;
     struct lambda__branching *self = &slot->branching;
-    if (event->lambda->options.max_hops != 0 || event->item.feed->guest != NULL || event->origin.cycle_hops != 0 ||
-        event->attempts != 0 || event->conflicts != 0 || event->timer || lambda__chain_long(event))
+    if (event->lambda->options.max_hops != 0 || event->item.feed->guest != NULL ||
+        run_origin_cycle_hops(&event->origin) != 0 || event->attempts != 0 || event->conflicts != 0 || event->timer ||
+        lambda__chain_long(event))
         return;
     uint64_t now = clock_monotonic_ns();
     if (self->origin != event->origin.id) {

@@ -46,7 +46,7 @@ void lambda__batch_done(struct lambda__event *event);
 #define LAMBDA__CHAIN_LONG 100u /* hops from which an event is reported and throttled, unless max_hops is set */
 static inline uint32_t lambda__chain_length(const struct lambda__event *event)
 {
-    return event->origin.hops - event->origin.cycle_hops;
+    return event->origin.hops - run_origin_cycle_hops(&event->origin);
 }
 /* Is the event to be throttled, or with max_hops parked? */
 static inline bool lambda__chain_long(const struct lambda__event *event)
@@ -74,6 +74,8 @@ bool lambda__unsent_withhold(struct lambda__event *event);
 void lambda__unsent_release(struct lambda_feed *feed);
 
 /* backfill.c */
+/* Must this result of a live event wait for a split backfill, because its effect depends on their order? */
+bool lambda__backfill_holds(const struct lambda__event *event);
 /* Adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */
 void lambda__backfill_show(const struct lambda_feed *feed, struct json_t *entry);
 

@@ -15,6 +15,7 @@
 #include "core/lambda/run/origin__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
+#include "protocol/lambda/backfill.h"
 
 static void intake_push(struct lambda_host *host, struct lambda__item *item)
 {
@@ -63,6 +64,7 @@ static enum sluice_status start(struct lambda_host *self, struct lambda *lambda,
         feed->backfill_to = lambda->background.to_ns;
         map_cursor_name(lambda_name(lambda), lambda->background.from_ns, feed->background, feed->name);
     }
+    feed->beside_split = kind == FEED_LIVE && backfill_is_split(&lambda->background, lambda->registered_ns);
     feed->client = author_feed(feed->name, shard, epoch);
     feed->parked_client = lambda__parked_client(lambda_name(lambda), shard, epoch);
     feed->durable = before;

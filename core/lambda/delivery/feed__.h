@@ -60,6 +60,7 @@ struct lambda__outbox {
     const struct sluice_trace *trace; /* of the run, in the arena; NULL: none */
     struct run_origin origin;         /* that its effects carry */
     uint64_t map_stamp;               /* likewise; see struct run_feed */
+    uint64_t backfill_to;             /* as in struct lambda_write */
 };
 
 enum lambda__event_state {
@@ -208,6 +209,7 @@ struct lambda_feed {
     uint64_t unsent_bytes;                          /* of the outboxes that wait to be sent again */
     atomic_uint blocked;                            /* how many of its events are blocked */
     bool withholds;                                 /* events may be QUEUED because of those, see unsent.c */
+    atomic_bool beside_split; /* the shard may have an unfinished split backfill, see backfill.c */
     bool stop_seen;
     bool last_tried;                     /* the report that a stopped feed is owed */
     uint64_t taken;                      /* highest revision that was offered */

@@ -179,7 +179,7 @@ static bool list_states(const struct lambda__event *event, struct lambda__arena 
 static enum sluice_status take_over(struct lambda__event *event, const struct lambda_call *call,
                                     const struct run_commit *commit)
 {
-    struct lambda__outbox earlier = {0};
+    struct lambda__outbox earlier = {.backfill_to = event->outbox.backfill_to};
     enum sluice_status status =
         lambda__outbox_read(event->lambda->host, call, (struct slice){commit->outbox, commit->outbox_size}, &earlier);
     lambda__arena_free(status == SLUICE_OK ? &event->outbox.arena : &earlier.arena);

@@ -40,6 +40,7 @@ struct lambda_write lambda__write_of(const struct lambda__outbox *outbox, const 
         .client = effect->client,
         .sequence = effect->sequence,
         .origin = outbox->origin,
+        .backfill_to = outbox->backfill_to,
         .trace = effect->purpose == LAMBDA__EFFECT ? outbox->trace : NULL,
         .map_stamp = outbox->map_stamp,
         .timeout_ms = attempt_ms(outbox, effect->value_size),
@@ -67,6 +68,14 @@ static uint64_t commit_number(const struct lambda__event *event)
     return event->batch_end != 0 ? event->batch_end : lambda__event_number(event);
 }
 
+/* The live feed replays what a background backfill has parked. */
+static bool is_backfilled(const struct lambda__event *event)
+{
+    const struct map_background *range = &event->lambda->background;
+    return event->item.feed->background != 0 ||
+           (event->replays && event->origin.time >= range->from_ns && event->origin.time <= range->to_ns);
+}
+
 /* Gives the effects the identities that every run of the event uses. */
 static void identify(struct lambda__event *event)
 {
@@ -78,7 +87,13 @@ static void identify(struct lambda__event *event)
     event->outbox.map_stamp = lambda__map_stamp(feed);
     if (feed->triggers && atomic_load(&feed->host->map_stamp) != 0)
         event->outbox.map_stamp = RUN_TRIGGER_STAMP;
-    if (event->origin.hops < UINT32_MAX) {
+    if (is_backfilled(event)) {
+        event->outbox.origin.cycle_hops |= RUN_ORIGIN_BACKGROUND;
+        event->outbox.backfill_to = event->lambda->background.to_ns;
+    } else if (event->time <= feed->backfill_to) { /* a backfill in order replaces all results */
+        event->outbox.origin.cycle_hops &= ~RUN_ORIGIN_BACKGROUND;
+    }
+    if (event->origin.hops < INT32_MAX) {
         event->outbox.origin.hops++;
         event->outbox.origin.cycle_hops += atomic_load(&feed->slot->cycles);
     }
@@ -163,13 +178,16 @@ static void answered(struct lambda__event *event, enum sluice_status status, uin
             sent->overwritten = effect->key;
         }
     } else {
+        const bool yields = status == SLUICE_CONDITION_FAILED && run_origin_in_background(&event->outbox.origin);
         sent->statistics.refused++;
         lambda__print(slot, "%s %s, an effect of %s, was refused: %s",
                       effect->remove       ? "remove"
                       : effect->trigger    ? "trigger"
                       : effect->codec != 0 ? "patch"
                                            : "put",
-                      effect->key, lambda__event_label(event).text, sluice_status_text(status));
+                      effect->key, lambda__event_label(event).text,
+                      yields ? "the key has a newer event's result, or a condition failed"
+                             : sluice_status_text(status));
     }
 }
 

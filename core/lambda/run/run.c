@@ -585,6 +585,17 @@ static enum sluice_status status_of(const struct lambda *lambda, enum lambda__ou
                                        : SLUICE_BUSY;
 }
 
+/* Takes the lock unless the caller has it, or the feed's backfill is known to be over. */
+static bool waits_for_backfill(struct lambda_host *host, struct lambda__event *event, bool *locked)
+{
+    if (!atomic_load(&event->item.feed->beside_split))
+        return false;
+    if (!*locked)
+        pthread_mutex_lock(&host->lock);
+    *locked = true;
+    return lambda__backfill_holds(event);
+}
+
 void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
 {
     struct lambda__event *event = run->event;
@@ -617,6 +628,9 @@ void lambda__run_work(struct lambda_host *host, struct lambda__run *run)
         run_failed(host, event, context.error);
     if (event->sending && lambda__all_sent(event)) {
         outcome = OUTCOME_DONE;
+    } else if (event->sending && waits_for_backfill(host, event, &locked)) {
+        lambda__pause_longer(event);
+        outcome = OUTCOME_UNSENT;
     } else if (event->sending) {
         struct lambda__sent sent = {0};
         if (locked) {

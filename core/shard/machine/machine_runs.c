@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "core/shard/machine/machine__.h"
+#include "protocol/lambda/precedence.h"
 #include "protocol/lambda/waiting.h"
 
 #define FEED_FACT    'g'
@@ -155,6 +156,20 @@ static enum sluice_status admit_checks(struct machine *self, const struct wire_r
     return SLUICE_OK;
 }
 
+static enum sluice_status admit_guard(struct machine *self, const struct wire_command *command,
+                                      struct machine_outcome *outcome)
+{
+    const struct wire_operation_view view = wire_operation_first(command);
+    struct version latest;
+    const enum sluice_status status =
+        versions_latest(self->versions, (struct slice){view.key, view.operation->key_size}, false, &latest);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    const bool changed = latest.revision >= command->request_digest;
+    version_release(&latest);
+    return changed ? refuse(outcome, SLUICE_CONFLICT, "the key has changed since the backfill read it") : SLUICE_OK;
+}
+
 static bool is_oldest(const struct wire_command *command, const struct wire_run *run)
 {
     if ((run->flags & WIRE_RUN_LEDGER) != 0)
@@ -209,6 +224,8 @@ enum sluice_status runs__admit(struct machine *self, const struct wire_command *
     const struct wire_run *run = wire_run_of(command);
     if (!fits(self, command, run))
         return refuse(outcome, SLUICE_BUSY, "too many committed effects of lambdas have yet to be sent");
+    if (run->check_count == 0 && wire_command_in_background(command) && command->request_digest != 0)
+        return admit_guard(self, command, outcome);
     return admit_checks(self, run, outcome);
 }
 

@@ -1,9 +1,10 @@
 #include "core/shard/read/read_author.h"
 
+#include "core/shard/replication/repair.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/walk/outline.h"
-#include "protocol/lambda/author.h"
+#include "protocol/lambda/precedence.h"
 
 /* An operation of an entry. */
 struct logged {
@@ -67,12 +68,85 @@ static enum sluice_status find_by_revision(struct replica *self, const struct wi
     return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
 }
 
+/* Must a backfill's write leave this version in place? A backfill replaces the results that its range had before, and
+ * rebuilds those that a client has deleted. */
+static enum sluice_status is_newer(struct replica *self, const struct wire_query *query, const struct version *version,
+                                   bool *out, uint64_t *damaged)
+{
+    struct logged logged = {0};
+    *out = false;
+    if (version->time <= query->time_to || version_is_backdated(version))
+        return SLUICE_OK;
+    const enum sluice_status status =
+        logged_read(self->versions, version->revision, version->operation, &logged, damaged);
+    const struct wire_run *run = status == SLUICE_OK ? wire_run_of(logged.command) : NULL;
+    if (run != NULL)
+        *out = run->origin.time > (run_origin_in_background(&run->origin) ? query->time_to : query->time_from);
+    else
+        *out = (version->flags & VERSION_TOMBSTONE) == 0;
+    buf_unref(logged.entry.body);
+    if (status != SLUICE_GONE && (status != SLUICE_CORRUPT || !repair__lost(self, version->revision)))
+        return status;
+    *damaged = 0;
+    return SLUICE_OK;
+}
+
+/* Would the count limit remove a newer result for a backdated version and its restatement? */
+static enum sluice_status evicts_newer(struct replica *self, const struct wire_query *query, uint64_t latest, bool *out,
+                                       uint64_t *damaged)
+{
+    const struct slice key = {wire_query_key(query), query->key_size};
+    enum sluice_status status = SLUICE_OK;
+    for (uint64_t added = latest + 1; added <= latest + 2 && status == SLUICE_OK && !*out; added++) {
+        struct version evicted;
+        if (query->to == 0 || added <= query->to)
+            continue;
+        status = versions_by_version(self->versions, key, added - query->to, false, &evicted);
+        if (status == SLUICE_OK) {
+            status = is_newer(self, query, &evicted, out, damaged);
+            version_release(&evicted);
+        } else if (status == SLUICE_GONE || status == SLUICE_NOT_FOUND) {
+            status = SLUICE_OK;
+        }
+    }
+    return status;
+}
+
+static enum sluice_status find_precedence(struct replica *self, const struct wire_query *query,
+                                          struct wire_precedence *out, uint64_t *damaged)
+{
+    const struct slice key = {wire_query_key(query), query->key_size};
+    struct version version;
+    *out = (struct wire_precedence){.guard = 1, .verdict = PRECEDENCE_CURRENT};
+    enum sluice_status status = versions_latest(self->versions, key, false, &version);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    const uint64_t latest = version.version;
+    out->guard = version.revision + 1;
+    status = versions_to_current(self->versions, key, false, &version);
+    if (status != SLUICE_OK)
+        return status;
+    bool newer, no_place = (version.flags & VERSION_TOMBSTONE) != 0;
+    status = is_newer(self, query, &version, &newer, damaged);
+    version_release(&version);
+    if (status != SLUICE_OK || !newer)
+        return status;
+    status = evicts_newer(self, query, latest, &no_place, damaged);
+    out->verdict = no_place ? PRECEDENCE_NONE : PRECEDENCE_BACKDATED;
+    return status;
+}
+
 enum sluice_status read_author__reply(struct replica *self, const struct wire_query *query, uint32_t flags,
                                       struct bytes *out, uint64_t *damaged)
 {
     struct logged logged = {0};
     struct version version;
     *damaged = 0;
+    if (query->key_size > 0 && query->operation == PRECEDENCE_QUERY) {
+        struct wire_precedence precedence;
+        const enum sluice_status found = find_precedence(self, query, &precedence, damaged);
+        return found != SLUICE_OK ? found : bytes_append(out, &precedence, sizeof(precedence));
+    }
     enum sluice_status status =
         (query->key_size > 0 ? find_by_key : find_by_revision)(self, query, &logged, &version, damaged);
     if (status == SLUICE_OK) {

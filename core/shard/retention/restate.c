@@ -19,6 +19,7 @@
 #include "core/versions/backdated.h"
 #include "core/versions/corrections.h"
 #include "core/versions/step.h"
+#include "protocol/lambda/precedence.h"
 
 #define PATIENCE_NS  (5 * NS_PER_S)   /* for the importer while retention waits, and between two attempts */
 #define ABANDONED_NS (600 * NS_PER_S) /* for the importer otherwise */
@@ -32,6 +33,7 @@ struct restate_key {
     uint64_t since;              /* the commit timestamp of its first backdated put; 0: unknown */
     uint64_t noted_ns, retry_ns; /* monotonic */
     size_t proposed_bytes;
+    bool backfilled; /* by a lambda, which restates nothing itself */
     char name[];
 };
 
@@ -44,21 +46,23 @@ static struct restate_key *find(const struct restate *self, struct slice name)
     return key;
 }
 
-static void note(struct restate *self, struct slice name, uint64_t since, uint64_t now)
+static void note(struct restate *self, struct slice name, uint64_t since, uint64_t now, bool backfilled)
 {
     struct restate_key *key = find(self, name);
     if (key != NULL && since == 0 && key->since != 0) {
         key->since = 0;
         self->inherited++;
     }
-    if (key != NULL)
+    if (key != NULL) {
+        key->backfilled |= backfilled;
         return;
+    }
     key = malloc(sizeof(*key) + name.size);
     if (key == NULL) {
         self->ballot = 0; /* another scan finds it */
         return;
     }
-    *key = (struct restate_key){.since = since, .noted_ns = now};
+    *key = (struct restate_key){.since = since, .noted_ns = now, .backfilled = backfilled};
     memcpy(key->name, name.data, name.size);
     HASH_ADD_KEYPTR(hh, self->keys, key->name, (unsigned)name.size, key);
     self->inherited += since == 0;
@@ -132,8 +136,9 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
         const struct slice name = {view.key, view.operation->key_size};
         const bool imports = wire_is_bulk(view.operation) ? !bulk_condition_of(view.operation).restates
                                                           : (view.operation->flags & WIRE_MIRRORED) != 0;
-        if (imports && machine_is_backdated(&view)) {
-            note(self, name, entry->time, host__turn(replica->host));
+        const bool backfilled = wire_command_in_background(command);
+        if ((imports || backfilled) && machine_is_backdated(&view)) {
+            note(self, name, entry->time, host__turn(replica->host), backfilled);
             continue;
         }
         struct restate_key *key = find(self, name);
@@ -179,7 +184,7 @@ static bool visit_key(void *arg, const struct version *latest)
     struct scan *self = arg;
     const struct slice name = {latest->key, latest->key_size};
     if (needs_restatement(latest))
-        note(self->restate, name, 0, self->now);
+        note(self->restate, name, 0, self->now, false);
     return pass_key(self, name);
 }
 
@@ -322,7 +327,8 @@ static enum sluice_status restate_key(struct replica *replica, struct restate_ke
 static bool is_due(const struct restate *self, const struct restate_key *key, uint64_t now)
 {
     const bool awaited = self->wanted != 0 && (self->inherited > 0 || key->since <= self->wanted);
-    return (awaited && self->urgent) || now >= key->noted_ns + (awaited ? PATIENCE_NS : ABANDONED_NS);
+    return (awaited && self->urgent) ||
+           now >= key->noted_ns + (awaited || key->backfilled ? PATIENCE_NS : ABANDONED_NS);
 }
 
 static enum sluice_status restate_due(struct restate *self, struct replica *replica, uint64_t now)

@@ -5,6 +5,7 @@
 
 #include "core/shard/activities.h"
 #include "core/shard/machine/idempotency.h"
+#include "core/shard/machine/machine_bulk.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/backfills.h"
@@ -239,11 +240,16 @@ static void measure_tail(struct tail_bytes *self, const struct entry *entry, uin
     self->since_next = 0;
 }
 
+/* Can an entry have given work to a shard without limits? Backdated versions may need their restatements. */
+static bool gains_state(const struct replica *self)
+{
+    return self->memory_only || floors_newest(self->versions) != NULL ||
+           machine_imports(self->machine) == IMPORTS_BACKDATED;
+}
+
 void retain__applied(struct replica *self, const struct entry *entry)
 {
-    if (self->machine == NULL ||
-        (self->retain == NULL &&
-         ((!self->memory_only && floors_newest(self->versions) == NULL) || state_of(self) == NULL)))
+    if (self->machine == NULL || (self->retain == NULL && (!gains_state(self) || state_of(self) == NULL)))
         return;
     if (self->retain->scoped.count == 0)
         expiry__applied(&self->retain->expiry, self, entry);

@@ -23,6 +23,7 @@
 #include "core/versions/delta.h"
 #include "protocol/bulk.h"
 #include "protocol/lambda/call.h"
+#include "protocol/lambda/precedence.h"
 #include "protocol/map/quota.h"
 #include "protocol/stored_type.h"
 
@@ -445,6 +446,8 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                "purged";
     if (host->level < PIPELINE_LEVEL && has_put(command, wire_is_pipelined))
         return "pipelined puts need cluster level 6, which the leader has not reached";
+    if (wire_command_in_background(command))
+        restate__announce(self, command);
     if (has_put(command, may_import)) {
         restate__announce(self, command);
         why = bulk_admit__refusal(self, command, status);

@@ -1,0 +1,204 @@
+/* Sends an effect of a background backfill, as protocol/lambda/precedence.h describes. Whatever the verdict, the write
+ * keeps its identity, so only the first attempt that the shard records counts. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/lambda/runs__.h"
+#include "client/objects/objects__.h"
+#include "protocol/backdated.h"
+#include "protocol/bulk.h"
+#include "protocol/lambda/precedence.h"
+#include "protocol/map/shared_pools.h"
+
+struct effect {
+    struct sluice_client *client;
+    const struct lambda_write *write;
+    struct sluice_write request;
+    struct sluice_operation operation;
+    struct write__identity as;
+    struct wire_precedence precedence;
+    uint64_t refused_guard, deadline_ns;
+    sluice_done done;
+    void *arg;
+    uint64_t run[]; /* what `as` points to */
+};
+
+struct query_job {
+    struct job job;
+    struct ask ask;
+    struct wire_query *query;
+    struct effect *effect;
+};
+
+static void ask_precedence(struct effect *self);
+
+static void finish(struct effect *self, const struct sluice_answer *answer)
+{
+    self->done(self->arg, answer);
+    free(self);
+}
+
+/* False: the deadline has passed, and the effect is finished. */
+static bool update_timeout(struct effect *self)
+{
+    const uint64_t now = clock_monotonic_ns();
+    if (now >= self->deadline_ns) {
+        finish(self, &(struct sluice_answer){.status = SLUICE_DEADLINE, .detail = "the key keeps changing"});
+        return false;
+    }
+    self->request.call.timeout_ms = (uint32_t)((self->deadline_ns - now) / NS_PER_MS) + 1;
+    return true;
+}
+
+/* A second conflict with the same guard has another cause. */
+static void written(void *arg, const struct sluice_answer *answer)
+{
+    struct effect *self = arg;
+    if (answer->status != SLUICE_CONFLICT || self->precedence.guard == self->refused_guard) {
+        finish(self, answer);
+        return;
+    }
+    self->refused_guard = self->precedence.guard;
+    if (update_timeout(self))
+        ask_precedence(self);
+}
+
+/* False: it makes sense only as a change of the current value, or has no room for the label. */
+static bool backdate(struct sluice_operation *put, const struct run_origin *origin, struct sluice_labels *labels)
+{
+    if (put->kind != SLUICE_PUT || put->if_match || put->if_absent ||
+        !labels_mark(put->labels, put->labels_size, BACKDATED_LABEL, 0, labels))
+        return false;
+    put->labels = labels->text;
+    put->labels_size = labels->size;
+    put->if_version = bulk_condition_pack((struct bulk_condition){.guarded = true}); /* keeps the label */
+    put->if_present = true;
+    put->object_time_ns = put->has_object_time ? put->object_time_ns : origin->object_time;
+    put->has_object_time = true;
+    return true;
+}
+
+/* If the query was refused, so is the write, with the proper reason. */
+static void send_write(void *arg, const struct sluice_answer *answer)
+{
+    struct effect *self = arg;
+    if (answer->status != SLUICE_OK && !run_write_refused(answer->status)) {
+        finish(self, answer);
+        return;
+    }
+    if (!update_timeout(self))
+        return;
+    struct sluice_operation operation = self->operation;
+    struct sluice_write request = self->request;
+    struct write__identity as = self->as;
+    struct sluice_labels labels;
+    if (self->precedence.verdict == PRECEDENCE_CURRENT) {
+        as.origin_time = self->precedence.guard;
+    } else if (self->precedence.verdict != PRECEDENCE_BACKDATED ||
+               !backdate(&operation, &self->write->origin, &labels)) {
+        /* This fails, and so records the identity. */
+        operation = (struct sluice_operation){.kind = SLUICE_DELETE,
+                                              .key = operation.key,
+                                              .key_size = operation.key_size,
+                                              .if_match = true,
+                                              .if_version = UINT64_MAX};
+        as.reference = NULL;
+    }
+    request.operations = &operation;
+    write__as(self->client, &request, &as, written, self);
+}
+
+/* A later stage does not know whose backfill it continues. The earliest end protects the most results. */
+static uint64_t range_end(const struct map *map, const struct lambda_write *write)
+{
+    uint64_t end = UINT64_MAX;
+    if (write->backfill_to != 0)
+        return write->backfill_to;
+    for (size_t i = 0; i < map->lambda_count; i++)
+        if (map->lambdas[i].background.to_ns >= write->origin.time)
+            end = MIN(end, map->lambdas[i].background.to_ns);
+    return end != UINT64_MAX ? end : write->origin.time;
+}
+
+static void query_replied(struct ask *ask, const struct reply *reply)
+{
+    struct query_job *self = ask->owner;
+    if (reply->status != SLUICE_OK) {
+        job__fail_reply(&self->job, reply);
+    } else if (reply->body_size != sizeof(struct wire_precedence)) {
+        job__fail(&self->job, SLUICE_INTERNAL, "the shard's verdict on a backfill's write is malformed");
+    } else {
+        memcpy(&self->effect->precedence, reply->body, reply->body_size);
+        job__fail(&self->job, SLUICE_OK, "");
+    }
+}
+
+static void query_start(struct job *job)
+{
+    struct query_job *self = (struct query_job *)job;
+    const struct lambda_write *write = self->effect->write;
+    const struct map_pool *pool = map_pool_of(job->client->map, write->key, write->key_size);
+    size_t size;
+    self->query = query__create(write->key, write->key_size, 0, &size);
+    if (self->query == NULL) {
+        job__fail(job, SLUICE_MEMORY, "no memory for the request");
+        return;
+    }
+    self->query->flags = WIRE_QUERY_AUTHOR;
+    self->query->operation = PRECEDENCE_QUERY;
+    self->query->time_from = write->origin.time;
+    self->query->time_to = range_end(job->client->map, write);
+    self->query->to = pool == NULL ? 0 : map_key_limits(pool, write->key, write->key_size).count;
+    job__ask(job, &self->ask, WIRE_GET, query_replied);
+    self->ask.target = ASK_KEY;
+    self->ask.key = wire_query_key(self->query);
+    self->ask.key_size = write->key_size;
+    self->ask.body = self->query;
+    self->ask.body_size = size;
+    ask__start(&self->ask);
+}
+
+static void query_deinit(struct job *job)
+{
+    struct query_job *self = (struct query_job *)job;
+    ask__cancel(&self->ask);
+    free(self->query);
+}
+
+static void ask_precedence(struct effect *self)
+{
+    struct query_job *query =
+        job__create(self->client, sizeof(*query), &self->request.call, send_write, self, query_deinit);
+    if (query == NULL)
+        return;
+    query->effect = self;
+    self->deadline_ns = MIN(self->deadline_ns, query->job.deadline_ns);
+    job__later(&query->job, query_start);
+}
+
+void run_backfill__write(struct sluice_client *client, const struct lambda_write *write,
+                         const struct sluice_write *request, const struct write__identity *as, sluice_done done,
+                         void *arg)
+{
+    struct write__identity unguarded = *as;
+    unguarded.origin_time = 0;
+    if (write->trigger || write->internal || write->codec == WIRE_CODEC_APPEND) { /* these displace no result */
+        write__as(client, request, &unguarded, done, arg);
+        return;
+    }
+    struct effect *self = malloc(sizeof(*self) + as->run->size);
+    if (self == NULL) {
+        done(arg, &(struct sluice_answer){.status = SLUICE_MEMORY, .detail = "no memory for the request"});
+        return;
+    }
+    *self = (struct effect){.client = client,
+                            .write = write,
+                            .request = *request,
+                            .operation = request->operations[0],
+                            .as = unguarded,
+                            .deadline_ns = UINT64_MAX,
+                            .done = done,
+                            .arg = arg};
+    self->as.run = memcpy(self->run, as->run, as->run->size);
+    ask_precedence(self);
+}

@@ -1,0 +1,22 @@
+/* A backfill without "to" is split if new events can continue beside it. The map then has it as a cancelled backfill in
+ * order, which gives the live feed a new cursor at the upload, and as a background backfill up to there. */
+#ifndef PROTOCOL_BACKFILL_H
+#define PROTOCOL_BACKFILL_H
+
+#include "protocol/map/map.h"
+
+/* The cursor of a finished background backfill. The log cannot tell its end once retention has passed that. */
+#define BACKFILL_FINISHED (UINT64_C(1) << 43)
+
+/* Its start differs from the upload's time, because the two cursors are named after those. */
+static inline struct map_background backfill_split(uint64_t from_ns, uint64_t registered_ns)
+{
+    return (struct map_background){.from_ns = from_ns, .to_ns = registered_ns, .started_ns = registered_ns + 1};
+}
+
+static inline bool backfill_is_split(const struct map_background *self, uint64_t registered_ns)
+{
+    return self->to_ns == registered_ns && self->started_ns == registered_ns + 1;
+}
+
+#endif
