@@ -101,7 +101,8 @@ struct lambda {
     _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */
     struct lambda__process *loading; /* its first process, until that is ready; the loader's */
     /* host->lock */
-    struct lambda__process *idle; /* the one that was at work last is the first */
+    struct lambda__process *idle;  /* the one that was at work last is the first */
+    unsigned starting, starts_max; /* processes that load at once; 0: no limit */
     enum lambda__state state;
     char error[LAMBDA__ERROR_BYTES];
     struct lambda__event *ready_first, *ready_last; /* heads that may be worked on */

@@ -404,19 +404,40 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
     return true;
 }
 
+/* Processes that load together can all miss their timeout, again and again. Each failure therefore halves the number
+ * that may, and each success adds one. */
+static void await_turn_to_start(struct lambda *lambda, const atomic_bool *stopped)
+{
+    pthread_mutex_lock(&lambda->host->lock);
+    while (lambda->starts_max != 0 && lambda->starting >= lambda->starts_max && stopped != NULL &&
+           !atomic_load(stopped) && lambda_active(lambda)) {
+        pthread_mutex_unlock(&lambda->host->lock);
+        (void)usleep(10000);
+        pthread_mutex_lock(&lambda->host->lock);
+    }
+    lambda->starting++;
+    pthread_mutex_unlock(&lambda->host->lock);
+}
+
 /* Its bit in process_lanes has been set. */
 static struct lambda__process *process_add(struct lambda *lambda, int lane, const atomic_bool *stopped,
                                            char error[LAMBDA__ERROR_BYTES])
 {
     struct lambda__process *process;
-    if (process_launch(lambda, &process, error) == SLUICE_OK && process_await(process, stopped, error) == SLUICE_OK) {
-        process->lane = lane;
-        return process;
-    }
+    await_turn_to_start(lambda, stopped);
+    const bool started =
+        process_launch(lambda, &process, error) == SLUICE_OK && process_await(process, stopped, error) == SLUICE_OK;
     pthread_mutex_lock(&lambda->host->lock);
-    lane_close(lambda, lane);
+    if (started) {
+        process->lane = lane;
+        lambda->starts_max += lambda->starts_max != 0;
+    } else {
+        lane_close(lambda, lane);
+        lambda->starts_max = MAX(1, lambda->starting / 2);
+    }
+    lambda->starting--;
     pthread_mutex_unlock(&lambda->host->lock);
-    return NULL;
+    return started ? process : NULL;
 }
 
 /* Under host->lock. */
