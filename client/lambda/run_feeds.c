@@ -183,20 +183,26 @@ static size_t finished_bytes(const struct run_feed *feed)
     return feed->progress == NULL ? 0 : feed->progress->finished_count * sizeof(uint64_t);
 }
 
+/* Gives a fence or a cursor its list. Without memory, it stays valid with none. */
+static struct wire_command *with_value(struct wire_command *bare, const void *value, size_t size)
+{
+    const uint32_t padded = (uint32_t)wire_pad(size);
+    struct wire_command *command = bare == NULL || size == 0 ? NULL : realloc(bare, bare->size + padded);
+    if (command == NULL)
+        return bare;
+    struct wire_operation *operation = (void *)((uint8_t *)command + wire_command_head_size(command));
+    memcpy(memset((uint8_t *)command + command->size, 0, padded), value, size);
+    operation->value_size = (uint32_t)size;
+    operation->size += padded;
+    command->size += padded;
+    return command;
+}
+
 /* A fence whose value lists the finished events beyond the cursor. */
 static struct wire_command *release_command(const struct run_feed *feed)
 {
     struct wire_command *fence = run_feed__command(feed, WIRE_COMMAND_FENCE, 0, 0);
-    const uint32_t size = (uint32_t)finished_bytes(feed);
-    struct wire_command *command = fence == NULL || size == 0 ? NULL : realloc(fence, fence->size + size);
-    if (command == NULL)
-        return fence;
-    struct wire_operation *operation = (void *)((uint8_t *)command + wire_command_head_size(command));
-    memcpy((uint8_t *)command + command->size, feed->progress->finished, size);
-    operation->value_size = size;
-    operation->size += size;
-    command->size += size;
-    return command;
+    return feed->progress == NULL ? fence : with_value(fence, feed->progress->finished, finished_bytes(feed));
 }
 
 /* If a release is lost, the feed's next commit or release in that shard makes up for it. */
@@ -228,8 +234,9 @@ void sluice__run_cursor(struct sluice_client *client, const struct run_feed *fee
         struct run_feed ahead = *feed;
         run_checkpoint_name(feed->id, name);
         ahead.name = name;
-        send_command(client, run_feed__command(&ahead, WIRE_COMMAND_CURSOR, 0, feed->progress->checkpoint), feed->shard,
-                     job__nothing, NULL);
+        struct wire_command *command = run_feed__command(&ahead, WIRE_COMMAND_CURSOR, 0, feed->progress->checkpoint);
+        command = with_value(command, feed->progress->lags, feed->progress->lag_count * sizeof(struct run_lag));
+        send_command(client, command, feed->shard, job__nothing, NULL);
     }
     send_command(client, run_feed__command(feed, WIRE_COMMAND_CURSOR, 0, feed->settled), feed->shard, done, arg);
 }

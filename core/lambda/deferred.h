@@ -4,17 +4,17 @@
 #define LAMBDA_DEFERRED_H
 
 #include "core/lambda/lambda.h"
+#include "core/shard/key_backlog.h"
 
-/* Offers the events with these numbers (run_event) again, in order, until the feed refuses one. `*taken` counts those
- * that the feed took or that no longer exist. Returns false if it stopped to wait for the disk. */
-typedef bool (*lambda_reread)(void *arg, const uint64_t *events, size_t count, size_t *taken);
+/* As host_feed_reread. */
+typedef bool (*lambda_reread)(void *arg, struct key_backlog *backlog, size_t *steps);
 
 /* Before lambda_feed_serve: the caller will call lambda_feed_refill after each env.room. `checkpoint` is the shard's
- * cursor of the name that run_checkpoint_name gives. */
-void lambda_feed_allow_deferring(struct lambda_feed *feed, uint64_t checkpoint);
+ * cursor of the name that run_checkpoint_name gives, and `lags` is its value. */
+void lambda_feed_allow_deferring(struct lambda_feed *feed, uint64_t checkpoint, struct slice lags);
 /* Queues the deferred events that have room. Returns false if it must be called again in the next round. */
 bool lambda_feed_refill(struct lambda_feed *feed, lambda_reread reread, void *arg) SLUICE_MUST_CHECK;
-/* The revision of the oldest deferred event, or 0. */
+/* No deferred event is before this revision. 0: there is none. */
 uint64_t lambda_feed_deferred_from(const struct lambda_feed *feed);
 /* A feed that has deferred events cannot change its order, so such a version needs a new feed. */
 bool lambda_feed_can_serve(const struct lambda_feed *feed, const struct lambda *lambda);

@@ -188,7 +188,7 @@ static json_t *cursors_json(const struct lambda__slot *slot, uint64_t *queued, u
     for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next) {
         if (feed->slot != slot || feed->stop_seen || feed->background != 0)
             continue;
-        unsigned events = atomic_load(&feed->queued_events) + atomic_load(&feed->deferred.count);
+        uint64_t events = atomic_load(&feed->queued_events) + atomic_load(&feed->deferred.count);
         *queued += events;
         if (feed->oldest != NULL && now > feed->oldest->time && now - feed->oldest->time > *lag_ns)
             *lag_ns = now - feed->oldest->time;

@@ -1,13 +1,16 @@
-/* Lets a feed read single events again that it has already passed. */
+/* Lets a feed read one key's events again that it has already passed. */
 #ifndef SHARD_REREAD_H
 #define SHARD_REREAD_H
 
 #include "core/shard/host.h"
+#include "core/shard/key_backlog.h"
 
-/* Offers the events with these numbers (run_event), which ascend, until the feed refuses one. It reports those that
- * retention has removed as missed, and counts them in `*taken` too. Returns false if it must be repeated in a later
- * round. */
-bool host_feed_reread(struct host_feed *feed, const uint64_t *events, size_t count, size_t *taken) SLUICE_MUST_CHECK;
+/* Offers the backlog's events and advances it, for at most `*steps` versions or until the feed refuses one. Subtracts
+ * the steps that it took, and reports what retention has removed as missed. Returns false if it must be repeated in a
+ * later round. */
+bool host_feed_reread(struct host_feed *feed, struct key_backlog *backlog, size_t *steps) SLUICE_MUST_CHECK;
+/* The value of a checkpoint's cursor (protocol/lambda/checkpoint.h), until the shard applies another entry. */
+struct slice host_cursor_value(const struct host *self, uint32_t group, const char *name);
 /* Calls the feed's `behind` if retention has passed this revision, which the feed still needs. */
 void host_feed_check_behind(struct host_feed *feed, uint64_t revision);
 

@@ -12,15 +12,16 @@ bool lambda_deferred__allow(struct node__feed *feed)
     if (feed->defers || feed->triggers || node__map(node)->level < RUN_CHECKPOINT_LEVEL)
         return false;
     run_checkpoint_name(author_feed(feed->cursor, feed->group, feed->epoch), name);
-    lambda_feed_allow_deferring(feed->sink, feed->everywhere ? 0 : host_cursor(node->host, feed->group, name));
+    lambda_feed_allow_deferring(feed->sink, feed->everywhere ? 0 : host_cursor(node->host, feed->group, name),
+                                host_cursor_value(node->host, feed->group, name));
     feed->defers = true;
     return true;
 }
 
-static bool reread(void *arg, const uint64_t *events, size_t count, size_t *taken)
+static bool reread(void *arg, struct key_backlog *backlog, size_t *steps)
 {
     const struct node__feed *feed = arg;
-    return host_feed_reread(feed->source, events, count, taken);
+    return host_feed_reread(feed->source, backlog, steps);
 }
 
 void lambda_deferred__refill(struct node__lambdas *self)

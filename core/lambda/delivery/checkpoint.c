@@ -1,17 +1,32 @@
 /* Progress beyond a cursor that a slow key holds back. Reporting it frees the other keys' outboxes, and spares a new
  * leader from running their events again. Exactly-once effects do not depend on it. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/base/crc.h"
 #include "core/lambda/delivery/feed__.h"
 
 #define LAG_NS             NS_PER_S /* an event lags if one that is so much newer has finished */
 #define FINISHED_BYTES_MAX (256U << 10)
+#define LAGS_PER_REPORT    256U /* a longer list is sent less often */
+
+static int by_hash(const void *left, const void *right)
+{
+    const struct run_lag *a = left, *b = right;
+    return (a->hash > b->hash) - (a->hash < b->hash);
+}
 
 bool lambda__checkpoint_covers(const struct lambda_feed *feed, const struct version *version)
 {
-    return run_checkpoint_covers(feed->checkpoint.inherited, version->revision,
-                                 crc32c(version->key, version->key_size));
+    const struct lambda__checkpoint *self = &feed->checkpoint;
+    if (version->revision > run_checkpoint_revision(self->inherited))
+        return false;
+    const struct run_lag key = {.hash = crc32c(version->key, version->key_size)};
+    const size_t count = self->inherited_lags.size / sizeof(key);
+    if (count == 0)
+        return run_checkpoint_covers(self->inherited, version->revision, key.hash);
+    const struct run_lag *lag = bsearch(&key, self->inherited_lags.data, count, sizeof(key), by_hash);
+    return lag == NULL || version->revision < lag->revision;
 }
 
 void lambda__checkpoint_note(const struct lambda__event *event)
@@ -30,12 +45,21 @@ void lambda__checkpoint_note(const struct lambda__event *event)
         (void)!bytes_append(&self->finished, &number, sizeof(number));
 }
 
-/* An unfinished event that lags adds its key to the filter. Any other ends the checkpoint. */
-static uint64_t checkpoint_of(const struct lambda_feed *feed)
+void lambda__checkpoint_prepare(struct lambda_feed *feed, uint64_t now)
 {
-    uint64_t checkpoint = feed->checkpoint.offered_seen;
-    if (run_checkpoint_revision(checkpoint) <= feed->passed_seen)
-        checkpoint = run_checkpoint(feed->passed_seen, 0);
+    struct lambda__checkpoint *self = &feed->checkpoint;
+    if (self->newest_time == 0 || now < feed->report_at_ns || atomic_load(&feed->deferred.snapshot) == NULL)
+        return;
+    free(self->backlogs);
+    self->backlogs = atomic_exchange(&feed->deferred.snapshot, NULL);
+}
+
+/* An unfinished event that lags adds its key to the filter. Any other ends the checkpoint. */
+static uint64_t checkpoint_of(const struct lambda_feed *feed, const struct lambda__backlogs *backlogs)
+{
+    uint64_t checkpoint = run_checkpoint(backlogs->passed, 0);
+    for (size_t i = 0; i < backlogs->count; i++)
+        checkpoint |= run_filter_of(backlogs->lags[i].hash);
     for (const struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
         if (!run_checkpoint_covers(checkpoint, event->revision, event->hash))
             continue;
@@ -44,6 +68,27 @@ static uint64_t checkpoint_of(const struct lambda_feed *feed)
         checkpoint |= run_filter_of(event->hash);
     }
     return checkpoint;
+}
+
+/* Lists each unfinished key once, or none if they do not fit. */
+static void list_lags(const struct lambda_feed *feed, const struct lambda__backlogs *backlogs, struct run_progress *out)
+{
+    size_t count = backlogs->count, kept = 0;
+    struct run_lag *lags = out->lags = calloc(count + atomic_load(&feed->queued_events) + 1, sizeof(*lags));
+    if (lags == NULL)
+        return;
+    memcpy(lags, backlogs->lags, count * sizeof(*lags));
+    for (const struct lambda__event *event = feed->oldest;
+         event != NULL && event->revision <= run_checkpoint_revision(out->checkpoint); event = event->newer)
+        lags[count++] = (struct run_lag){event->hash, event->revision};
+    qsort(lags, count, sizeof(*lags), by_hash);
+    for (size_t i = 0; i < count; i++) {
+        if (kept == 0 || lags[kept - 1].hash != lags[i].hash)
+            lags[kept++] = lags[i];
+        else if (lags[i].revision < lags[kept - 1].revision)
+            lags[kept - 1] = lags[i];
+    }
+    out->lag_count = kept <= RUN_LAGS_MAX ? kept : 0;
 }
 
 static int ascending(const void *left, const void *right)
@@ -58,8 +103,16 @@ void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *repo
     *report = (struct run_progress){0};
     if (self->newest_time == 0)
         return;
-    if (feed->dropped == 0)
-        report->checkpoint = checkpoint_of(feed);
+    if (self->skips > 0) {
+        self->skips--;
+    } else if (feed->dropped == 0) {
+        const struct lambda__backlogs none = {.passed = feed->passed_seen};
+        const struct lambda__backlogs *backlogs =
+            self->backlogs != NULL && self->backlogs->passed > none.passed ? self->backlogs : &none;
+        report->checkpoint = checkpoint_of(feed, backlogs);
+        list_lags(feed, backlogs, report);
+        self->skips = (unsigned)(report->lag_count / LAGS_PER_REPORT);
+    }
     report->finished = (uint64_t *)(void *)self->finished.data;
     report->finished_count = self->finished.size / sizeof(uint64_t);
     if (report->finished_count > 1)

@@ -1,5 +1,6 @@
-/* Any key may use the first half of a feed's queue. Of the second half, each key gets a share. The feed defers a key's
- * further events: it keeps only their numbers, and reads them from the log again when the key runs low.
+/* Any key may use the first half of a feed's queue. Of the second half, each key gets a share. Beyond that, the
+ * queue grows by one event for each key that has none. The feed defers a key's further events: it keeps only the range
+ * of their versions, and reads them from the shard again when the key runs low.
  *
  * Invariants: a key's deferred events are newer than its queued ones, and the cursor stays before all of them. */
 #include "core/lambda/deferred.h"
@@ -13,42 +14,33 @@
 #include "core/base/crc.h"
 #include "core/lambda/delivery/feed__.h"
 
-#define SHARES 64U /* a key's share is this part of the queue, and so many keys can have deferred events */
-/* Each of them can leave a deduplication record until the cursor has caught up. */
-#define DEFERRED_MAX      131072U
+#define SHARES            64U /* a key's share is this part of the queue */
+#define EVENTS_GROWTH     4U  /* the queue can grow by these factors */
+#define BYTES_GROWTH      2U
 #define REFILLS_PER_ROUND 256U
 
 struct lambda__share {
     atomic_uint events; /* queued and charged to it; at 0, the reactor may free it */
     _Atomic uint64_t bytes;
-    struct bytes numbers; /* of the deferred events, from index `taken` on */
-    size_t taken;
-    uint64_t value_size; /* an estimate for the next of them */
-    uint64_t filter;
+    struct key_backlog backlog; /* the deferred events */
+    uint64_t value_size;        /* an estimate for the next of them */
+    uint32_t hash;
     struct lambda__share *prev, *next; /* among the backlogs */
     UT_hash_handle hh;
     char key[];
 };
-
-static size_t deferred_count(const struct lambda__share *share)
-{
-    return share->numbers.size / sizeof(uint64_t) - share->taken;
-}
-
-static const uint64_t *deferred_numbers(const struct lambda__share *share)
-{
-    return (const uint64_t *)(const void *)share->numbers.data + share->taken;
-}
 
 static bool has_key_order(const struct lambda *lambda)
 {
     return lambda->order == LAMBDA__BY_KEY && !lambda->latest;
 }
 
-void lambda_feed_allow_deferring(struct lambda_feed *feed, uint64_t checkpoint)
+void lambda_feed_allow_deferring(struct lambda_feed *feed, uint64_t checkpoint, struct slice lags)
 {
     feed->deferred.allowed = true;
     feed->checkpoint.inherited = checkpoint;
+    if (lags.size > 0) /* without memory, the filter decides */
+        (void)!bytes_append(&feed->checkpoint.inherited_lags, lags.data, lags.size);
 }
 
 bool lambda_feed_can_serve(const struct lambda_feed *feed, const struct lambda *lambda)
@@ -71,11 +63,21 @@ static uint64_t left(uint64_t limit, uint64_t used)
     return limit > used ? limit - used : 0;
 }
 
-/* How many more events of this size fit in the first half of the queue. */
-static uint64_t common_room(const struct lambda_feed *feed, uint64_t size)
+unsigned lambda__queue_events_max(const struct lambda_feed *feed)
 {
-    const uint64_t events = left(feed->host->options.queue_events_max / 2, atomic_load(&feed->queued_events));
-    const uint64_t bytes = left(atomic_load(&feed->queued_bytes_max) / 2, atomic_load(&feed->queued_bytes));
+    return feed->host->options.queue_events_max * (atomic_load(&feed->deferred.enabled) ? EVENTS_GROWTH : 1);
+}
+
+uint64_t lambda__queue_bytes_max(const struct lambda_feed *feed)
+{
+    return atomic_load(&feed->queued_bytes_max) * (atomic_load(&feed->deferred.first) != 0 ? BYTES_GROWTH : 1);
+}
+
+/* How many more events of this size fit in so many halves of the queue, without its growth. */
+static uint64_t common_room(const struct lambda_feed *feed, uint64_t size, uint64_t halves)
+{
+    const uint64_t events = left(feed->host->options.queue_events_max * halves / 2, atomic_load(&feed->queued_events));
+    const uint64_t bytes = left(atomic_load(&feed->queued_bytes_max) * halves / 2, atomic_load(&feed->queued_bytes));
     return MIN(events, bytes / MAX(size, 1));
 }
 
@@ -87,8 +89,9 @@ static uint64_t room_of(const struct lambda_feed *feed, const struct lambda__sha
     const uint64_t events = left(feed->host->options.queue_events_max / SHARES, queued);
     const uint64_t bytes = left(bytes_max / SHARES, atomic_load(&share->bytes));
     const uint64_t own = MIN(events, bytes / MAX(size, 1)), least = left(size > bytes_max / 8 ? 1 : 2, queued);
-    const uint64_t common = common_room(feed, size);
-    return MAX(MAX(own, least), common);
+    const uint64_t common = common_room(feed, size, 1), unused = common_room(feed, size, 2);
+    const uint64_t wanted = MAX(MAX(own, least), common);
+    return unused > 0 ? MIN(wanted, unused) : left(1, queued);
 }
 
 static bool is_low(const struct lambda_feed *feed, unsigned events, uint64_t bytes)
@@ -123,10 +126,9 @@ static void drop_shares(struct lambda__deferred *self, bool all)
     struct lambda__share *share, *next;
     HASH_ITER(hh, self->shares, share, next)
     {
-        if (!all && (atomic_load(&share->events) > 0 || deferred_count(share) > 0))
+        if (!all && (atomic_load(&share->events) > 0 || share->backlog.count > 0))
             continue;
         HASH_DEL(self->shares, share); // NOLINT(clang-analyzer-unix.Malloc): the table holds no freed share
-        bytes_free(&share->numbers);
         free(share);
     }
 }
@@ -134,6 +136,9 @@ static void drop_shares(struct lambda__deferred *self, bool all)
 void lambda__deferred_free(struct lambda_feed *feed)
 {
     drop_shares(&feed->deferred, true);
+    free(atomic_load(&feed->deferred.snapshot));
+    free(feed->checkpoint.backlogs);
+    bytes_free(&feed->checkpoint.inherited_lags);
     bytes_free(&feed->checkpoint.finished);
 }
 
@@ -145,13 +150,13 @@ static struct lambda__share *share_of(struct lambda_feed *feed, const struct ver
     HASH_FIND(hh, self->shares, version->key, version->key_size, share);
     if (share != NULL)
         return share;
-    if (HASH_COUNT(self->shares) >= 2 * feed->host->options.queue_events_max)
+    if (HASH_COUNT(self->shares) >= 3 * lambda__queue_events_max(feed))
         drop_shares(self, false);
     share = calloc(1, sizeof(*share) + version->key_size);
     if (share == NULL)
         return NULL;
     memcpy(share->key, version->key, version->key_size);
-    share->filter = run_filter_of(crc32c(version->key, version->key_size));
+    share->hash = crc32c(version->key, version->key_size);
     HASH_ADD(hh, self->shares, key, version->key_size, share);
     return share;
 }
@@ -160,10 +165,18 @@ static bool defer(struct lambda_feed *feed, struct lambda__share *share, const s
 {
     struct lambda__deferred *self = &feed->deferred;
     const uint64_t number = run_event(version->revision, version->operation);
-    const bool begins = deferred_count(share) == 0;
-    if (atomic_load(&self->count) >= DEFERRED_MAX || (begins && self->backlog_count >= SHARES) ||
-        bytes_append(&share->numbers, &number, sizeof(number)) != SLUICE_OK)
+    struct key_backlog *backlog = &share->backlog;
+    const bool begins = backlog->count == 0;
+    if (begins ? self->backlog_count >= lambda__queue_events_max(feed) : version->version <= backlog->last_version)
         return false;
+    if (begins)
+        *backlog = (struct key_backlog){
+            .key = {share->key, version->key_size}, .next_version = version->version, .next_event = number};
+    else
+        backlog->sparse |= version->version != backlog->last_version + 1;
+    backlog->last_version = version->version;
+    backlog->last_event = number;
+    backlog->count++;
     atomic_fetch_add(&self->count, 1);
     if (!begins)
         return true;
@@ -183,16 +196,16 @@ enum lambda__admission lambda__deferred_admit(struct lambda_feed *feed, const st
     *share = self->refilling;
     if (*share != NULL) {
         (*share)->value_size = version->value_size;
-        if (atomic_load(&(*share)->events) == 0 && *deferred_numbers(*share) == atomic_load(&self->first))
+        if (atomic_load(&(*share)->events) == 0 && (*share)->backlog.next_event == atomic_load(&self->first))
             return LAMBDA__ADMIT_ALWAYS;
         return room_of(feed, *share, version->value_size) > 0 ? LAMBDA__ADMIT : LAMBDA__REFUSE;
     }
-    if (self->backlogs == NULL && common_room(feed, version->value_size) > 0)
+    if (self->backlogs == NULL && common_room(feed, version->value_size, 1) > 0)
         return LAMBDA__ADMIT;
     *share = share_of(feed, version);
     if (*share == NULL)
         return LAMBDA__REFUSE;
-    if (deferred_count(*share) == 0 && room_of(feed, *share, version->value_size) > 0)
+    if ((*share)->backlog.count == 0 && room_of(feed, *share, version->value_size) > 0)
         return LAMBDA__ADMIT;
     return defer(feed, *share, version) ? LAMBDA__DEFER : LAMBDA__REFUSE;
 }
@@ -202,75 +215,90 @@ uint64_t lambda_feed_deferred_from(const struct lambda_feed *feed)
     return run_event_revision(atomic_load(&feed->deferred.first));
 }
 
+static void publish_snapshot(struct lambda__deferred *self)
+{
+    struct lambda__backlogs *snapshot = malloc(sizeof(*snapshot) + self->backlog_count * sizeof(struct run_lag));
+    if (snapshot == NULL)
+        return;
+    *snapshot = (struct lambda__backlogs){.passed = self->passed};
+    for (const struct lambda__share *share = self->backlogs; share != NULL; share = share->next)
+        snapshot->lags[snapshot->count++] =
+            (struct run_lag){share->hash, run_event_revision(share->backlog.next_event)};
+    atomic_store(&self->snapshot, snapshot);
+}
+
 uint64_t lambda__deferred_passed(struct lambda_feed *feed, uint64_t revision)
 {
     struct lambda__deferred *self = &feed->deferred;
-    uint64_t filter = 0;
-    for (const struct lambda__share *share = self->backlogs; share != NULL; share = share->next)
-        filter |= share->filter;
     self->passed = MAX(self->passed, revision);
-    atomic_store(&self->offered, run_checkpoint(self->passed, filter));
+    if (atomic_load(&self->snapshot) == NULL)
+        publish_snapshot(self);
     return MIN(revision, lambda_feed_deferred_from(feed) - 1);
 }
 
 /* ---- Refilling ---- */
 
-static void consume(struct lambda_feed *feed, struct lambda__share *share, size_t count)
+static void follow_oldest(struct lambda_feed *feed)
 {
     struct lambda__deferred *self = &feed->deferred;
-    ASSERT(count <= deferred_count(share));
-    share->taken += count;
-    atomic_fetch_sub(&self->count, (unsigned)count);
-    const size_t remaining = deferred_count(share);
-    if (share->taken >= remaining) {
-        memmove(share->numbers.data, deferred_numbers(share), remaining * sizeof(uint64_t));
-        share->numbers.size = remaining * sizeof(uint64_t);
-        share->taken = 0;
-    }
-    if (remaining == 0) {
-        bytes_free(&share->numbers);
-        DL_DELETE(self->backlogs, share);
-        self->backlog_count--;
-    }
     uint64_t first = 0;
     for (const struct lambda__share *each = self->backlogs; each != NULL; each = each->next)
-        if (first == 0 || *deferred_numbers(each) < first)
-            first = *deferred_numbers(each);
+        if (first == 0 || each->backlog.next_event < first)
+            first = each->backlog.next_event;
     atomic_store(&self->first, first);
     lambda_feed_passed(feed, self->passed);
 }
 
-static size_t wanted_count(const struct lambda_feed *feed, const struct lambda__share *share)
+/* A read that the queue would refuse is wasted. */
+static size_t wanted_count(struct lambda_feed *feed, const struct lambda__share *share)
 {
-    if (!is_low(feed, atomic_load(&share->events), atomic_load(&share->bytes)))
+    const unsigned queued = atomic_load(&share->events);
+    if (!is_low(feed, queued, atomic_load(&share->bytes)))
         return 0;
-    const uint64_t room = room_of(feed, share, share->value_size);
-    return MIN(room, deferred_count(share));
+    const bool is_full = atomic_load(&feed->queued_events) >= lambda__queue_events_max(feed) ||
+                         atomic_load(&feed->queued_bytes) + share->value_size > lambda__queue_bytes_max(feed);
+    if (is_full && share->backlog.next_event != atomic_load(&feed->deferred.first))
+        return 0;
+    return room_of(feed, share, share->value_size);
 }
 
-/* A backlog that waits for the disk keeps its turn, because the feed has one read under way at a time. */
-bool lambda_feed_refill(struct lambda_feed *feed, lambda_reread reread, void *arg)
+/* Gives the first backlog its turn. False: it waits for the disk and keeps the turn, because the feed has one read
+ * under way at a time. */
+static bool refill_next(struct lambda_feed *feed, lambda_reread reread, void *arg, size_t *budget)
 {
     struct lambda__deferred *self = &feed->deferred;
-    size_t budget = REFILLS_PER_ROUND;
-    for (unsigned idle = 0; idle < self->backlog_count && budget > 0;) {
-        struct lambda__share *share = self->backlogs;
-        const size_t wanted = wanted_count(feed, share);
-        size_t taken = 0;
+    struct lambda__share *share = self->backlogs;
+    const uint64_t count = share->backlog.count;
+    const size_t wanted = wanted_count(feed, share);
+    bool complete = true;
+    if (wanted > 0) {
+        size_t steps = MIN(wanted, *budget);
+        *budget -= steps;
         self->refilling = share;
-        const bool complete = wanted == 0 || reread(arg, deferred_numbers(share), MIN(wanted, budget), &taken);
+        complete = reread(arg, &share->backlog, &steps);
         self->refilling = NULL;
-        if (complete) {
-            DL_DELETE(self->backlogs, share);
-            DL_APPEND(self->backlogs, share);
-        }
-        if (taken > 0)
-            consume(feed, share, taken);
-        if (!complete)
-            return false;
-        budget -= taken;
-        idle = taken > 0 ? 0 : idle + 1;
+        *budget += steps;
+        atomic_fetch_sub(&self->count, count - share->backlog.count);
     }
-    lambda__room_tell(feed->host, budget == 0, feed->tag);
-    return true;
+    if (share->backlog.count == 0) {
+        DL_DELETE(self->backlogs, share);
+        self->backlog_count--;
+    } else if (complete) {
+        DL_DELETE(self->backlogs, share);
+        DL_APPEND(self->backlogs, share);
+    }
+    return complete;
+}
+
+bool lambda_feed_refill(struct lambda_feed *feed, lambda_reread reread, void *arg)
+{
+    size_t budget = REFILLS_PER_ROUND;
+    bool complete = true;
+    for (unsigned turns = feed->deferred.backlog_count; turns > 0 && budget > 0 && complete; turns--)
+        complete = refill_next(feed, reread, arg, &budget);
+    if (budget < REFILLS_PER_ROUND) {
+        follow_oldest(feed);
+        lambda__room_tell(feed->host, complete, feed->tag); /* there may be more to read */
+    }
+    return complete;
 }

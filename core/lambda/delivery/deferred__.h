@@ -7,6 +7,13 @@
 
 struct lambda__share;
 
+/* At one moment, all events up to `passed` had been queued, except those of these keys. */
+struct lambda__backlogs {
+    uint64_t passed;
+    size_t count;
+    struct run_lag lags[];
+};
+
 /* All zero at first. */
 struct lambda__deferred {
     /* The reactor's. */
@@ -20,16 +27,18 @@ struct lambda__deferred {
     atomic_bool enabled;      /* the serving version has the order "key" */
     atomic_bool used;         /* the feed has deferred an event at some time */
     atomic_bool wants_refill; /* a key is running out of queued events */
-    atomic_uint count;
-    atomic_uint returning;    /* events that were deferred and are in the intake now */
-    _Atomic uint64_t first;   /* the number of the oldest deferred event, or 0 */
-    _Atomic uint64_t offered; /* in the form of a checkpoint: the events that have been queued */
+    _Atomic uint64_t count;
+    atomic_uint returning;                       /* events that were deferred and are in the intake now */
+    _Atomic uint64_t first;                      /* no deferred event has a lower number; 0: there is none */
+    _Atomic(struct lambda__backlogs *) snapshot; /* the reactor makes another once the keeper has taken it */
 };
 
-/* All zero at first. Under host->lock, except for `inherited`, which is the reactor's. */
+/* All zero at first. Under host->lock, except for the first two, which are the reactor's. */
 struct lambda__checkpoint {
     uint64_t inherited;
-    uint64_t offered_seen; /* lambda__deferred.offered, before the intake was last drained */
+    struct bytes inherited_lags;
+    struct lambda__backlogs *backlogs; /* taken before the intake was last drained; NULL: none */
+    unsigned skips;                    /* reports until the next checkpoint */
     uint64_t newest_time;  /* of the events that finished ahead of the cursor since the last report; 0: none did */
     struct bytes finished; /* the numbers of those that may have left an outbox */
 };
@@ -37,6 +46,9 @@ struct lambda__checkpoint {
 /* deferred.c */
 /* Reactor: the feed has a new serving version. Returns whether it defers events. */
 bool lambda__deferred_follow(struct lambda_feed *feed);
+/* The size of the queue. It grows for keys that have no queued event, so that those that lag cannot fill it. */
+unsigned lambda__queue_events_max(const struct lambda_feed *feed);
+uint64_t lambda__queue_bytes_max(const struct lambda_feed *feed);
 enum lambda__admission {
     LAMBDA__ADMIT,        /* if the queue has room */
     LAMBDA__ADMIT_ALWAYS, /* all queued events may be waiting for this one */
@@ -65,7 +77,9 @@ void lambda__deferred_free(struct lambda_feed *feed);
 bool lambda__checkpoint_covers(const struct lambda_feed *feed, const struct version *version);
 /* Under host->lock: the event has left its feed. */
 void lambda__checkpoint_note(const struct lambda__event *event);
-/* Under host->lock: adds the progress beyond the cursor to a report. The caller frees `report->finished`. */
+/* The keeper, before it drains the intake. */
+void lambda__checkpoint_prepare(struct lambda_feed *feed, uint64_t now);
+/* Under host->lock: adds the progress beyond the cursor to a report. The caller frees its lists. */
 void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *report);
 
 #endif

@@ -138,8 +138,7 @@ static inline bool has_room(const struct lambda_feed *feed, uint64_t bytes)
     unsigned events = atomic_load(&feed->queued_events);
     uint64_t queued = atomic_load(&feed->queued_bytes);
     /* One value that is larger than the bound is taken alone. */
-    return events < feed->host->options.queue_events_max &&
-           (events == 0 || queued + bytes <= atomic_load(&feed->queued_bytes_max));
+    return events < lambda__queue_events_max(feed) && (events == 0 || queued + bytes <= lambda__queue_bytes_max(feed));
 }
 
 static inline bool accepts(const struct lambda_feed *feed, const struct lambda *lambda, const struct version *version)
@@ -476,7 +475,6 @@ void lambda__event_discard(struct lambda__event *event)
 
 bool lambda__feed_room(struct lambda_feed *feed)
 {
-    const struct lambda_host_options *options = &feed->host->options;
     unsigned events = atomic_load(&feed->queued_events);
     if (atomic_load(&feed->deferred.wants_refill) && atomic_exchange(&feed->deferred.wants_refill, false))
         return !atomic_load(&feed->stopped);
@@ -484,8 +482,8 @@ bool lambda__feed_room(struct lambda_feed *feed)
         return false;
     /* The reactor is not asked for each single event. Where events are deferred, one slow key can hold half. */
     const unsigned quarters = atomic_load(&feed->deferred.enabled) ? 3 : 2;
-    if (events > options->queue_events_max * quarters / 4 ||
-        (events > 0 && atomic_load(&feed->queued_bytes) > atomic_load(&feed->queued_bytes_max) * quarters / 4))
+    if (events > lambda__queue_events_max(feed) * quarters / 4 ||
+        (events > 0 && atomic_load(&feed->queued_bytes) > lambda__queue_bytes_max(feed) * quarters / 4))
         return false;
     return !atomic_load(&feed->stopped) && atomic_exchange(&feed->refused, false);
 }

@@ -154,6 +154,7 @@ static void report(struct lambda_host *self, struct lambda_feed *feed, uint64_t 
         lambda__env_leave(self);
     }
     free(progress.finished);
+    free(progress.lags);
     pthread_mutex_lock(&self->lock);
     uint64_t now = clock_monotonic_ns();
     if (status == SLUICE_OK) {
@@ -320,7 +321,7 @@ static uint64_t keeper_look(struct lambda_host *self)
     uint64_t now = clock_monotonic_ns(), until = UINT64_MAX, tag = 0;
     for (struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next) {
         feed->passed_seen = atomic_load(&feed->passed);
-        feed->checkpoint.offered_seen = atomic_load(&feed->deferred.offered);
+        lambda__checkpoint_prepare(feed, now);
     }
     for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next)
         lambda__recent_advance(slot, now);

@@ -133,6 +133,8 @@ void lambda__event_remove(struct lambda__event *event)
     atomic_fetch_sub(&feed->queued_bytes, event->value_size);
     if (event->share != NULL)
         lambda__share_refund(event);
+    else if (atomic_load(&feed->deferred.first) != 0) /* a backlog may be waiting for its room */
+        atomic_store(&feed->deferred.wants_refill, true);
     if (atomic_load(&feed->deferred.enabled))
         lambda__checkpoint_note(event);
     if (event->unsent_bytes != 0 || atomic_load(&feed->blocked) > 0)

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "core/shard/machine/machine_bulk.h"
+#include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_order.h"
 #include "protocol/close_prefix.h"
 #include "protocol/stored_type.h"
@@ -20,30 +21,6 @@ bool machine_prefix_closed(const struct machine *self, const char *key, size_t s
 uint64_t machine_began(const struct machine *self)
 {
     return self->began;
-}
-
-uint64_t machine_cursor(const struct machine *self, const char *lambda, size_t size)
-{
-    const struct cursor *cursor = NULL;
-    HASH_FIND(hh, self->cursors, lambda, size, cursor);
-    return cursor == NULL ? 0 : cursor->revision;
-}
-
-enum sluice_status machine__cursor_set(struct machine *self, const char *name, size_t size, uint64_t revision)
-{
-    struct cursor *cursor = NULL;
-    HASH_FIND(hh, self->cursors, name, size, cursor);
-    if (cursor == NULL) {
-        cursor = calloc(1, sizeof(*cursor) + size + 1);
-        if (cursor == NULL)
-            return SLUICE_MEMORY;
-        memcpy(cursor->name, name, size);
-        cursor->size = size;
-        HASH_ADD_KEYPTR(hh, self->cursors, cursor->name, size, cursor);
-    }
-    if (revision > cursor->revision)
-        cursor->revision = revision;
-    return SLUICE_OK;
 }
 
 /* A condition that fails leaves its reason in the outcome. */
@@ -255,31 +232,6 @@ static enum sluice_status apply_prefix(struct machine *self, const struct wire_c
     return status != SLUICE_OK ? status : closed_fact(self, facts);
 }
 
-static enum sluice_status apply_cursor(struct machine *self, const struct wire_command *command, struct facts *facts,
-                                       struct machine_outcome *outcome)
-{
-    struct wire_operation_view view;
-    size_t offset = 0;
-    if (!wire_operation_next(command, &offset, &view))
-        return SLUICE_OK;
-    if (view.operation->key_size > MACHINE_LAMBDA_BYTES_MAX) {
-        outcome->status = SLUICE_INVALID;
-        outcome->detail = "the name of a lambda must be at most 48 bytes long";
-        return SLUICE_OK;
-    }
-    enum sluice_status status =
-        machine__cursor_set(self, view.key, view.operation->key_size, view.operation->if_version);
-    if (status != SLUICE_OK)
-        return status;
-    facts->revision = machine_cursor(self, view.key, view.operation->key_size);
-    status = bytes_printf(&facts->text, "L%.*s", (int)view.operation->key_size, view.key);
-    if (status != SLUICE_OK)
-        return status;
-    facts->items[facts->count++] = (struct versions_fact){.name = {facts->text.data, facts->text.size},
-                                                          .value = {&facts->revision, sizeof(facts->revision)}};
-    return SLUICE_OK;
-}
-
 static enum sluice_status apply_write(struct machine *self, const struct entry *entry,
                                       const struct wire_command *command, struct version **made, uint32_t *made_count,
                                       struct facts *facts, struct machine_outcome *outcome)
@@ -340,7 +292,7 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
     } else if (command->kind == WIRE_COMMAND_CLOCK) {
         machine__clock_apply(self, entry, command, facts);
     } else if (command->kind == WIRE_COMMAND_CURSOR) {
-        enum sluice_status status = apply_cursor(self, command, facts, outcome);
+        enum sluice_status status = cursors__apply(self, command, facts, outcome);
         if (status != SLUICE_OK)
             return status;
     } else if (command->kind == WIRE_COMMAND_RETAIN) {

@@ -35,13 +35,6 @@ struct session_fact {
 };
 _Static_assert(sizeof(struct session_fact) == 16, "frozen layout");
 
-struct cursor {
-    uint64_t revision;
-    UT_hash_handle hh;
-    size_t size;
-    char name[];
-};
-
 /* By what object times are judged: the frozen value of a fact. */
 struct machine_lateness {
     uint64_t lateness; /* 0: none, and nothing is late but by `floor` */
@@ -231,7 +224,6 @@ bool machine__purged_at(const struct machine *self, uint64_t time, bool pin);
 bool machine__purge_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 
 /* machine.c */
-enum sluice_status machine__cursor_set(struct machine *self, const char *name, size_t size, uint64_t revision);
 enum sluice_status machine__closed_add(struct machine *self, const char *prefix, size_t size);
 
 /* machine_restore.c */

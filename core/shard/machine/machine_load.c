@@ -4,6 +4,7 @@
 
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_bulk.h"
+#include "core/shard/machine/machine_cursors.h"
 #include "core/versions/floors.h"
 
 struct loaded_answer {
@@ -98,10 +99,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         memcpy(&loading->self->dedup, value.data, value.size);
     } else if (bytes[0] == 'T') {
         machine__lateness_load(loading->self, value);
-    } else if (bytes[0] == 'L' && value.size == sizeof(uint64_t)) {
-        uint64_t revision;
-        memcpy(&revision, value.data, sizeof(revision));
-        loading->status = machine__cursor_set(loading->self, (const char *)bytes + 1, name.size - 1, revision);
+    } else if (bytes[0] == 'L' && value.size >= sizeof(uint64_t)) {
+        loading->status = cursors__load(loading->self, (struct slice){bytes + 1, name.size - 1}, value);
     }
 }
 
@@ -178,12 +177,7 @@ static bool release(void *arg, int64_t *steps)
         HASH_DEL(self->sessions, session);
         free(session);
     }
-    struct cursor *cursor, *next_cursor;
-    HASH_ITER(hh, self->cursors, cursor, next_cursor)
-    {
-        HASH_DEL(self->cursors, cursor);
-        free(cursor);
-    }
+    cursors__deinit(self);
     for (size_t i = 0; i < self->closed_count; i++)
         free(self->closed[i]);
     free(self->closed);

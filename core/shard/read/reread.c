@@ -1,23 +1,19 @@
 #include "core/shard/reread.h"
 
+#include <sys/param.h>
+
+#include "core/shard/machine/machine_cursors.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/step.h"
 #include "core/versions/trim/body.h"
 
-struct rereading {
-    struct host__reader *reader;
-    const uint64_t *next, *end;
-    uint64_t missed;
-};
-
 /* BUSY: the feed has refused it. */
-static enum sluice_status offer_operation(struct rereading *self, const struct entry *entry,
+static enum sluice_status offer_operation(struct host__reader *reader, const struct entry *entry,
                                           const struct wire_command *command, const struct wire_operation_view *view,
                                           uint32_t number)
 {
-    struct host__reader *reader = self->reader;
     struct version version;
     uint64_t awaits = 0;
     if (trim_is_filler(view))
@@ -35,63 +31,102 @@ static enum sluice_status offer_operation(struct rereading *self, const struct e
     return taken ? SLUICE_OK : SLUICE_BUSY;
 }
 
-static bool wants_revision(const struct rereading *self, uint64_t revision)
+static enum sluice_status offer_version(struct host__reader *reader, const struct version *version)
 {
-    return self->next < self->end && run_event_revision(*self->next) == revision;
-}
-
-static enum sluice_status offer_entry(struct rereading *self, const struct entry *entry)
-{
-    const struct wire_command *command = watch__command(entry);
+    struct entry entry;
+    enum sluice_status status = repair__entry(reader->replica, version->revision, &entry);
+    if (status != SLUICE_OK)
+        return status;
+    const struct wire_command *command = watch__command(&entry);
     struct wire_operation_view view;
     size_t offset = 0;
-    for (uint32_t number = 0;
-         command != NULL && wants_revision(self, entry->index) && wire_operation_next(command, &offset, &view);
-         number++) {
-        if (run_event(entry->index, number) != *self->next)
-            continue;
-        const enum sluice_status status = offer_operation(self, entry, command, &view, number);
-        if (status != SLUICE_OK && status != SLUICE_GONE)
-            return status;
-        self->missed += status == SLUICE_GONE;
-        self->next++;
-    }
-    return SLUICE_OK;
+    bool found = command != NULL;
+    for (uint32_t number = 0; found && number <= version->operation; number++)
+        found = wire_operation_next(command, &offset, &view);
+    status = found ? offer_operation(reader, &entry, command, &view, version->operation) : SLUICE_GONE;
+    buf_unref(entry.body);
+    return status;
 }
 
-/* Offers the wanted events of one entry. */
-static enum sluice_status step(struct rereading *self)
+static void advance(struct key_backlog *backlog, uint64_t versions, uint64_t events)
 {
-    struct replica *replica = self->reader->replica;
-    struct versions_fetch **fetch = &self->reader->gap_fetch; /* otherwise only clients' watches use it */
-    const uint64_t revision = run_event_revision(*self->next);
-    struct entry entry;
-    if (!versions_step_begin(replica->versions, *fetch))
+    backlog->next_version += versions;
+    backlog->count =
+        backlog->next_version > backlog->last_version ? 0 : backlog->count - MIN(events, backlog->count - 1);
+}
+
+static void miss(const struct host__reader *reader, struct key_backlog *backlog, uint64_t versions)
+{
+    if (reader->feed.missed != NULL)
+        reader->feed.missed(reader->feed.arg, versions, !backlog->sparse);
+    advance(backlog, versions, versions);
+}
+
+static bool take_number(void *arg, const struct version *version)
+{
+    *(uint64_t *)arg = version->version;
+    return false;
+}
+
+/* The next version is gone, and so is everything up to the start of the key's history. */
+static enum sluice_status skip_removed(struct host__reader *reader, struct key_backlog *backlog)
+{
+    struct versions *versions = reader->replica->versions;
+    const struct versions_span span = {.version_to = UINT64_MAX, .time_to = UINT64_MAX};
+    uint64_t first = UINT64_MAX;
+    const enum sluice_status status = versions_history(versions, backlog->key, &span, take_number, &first);
+    if (status != SLUICE_OK || versions_deferred(versions))
         return SLUICE_AGAIN;
-    enum sluice_status status = repair__entry(replica, revision, &entry);
-    if (status == SLUICE_OK) {
-        status = offer_entry(self, &entry);
-        buf_unref(entry.body);
-    }
-    if (!versions_step_end(replica->versions, fetch))
-        return SLUICE_AGAIN;
-    if (status != SLUICE_OK && status != SLUICE_GONE)
-        return status;
-    for (; wants_revision(self, revision); self->next++)
-        self->missed++;
+    first = MAX(first, backlog->next_version + 1);
+    miss(reader, backlog, MIN(first, backlog->last_version + 1) - backlog->next_version);
     return SLUICE_OK;
 }
 
-bool host_feed_reread(struct host_feed *feed, const uint64_t *events, size_t count, size_t *taken)
+static enum sluice_status offer_next(struct host__reader *reader, struct key_backlog *backlog)
+{
+    struct versions *versions = reader->replica->versions;
+    struct version version;
+    enum sluice_status status = versions_by_version(versions, backlog->key, backlog->next_version, false, &version);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? skip_removed(reader, backlog) : status;
+    const uint64_t number = run_event(version.revision, version.operation);
+    const bool is_event = (version.flags & VERSION_RESTORED) == 0 && reader->feed.accepts(reader->feed.arg, &version);
+    if (number > backlog->last_event) /* the key was removed, and its numbers have started again */
+        status = SLUICE_GONE;
+    else if (is_event)
+        status = offer_version(reader, &version);
+    version_release(&version);
+    if (status == SLUICE_OK) {
+        backlog->next_event = number + 1;
+        advance(backlog, 1, is_event);
+    } else if (status == SLUICE_GONE && !versions_deferred(versions)) {
+        miss(reader, backlog, 1);
+        status = SLUICE_OK;
+    }
+    return status;
+}
+
+bool host_feed_reread(struct host_feed *feed, struct key_backlog *backlog, size_t *steps)
 {
     struct host__reader *reader = (struct host__reader *)(void *)feed;
-    struct rereading self = {.reader = reader, .next = events, .end = events + count};
+    struct versions *versions = reader->replica->versions;
+    struct versions_fetch **fetch = &reader->gap_fetch; /* otherwise only clients' watches use it */
     enum sluice_status status = SLUICE_OK;
-    host_feed_check_behind(feed, run_event_revision(events[0]));
-    while (status == SLUICE_OK && self.next < self.end)
-        status = step(&self);
-    if (self.missed > 0 && reader->feed.missed != NULL)
-        reader->feed.missed(reader->feed.arg, self.missed, true);
-    *taken = (size_t)(self.next - events);
+    host_feed_check_behind(feed, run_event_revision(backlog->next_event));
+    while (status == SLUICE_OK && *steps > 0 && backlog->count > 0) {
+        if (!versions_step_begin(versions, *fetch))
+            return false;
+        status = offer_next(reader, backlog);
+        *steps -= status == SLUICE_OK;
+        if (!versions_step_end(versions, fetch))
+            return false;
+    }
     return status == SLUICE_OK || status == SLUICE_BUSY;
+}
+
+struct slice host_cursor_value(const struct host *self, uint32_t group, const char *name)
+{
+    const struct replica *replica = host__replica(self, group);
+    return replica == NULL || replica->machine == NULL ? (struct slice){0}
+                                                       : machine_cursor_value(replica->machine, name);
 }

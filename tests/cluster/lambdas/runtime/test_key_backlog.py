@@ -67,6 +67,30 @@ def test_other_keys_pass_a_backlog_which_retention_keeps(cluster, tmp_path, name
     assert wait_status(cluster, name, lambda now: now["queued"] == 0)["skipped"] == 0
 
 
+@pytest.mark.parametrize(("keys", "count"), [(100, 20), pytest.param(2500, 3, marks=pytest.mark.long), pytest.param(1, 140_000, marks=pytest.mark.long)])
+def test_neither_many_backlogs_nor_a_long_one_stop_another_key(cluster, tmp_path, keys, count):
+    name = f"wide-{keys}"
+    pool(cluster, name)
+    install(cluster, tmp_path, name, is_open=False)
+    put_all(cluster, [f"{name}/busy{number}" for number in range(keys)] * count)
+    put_all(cluster, [f"{name}/quiet"] * 3)
+    assert handled(cluster, f"{name}/quiet", 3) == upto(3)
+    wait_status(cluster, name, lambda now: now["queued"] == keys * count)
+    cluster.cli("lambda", "rm", name)
+
+
+@pytest.mark.long
+def test_a_backlog_has_only_the_versions_that_match_the_label(cluster, tmp_path):
+    pool(cluster, "sparse")
+    install(cluster, tmp_path, "sparse", "--label", "odd=1", is_open=False)
+    client = sluice.Client(cluster.url)
+    for version in upto(1201):
+        client.put("sparse/busy", b"x", labels={"odd": str(version % 2)})
+    wait_status(cluster, "sparse", lambda now: now["queued"] == 601 > now["events"])
+    install(cluster, tmp_path, "sparse", "--label", "odd=1", is_open=True)
+    assert handled(cluster, "sparse/busy", 1201) == upto(1201)[::2]
+
+
 @pytest.mark.deep
 def test_the_outboxes_of_other_keys_do_not_wait_for_the_cursor(cluster, tmp_path):
     pool(cluster, "boxes")
@@ -93,11 +117,12 @@ def test_the_order_can_change_during_a_backlog(cluster, tmp_path, option):
 @pytest.mark.long
 def test_failovers_keep_each_event_once_and_in_order_and_do_not_run_the_other_keys_again(tmp_path):
     with Cluster() as cluster:
+        crowd = [f"cams/also-busy{number}" for number in range(100)]
         pool(cluster, "cams")
         cluster.wait_for_preferred_leaders()
         install(cluster, tmp_path, "cams", is_open=False)
         for _ in range(10):
-            put_all(cluster, ["cams/busy1", "cams/busy2"] * 70 + ["cams/quiet"] * 20)
+            put_all(cluster, ["cams/busy1", "cams/busy2"] * 70 + crowd + ["cams/quiet"] * 20)
         assert handled(cluster, "cams/quiet", 200) == upto(200)
         for version in range(201, 221):
             put(cluster, "cams/quiet")
@@ -115,6 +140,7 @@ def test_failovers_keep_each_event_once_and_in_order_and_do_not_run_the_other_ke
             kill_leader(cluster, "cams/quiet")
         for key, last in ("busy1", 900), ("busy2", 900), ("quiet", 421):
             assert handled(cluster, f"cams/{key}", last) == upto(last)
+        assert all(handled(cluster, key, 10) == upto(10) for key in crowd)
 
 
 @pytest.mark.long

@@ -1,0 +1,16 @@
+/* The cursors of lambdas and mirrors. A cursor only moves forward, and that of a checkpoint also has a value. */
+#ifndef SHARD_MACHINE_CURSORS_H
+#define SHARD_MACHINE_CURSORS_H
+
+#include "core/shard/machine/machine.h"
+
+struct facts;
+
+struct slice machine_cursor_value(const struct machine *self, const char *name);
+enum sluice_status cursors__apply(struct machine *self, const struct wire_command *command, struct facts *facts,
+                                  struct machine_outcome *outcome) SLUICE_MUST_CHECK;
+/* Takes in a cursor's fact, which has at least 8 bytes. */
+enum sluice_status cursors__load(struct machine *self, struct slice name, struct slice fact) SLUICE_MUST_CHECK;
+void cursors__deinit(struct machine *self);
+
+#endif
