@@ -10,6 +10,7 @@ from lambda_kit import PATIENCE_S
 
 # An event's value names its effect. Events that end in "!" fail, and so stand still, while the lambda is closed.
 SOURCE = """
+import json
 from sluice_lambda import config, on_prefix
 
 OPTIONS = config()
@@ -26,10 +27,10 @@ def run(event, context):
     if action.startswith("delete"):
         context.remove(key)
     elif action.startswith("patch"):
-        context.patch(key, result, "merge")
+        context.patch(key, json.dumps(result), "merge")
     else:
-        context.put(key, result)
-        context.put("second/" + event.key, result)
+        context.put(key, json.dumps(result), content_type="application/json")
+        context.put("second/" + event.key, json.dumps(result), content_type="application/json")
 """
 COPY = """
 from sluice_lambda import on_prefix
@@ -47,7 +48,8 @@ def cluster():
 
 
 def install(cluster, folder, name, *options, edition=1, closed=False):
-    settings = ("--retry-ms", "3600000", "--load-timeout-ms", "60000", "--config", json.dumps({"edition": edition, "closed": closed}))
+    settings = ("--retry-ms", "3600000", "--load-timeout-ms", "60000", "--deadline-ms", "60000",
+                "--config", json.dumps({"edition": edition, "closed": closed}))
     return upload(cluster, folder, f"{name}.py", SOURCE.replace("NAME", name), *settings, "--no-wait", *options)
 
 
@@ -153,7 +155,7 @@ def test_under_races_and_kills_the_current_value_never_goes_back(tmp_path):
             if number in (4, 8):
                 kill_leader(cluster, key)
         cluster.wait_for(lambda: status(cluster, "d")["backfill"]["finished"], 4 * PATIENCE_S, "the backfill does not finish")
-        finish(cluster, "d")
+        assert finish(cluster, "d")["parked"] == 0
         for key in (prefix + key for key in keys for prefix in ("out/", "second/")):
             assert current(cluster, key)["of"] == 41
             assert sorted(events(cluster, key), key=lambda version: version == 41) == list(range(1, 42))
