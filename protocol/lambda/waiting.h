@@ -1,7 +1,8 @@
 /* The events that wait for lambdas at the time of a backup. docs/design/lambdas.md explains the protocol.
  *
- * A waiting event has the JSON of a parked one (parked.h), and two optional members. `outbox`, in hexadecimal, replaces
- * the run. `sent` is the number of the run's first effects that the backup already has. */
+ * A waiting event has the JSON of a parked one (parked.h), and optional members. `outbox`, in hexadecimal, replaces
+ * the run. `sent` is the number of the run's first effects that the backup already has. With `yields`, its writes
+ * do not replace current values; see precedence.h. */
 #ifndef PROTOCOL_WAITING_H
 #define PROTOCOL_WAITING_H
 
@@ -19,7 +20,7 @@
  *            Also the backlog limits: an `age`, and the time `floor` before which the history is too large.
  *   events   Likewise the events of `lambda` that `checkpoint` does not cover, each with its `number` and `skips`.
  *            Unless `from` is `placed`, they start `after` a time, and `old` says whether that has skipped entries.
- *            With `background`, they are those of its background backfill, which has a cursor of its own.
+ *            With `background`, the backup's time, they are those of its background backfill, which has its own cursor.
  *   outbox   The `outbox` of the revision `from`, unless it is gone, and the `key` of its first write.
  *
  * A mark is [client, sequence, flags, revision of an outbox, number of the run's effects]. With `waits`, a request that

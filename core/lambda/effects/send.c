@@ -1,6 +1,7 @@
 /* Sends the result of a run: first its commit, then its remaining effects in order. */
 #include "core/lambda/calls__.h"
 #include "core/lambda/delivery/join__.h"
+#include "core/lambda/delivery/resumed__.h"
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/patience.h"
 #include "core/lambda/run/origin__.h"
@@ -73,7 +74,8 @@ static bool is_backfilled(const struct lambda__event *event)
 {
     const struct map_background *range = &event->lambda->background;
     return event->item.feed->background != 0 ||
-           (event->replays && event->origin.time >= range->from_ns && event->origin.time <= range->to_ns);
+           (event->replays && !lambda__event_resumed(event) && event->origin.time >= range->from_ns &&
+            event->origin.time <= range->to_ns);
 }
 
 /* Gives the effects the identities that every run of the event uses. */

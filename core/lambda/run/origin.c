@@ -43,6 +43,8 @@ void lambda__origin_of_replay(struct lambda__event *event)
         origin.object_time = strtoull(rest, &rest, 10);
         origin.id = strtoull(rest, &rest, 10);
     }
+    if (json_is_true(json_object_get(note, "yields")))
+        origin.cycle_hops = RUN_ORIGIN_BACKGROUND;
     json_decref(note);
     if (origin.time != 0 && origin.id != 0)
         event->origin = origin;

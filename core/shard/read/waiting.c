@@ -239,6 +239,21 @@ static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
            !resume_is_obsolete(key, size, self->map->history.restore.until_ns);
 }
 
+/* Has the key of a backfill's event changed between the end of the range and the backup? */
+static bool is_overtaken(struct inquiry *self, const struct version *event)
+{
+    struct version newest;
+    const enum sluice_status status = versions_here(
+        self->replica->versions, (struct slice){event->key, event->key_size}, 0, asked(self, "background"), &newest);
+    if (status == SLUICE_MEMORY || status == SLUICE_CORRUPT)
+        self->status = status;
+    if (status != SLUICE_OK)
+        return false;
+    const bool overtaken = newest.time > self->lambda->background.to_ns;
+    version_release(&newest);
+    return overtaken;
+}
+
 static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda, const struct wire_command *command,
                           const struct version *version)
 {
@@ -263,6 +278,9 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
     set(self, event, "origin",
         json_sprintf("%llu %llu %llu", (unsigned long long)origin.time, (unsigned long long)origin.object_time,
                      (unsigned long long)origin.id));
+    if (background != NULL ? is_overtaken(self, version)
+                           : run_origin_in_background(&origin) && version_is_backdated(version))
+        set(self, event, "yields", json_true());
     if (type.labels_size > 0)
         set(self, event, "labels", json_stringn(type.labels, type.labels_size));
     return event;

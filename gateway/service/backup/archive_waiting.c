@@ -472,11 +472,12 @@ static void ask(struct archive_writer *writer, const char *what, uint32_t shard,
     const uint64_t to = self->background && self->from != 0 ? self->backfill_to : writer->plan.at;
     writer->asking = true;
     sluice__waiting_ask(writer->client, &writer->call, shard,
-                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i, s:I, s:i, s:i}", "ask", what, "lambda",
+                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i, s:I, s:i, s:I}", "ask", what, "lambda",
                                   lambda_name(writer), "from", (json_int_t)from, "to", (json_int_t)to, "epoch",
                                   (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
                                   (json_int_t)self->checkpoint, "waits", self->stalls >= EAGER_REQUESTS, "after",
-                                  (json_int_t)self->after, "placed", self->placed, "background", self->background),
+                                  (json_int_t)self->after, "placed", self->placed, "background",
+                                  (json_int_t)(self->background ? writer->plan.at : 0)),
                         on_response, writer);
 }
 

@@ -280,6 +280,7 @@ def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
     broken.touch()
     for value in "123":
         store.put("in/a", value)
+    store.put("in/b", "2")
     store.put("model", "m")
     source = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context)')
     (tmp_path / "copy.py").write_text(source + 'from sluice_lambda import resource\nmodel = resource("model")(lambda load: str(load.value, "ascii"))')
@@ -290,9 +291,11 @@ def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
     await_value(store, "out/b", "4m")
     assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
     broken.unlink()
-    assert "queued 2 waiting events" in restore(target, tmp_path / "b")
-    await_value(target, "out/a", "3m")
-    assert (values(target, "out/a"), values(target, "out/b")) == (["1m", "2m", "3m"], ["4m"])
+    assert "queued 3 waiting events" in restore(target, tmp_path / "b")
+    await_handled(target, "copy", 3)
+    assert values(target, "out/a") == ["1m", "2m", "3m"]
+    assert [target.client.get(key).body for key in ("out/a", "out/b")] == [b"3m", b"4m"]
+    assert target.client.get("out/b", "?version=2").body == b"2m"
 
 
 @pytest.mark.long
