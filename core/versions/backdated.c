@@ -96,19 +96,6 @@ enum sluice_status versions_check_current(struct versions *self, struct version 
     return status;
 }
 
-enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time, bool *out)
-{
-    const struct versions_timeline ties = {.from = time, .to = time, .descending = true, .retained = true};
-    struct finding last = {0}, successor = {0};
-    enum sluice_status status = versions_object_history(self, key, &ties, find_ordinary, &last);
-    const struct versions_span later = {
-        .version_from = last.number + 1, .version_to = UINT64_MAX, .time_to = UINT64_MAX};
-    if (status == SLUICE_OK && last.number != 0)
-        status = versions_history(self, key, &later, find_ordinary, &successor);
-    *out = last.number != 0 && successor.number == 0;
-    return status;
-}
-
 /* --- Repetitions --- */
 
 /* Retention removes a key's oldest versions, so the reading is retained if any earlier ordinary version is. */

@@ -6,9 +6,10 @@
 #include "core/versions/step.h"
 #include "core/versions/versions__.h"
 
-#define SLOTS       2048U
-#define WAYS        8U
-#define CACHED_FROM 64U /* versions in a walk */
+#define SLOTS          2048U
+#define WAYS           8U
+#define CACHED_FROM    64U /* versions in a walk */
+#define WAYPOINT_EVERY 16U /* versions */
 
 struct current_slot {
     uint64_t hash, number, time; /* of the backdated version */
@@ -66,21 +67,71 @@ static void remember(struct versions *self, const struct current_slot *result)
     *oldest = *result;
 }
 
-enum sluice_status current__find(struct versions *self, struct slice key, uint64_t number, uint64_t time,
-                                 struct current_place *out)
+static bool recall(const struct versions *self, uint64_t hash, uint64_t number, uint64_t time,
+                   struct current_place *out)
 {
-    const uint64_t hash = hash_key(number, key);
     for (uint32_t i = 0; self->currents != NULL && i < WAYS; i++) {
         const struct current_slot *slot = &self->currents[(hash + i) % SLOTS];
         if (slot->hash == hash && slot->number == number && slot->time == time) {
             *out = slot->place;
-            return SLUICE_OK;
+            return true;
         }
     }
+    return false;
+}
+
+enum sluice_status current__find(struct versions *self, struct slice key, uint64_t number, uint64_t time,
+                                 struct current_place *out)
+{
+    const uint64_t hash = hash_key(number, key);
+    if (recall(self, hash, number, time, out))
+        return SLUICE_OK;
     struct walk walk = {.number = number, .time = time};
     const enum sluice_status status = number > 1 ? walk_back(self, key, &walk) : SLUICE_OK;
     if (status == SLUICE_OK && walk.steps >= CACHED_FROM && !versions_deferred(self))
         remember(self, &(struct current_slot){hash, number, time, self->applied, walk.place});
     *out = walk.place;
     return status;
+}
+
+/* A run that grows is searched only as far as its last cached waypoint. */
+struct growing {
+    const struct versions *versions;
+    struct current_slot waypoint; /* the newest one that is not cached, if it has a number; the result in any case */
+};
+
+static bool step_to_waypoint(void *arg, const struct version *version)
+{
+    struct growing *self = arg;
+    if (!version_is_backdated(version)) {
+        self->waypoint.place.number = (version->flags & VERSION_TOMBSTONE) == 0 ? version->version : 0;
+        return false;
+    }
+    if (version->version % WAYPOINT_EVERY != 0)
+        return true;
+    const uint64_t hash = hash_key(version->version, (struct slice){version->key, version->key_size});
+    if (recall(self->versions, hash, version->version, version->time, &self->waypoint.place))
+        return false;
+    if (self->waypoint.number == 0)
+        self->waypoint = (struct current_slot){hash, version->version, version->time, self->versions->applied, {0}};
+    return true;
+}
+
+enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time, bool *out)
+{
+    const struct versions_span span = {.version_to = UINT64_MAX, .time_to = UINT64_MAX, .descending = true};
+    struct growing walk = {.versions = self};
+    struct version current;
+    *out = false;
+    enum sluice_status status = versions_history(self, key, &span, step_to_waypoint, &walk);
+    if (status != SLUICE_OK || walk.waypoint.place.number == 0 || walk.waypoint.place.after_gap)
+        return status;
+    if (walk.waypoint.number != 0 && !versions_deferred(self))
+        remember(self, &walk.waypoint);
+    status = versions_by_version(self, key, walk.waypoint.place.number, false, &current);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    *out = current.object_time == time;
+    version_release(&current);
+    return SLUICE_OK;
 }
