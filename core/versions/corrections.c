@@ -10,7 +10,7 @@
 #include "core/versions/memory.h"
 
 #define WINDOW_TIMES_MAX 512U
-#define WINDOW_GROWTH    4U
+#define WINDOW_GROWTH    16U
 
 struct withdrawal {
     struct withdrawn_range range;

@@ -35,6 +35,7 @@ struct range {
     struct entry_reader log;
     struct range_walk *walk; /* NULL: none */
     struct bytes body;
+    struct corrected_key *corrected;
     uint64_t next;       /* the revision to go on at */
     uint32_t skip;       /* operations of it that were seen */
     uint32_t left;       /* records */
@@ -115,7 +116,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
     struct version marked;
     enum sluice_status status = check_repeated(self, version, &repeated);
     if (status == SLUICE_OK && !repeated && !copies(self))
-        status = superseded__check(self->replica, self->query, version, &superseded);
+        status = superseded__check(&self->corrected, self->replica, self->query, version, &superseded);
     if (status != SLUICE_OK || repeated)
         return status;
     if (superseded) {
@@ -594,6 +595,7 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
     else if (damaged == 0 && status != SLUICE_AGAIN)
         serve__text(self->host, link, header, status, sluice_status_text(status));
     bytes_free(&range.body);
+    superseded__release(range.corrected);
     *corrupt = range.lost[0] != '\0' ? 0 : damaged;
     if (status == SLUICE_AGAIN)
         return status;

@@ -1,10 +1,19 @@
 #include "core/shard/read/superseded.h"
 
+#include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/read/gaps.h"
 #include "core/versions/scopes.h"
+
+struct corrected_key {
+    struct corrected_key *next;
+    struct corrections *corrections;
+    size_t size;
+    char name[];
+};
 
 /* A read by commit timestamp shows what was known at its end, so its result never changes. Lambdas write no
  * corrections, so a cut's origin does not matter. */
@@ -41,19 +50,51 @@ static enum sluice_status check_held(struct versions *versions, const struct ver
     return SLUICE_OK;
 }
 
-enum sluice_status superseded__check(const struct replica *replica, const struct wire_query *query,
-                                     const struct version *version, bool *out)
+/* The list stays short, because each new member takes a search out of the page's time. */
+static enum sluice_status find_corrections(struct corrected_key **keys, struct versions *versions,
+                                           const struct version *version, uint64_t known, struct corrections **out)
+{
+    struct corrected_key *key = *keys;
+    while (key != NULL && (key->size != version->key_size || memcmp(key->name, version->key, key->size) != 0))
+        key = key->next;
+    if (key != NULL) {
+        *out = key->corrections;
+        return SLUICE_OK;
+    }
+    key = malloc(sizeof(*key) + version->key_size);
+    if (key == NULL)
+        return SLUICE_MEMORY;
+    *key = (struct corrected_key){.next = *keys, .size = version->key_size};
+    memcpy(key->name, version->key, key->size);
+    const enum sluice_status status = corrections_create(versions, (struct slice){key->name, key->size}, known, out);
+    key->corrections = *out;
+    if (*out != NULL)
+        *keys = key;
+    else
+        free(key);
+    return status;
+}
+
+void superseded__release(struct corrected_key *keys)
+{
+    for (struct corrected_key *next; keys != NULL; keys = next) {
+        next = keys->next;
+        corrections_destroy(keys->corrections);
+        free(keys);
+    }
+}
+
+enum sluice_status superseded__check(struct corrected_key **keys, const struct replica *replica,
+                                     const struct wire_query *query, const struct version *version, bool *out)
 {
     struct corrections *corrections = NULL;
     *out = false;
     if (!machine_has_corrections(replica->machine))
         return SLUICE_OK;
-    enum sluice_status status = corrections_create(replica->versions, (struct slice){version->key, version->key_size},
-                                                   known_time(query), &corrections);
+    enum sluice_status status = find_corrections(keys, replica->versions, version, known_time(query), &corrections);
     if (corrections == NULL)
         return status;
     status = corrections_hide(corrections, version, out);
-    corrections_destroy(corrections);
     if (status != SLUICE_OK || *out || version->time > versions_cutoffs(replica->versions, UINT64_MAX).time)
         return status;
     return check_held(replica->versions, version, known_time(query), out);

@@ -8,8 +8,12 @@
 /* The corrections that a history or a series of one key sees. */
 enum sluice_status superseded__open(const struct replica *replica, const struct wire_query *query,
                                     struct corrections **out) SLUICE_MUST_CHECK;
-/* For a version of a range. */
-enum sluice_status superseded__check(const struct replica *replica, const struct wire_query *query,
-                                     const struct version *version, bool *out) SLUICE_MUST_CHECK;
+
+/* For a range. `*keys` is NULL at first, and keeps the corrections of the page's keys. */
+struct corrected_key;
+void superseded__release(struct corrected_key *keys);
+enum sluice_status superseded__check(struct corrected_key **keys, const struct replica *replica,
+                                     const struct wire_query *query, const struct version *version,
+                                     bool *out) SLUICE_MUST_CHECK;
 
 #endif

@@ -129,7 +129,7 @@ class Run:
                                               pytest.param("volatile", 8, marks=pytest.mark.long)])
 def test_reads_equal_the_model(kind, rounds):
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", "1000")) as cluster, sluice.Client(cluster.url, timeout=60) as client:
-        cluster.cli("pool", "put", "farm", "--shards", 1, *["--volatile"] * (kind == "volatile"))
+        cluster.cli("pool", "put", "farm", "--shards", 1, "--kind", kind)
         run = Run(cluster, client, f"{SEED} {kind} {rounds}")
         run.step("live")
         for number in range(rounds):
