@@ -5,6 +5,7 @@ import { mapLimited } from '../base/loop.js';
 import { decodeText } from '../objects/decode.js';
 import { detectionsOf, frameOf, keyInLabel } from '../objects/detections.js';
 import { list } from '../objects/reads.js';
+import { valueOf } from '../objects/values.js';
 import { max, min, timeOf } from '../time/time.js';
 import { isVideo } from '../video/player.js';
 
@@ -48,7 +49,9 @@ async function walk(root, signal) {
 
 // {key, label, stream, camera} if the version is a result. `stream` has the frames that it was computed from.
 async function detectorOf(result, data, namesakes, signal) {
-  const detections = data && detectionsOf(decodeText(fromBase64(data), true).json);
+  // One unreadable value fails the whole snapshot, and only a get decompresses.
+  const value = data === undefined || result.content_encoding ? await valueOf(result, signal) : decodeText(fromBase64(data), true);
+  const detections = detectionsOf(value.json);
   if (!detections) return null;
   // An empty list need not come from a detector.
   const caused = async () => {
@@ -69,7 +72,7 @@ async function search(prefix, signal) {
   const candidates = versions.filter((each) => each.size <= RESULT_BYTES_MAX && !/^(image|video)\//i.test(each.content_type) && (streams.length > 0 || each.labels?.frame))
     .sort((a, b) => rank(b) - rank(a) || b.version - a.version);
   const examined = candidates.slice(0, RESULT_KEYS_MAX).sort((a, b) => compareKeys(a.key, b.key));
-  const { objects = [] } = examined.length > 0 ? await send('POST', 'v1/snapshot', { json: { keys: examined.map(({ key }) => key) }, signal }) : {};
+  const { objects = [] } = examined.length > 0 ? await send('POST', 'v1/snapshot', { json: { keys: examined.map(({ key }) => key) }, signal }).catch(orError) : {};
   const values = new Map(objects.map(({ key, data }) => [key, data]));
   const detectors = (await mapLimited(examined, (each) => detectorOf(each, values.get(each.key), names.get(lastSegment(each.key)), signal), 4)).filter(Boolean);
   // A substream stands for its camera. Other users of the label have names in it, not keys.

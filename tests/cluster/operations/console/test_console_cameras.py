@@ -68,6 +68,7 @@ def test_events_are_merged_filtered_and_reached_on_a_local_day_of_25_hours(page,
 
 
 @pytest.mark.deep
+@pytest.mark.long_variants("1360")
 @pytest.mark.parametrize("width", [1360, 360])
 def test_cameras_fill_the_screen_with_readable_boxes_and_an_event_plays(page, lan, footage, width):
     for name in "abcd":

@@ -51,7 +51,7 @@ def test_a_stored_clip_plays_and_a_broken_one_says_so(page, lan, footage):
 
 
 @pytest.mark.deep
-@pytest.mark.long_variants("h264", "h264-b", "h264-refresh", "h264-b-refresh")
+@pytest.mark.long_variants("mjpeg", "h264", "h264-b", "h264-refresh", "h264-b-refresh")
 @pytest.mark.parametrize("encoding", ENCODERS)
 def test_a_download_has_exactly_the_intervals_pictures_at_their_times(page, lan, footage, tmp_path, encoding):
     source = footage(encoding)
