@@ -149,6 +149,8 @@ static void scan_from_start(struct series_job *self)
     self->progress.position =
         (struct series_position){.writes = last.writes, .short_slices = last.short_slices, .eager = last.eager};
     self->progress.tail = (struct series_tail){.run_ns = self->wanted.time_from_ns, .previous = NAN};
+    if (self->options.increase && self->wanted.time_from_ns > 0)
+        self->progress.tail.lookback = SERIES_LOOKBACK_DUE;
     self->data.size = 0;
     self->taken = 0;
     ask_slice(self);

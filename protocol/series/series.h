@@ -34,6 +34,10 @@ _Static_assert(sizeof(struct series_request) == 392, "frozen layout");
 
 #define SERIES_TAIL_LEVEL 6U
 
+/* An increase starts at the last number before the range. The search for it waits for a number in the range, because it
+ * would read the whole history of a key that has none. */
+enum series_lookback { SERIES_LOOKBACK_NONE, SERIES_LOOKBACK_DUE, SERIES_LOOKBACK_RUNNING };
+
 /* It may follow the request of an aggregate, and then also follows the position in the reply. Nodes know no calendars:
  * the client names a run of equal steps, and the slice ends at the first reading beyond it. */
 struct series_tail {
@@ -41,9 +45,11 @@ struct series_tail {
     uint64_t run_ns;           /* the time of that reading, from which the client finds the next run */
     double previous;           /* the last number, also of an earlier step; NaN: none */
     double increase;           /* of the unfinished step */
-    uint64_t reports_increase; /* not 0: after each step */
+    uint32_t reports_increase; /* not 0: after each step */
+    uint32_t lookback;         /* enum series_lookback */
+    uint64_t version, time;    /* of the last version that the lookback has visited */
 };
-_Static_assert(sizeof(struct series_tail) == 40, "frozen layout");
+_Static_assert(sizeof(struct series_tail) == 56, "frozen layout");
 
 static inline size_t series_step_size(bool increase)
 {

@@ -16,6 +16,7 @@ from ._frames import Frames, Identity, identity
 from ._objects import Object
 from ._rows import Packed, Rows
 from ._source import Cut, Scan, Unsuited
+from ._timeline import Span
 from ._values import JSON, need
 
 if TYPE_CHECKING:
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 STEP = [(name, "<i8") for name in ("start", "count", "skipped")] + [(name, "<f8") for name in ("min", "max", "sum", "mean", "first", "last")]
 COUNTER_STEP = [*STEP, ("increase", "<f8")]
 TOTALS = ("count", "skipped", "sum", "increase")  # which are 0 in an empty step
+LOOKBACK_ROWS = (1, 32, 1024)
 
 
 class _Summary(NamedTuple):
@@ -77,7 +79,7 @@ class Resampler:
         return self._statistic("last")
 
     def increase(self) -> Tensor:
-        """How much a counter has risen since the last number before the step. A fall is a reset to 0."""
+        """How much a counter has risen since the last number before the step, even one before a slice of times. A fall is a reset to 0."""
         return self._statistic("increase")
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
@@ -111,22 +113,24 @@ class Resampler:
             raise Unsuited
         return _Summary(cut(), starts, {None: steps}, increase)
 
-    def _in_python(self, cut: Cut) -> _Summary:
+    def _in_python(self, cut: Cut, increase: bool) -> _Summary:
         tensor = self._tensor if cut is self._tensor._cut else self._tensor._view(self._tensor._axis, cut)
         columns, present = _numbers(tensor), tensor.present
         times = tensor.times.view("int64")[present]
         order = times.argsort(kind="stable")
         starts = self._division.starts(times[order])
         of_rows = starts[starts.searchsorted(times[order], "right") - 1]
-        return _Summary(cut(), starts, {name: self._summarize(of_rows, values[present][order]) for name, values in columns.items()}, True)
+        before = _numbers_before(tensor, cut, set(columns)) if increase and len(times) else {}
+        members = {name: self._summarize(of_rows, values[present][order], before.get(name)) for name, values in columns.items()}
+        return _Summary(cut(), starts, members, increase)
 
-    def _summarize(self, starts: Any, values: Any) -> Any:
+    def _summarize(self, starts: Any, values: Any, previous: float | None) -> Any:
         numpy = need("numpy")
         distinct, totals = numpy.unique(starts, return_counts=True)
         steps, good = numpy.zeros(len(distinct), COUNTER_STEP), numpy.isfinite(values)
         filled, firsts, counts = numpy.unique(starts[good], return_index=True, return_counts=True)
         places, values = distinct.searchsorted(filled), values[good]
-        sums, rises = numpy.add.reduceat(values, firsts), numpy.diff(values, prepend=values[:1])
+        sums, rises = numpy.add.reduceat(values, firsts), numpy.diff(values, prepend=values[:1] if previous is None else previous)
         for name, result in {"count": counts, "sum": sums, "mean": sums / counts, "first": values[firsts], "last": values[firsts + counts - 1],
                              "increase": numpy.add.reduceat(numpy.where(rises < 0, values, rises), firsts),
                              "min": numpy.minimum.reduceat(values, firsts), "max": numpy.maximum.reduceat(values, firsts)}.items():
@@ -141,7 +145,7 @@ class Resampler:
             try:
                 known = self._in_store(cut, increase)
             except Unsuited:
-                known = self._in_python(cut)
+                known = self._in_python(cut, increase)
             self._known = known
             self._warn_if_imported(known)
         return known
@@ -183,6 +187,30 @@ def _numbers(tensor: Tensor) -> dict[str | None, Any]:
                 columns[name][row] = _number(value, computed)
     filled = {name: values for name, values in columns.items() if numpy.isfinite(values).any()}
     return filled if filled and None not in filled else {None: columns[None]}
+
+
+def _numbers_before(tensor: Tensor, cut: Cut, names: set[str | None]) -> dict[str | None, float]:
+    """The last number of each column before a slice of times. It reads ever more rows until it has them all."""
+    numpy, timeline = need("numpy"), tensor._timeline
+    start = tensor._axis.bounds(timeline.clock, cut)[0] if isinstance(tensor._axis, Span) else None
+    if start is None or start <= 1:
+        return {}
+
+    def since(*starts: str) -> dict[str | None, float]:
+        columns = _numbers(tensor._view(Span(starts, (f"{start}ns",)), cut))
+        return {name: last for name, values in columns.items() for last in values[numpy.isfinite(values)][-1:]}
+
+    with contextlib.suppress(_errors.Gone):
+        for limit in LOOKBACK_ROWS:
+            versions = list(timeline.source.history(timeline.key, timeline.clock, None, start - 1, descending=True, limit=limit))
+            if len(versions) < limit:
+                break
+            found = since(f"{versions[-1].time_ns if timeline.clock == 'commit' else versions[-1].object_time_ns}ns")
+            if names <= found.keys():
+                return found
+    with contextlib.suppress(_errors.Gone):
+        return since()
+    return {}
 
 
 @dataclasses.dataclass(frozen=True)

@@ -34,6 +34,7 @@ struct scan {
     uint32_t visited, work, page_work;
     struct detections *detections; /* NULL: steps or columns */
     bool by_event_time;
+    bool looks_back;  /* this slice searches for the number before the range */
     bool with_values; /* of the current walk */
     struct {
         char text[WIRE_CONTENT_TYPE_BYTES_MAX];
@@ -94,7 +95,17 @@ static enum sluice_status close_step(struct scan *self)
     return status;
 }
 
-/* These three take an empty text for a value that is not readable. False: the slice ends before this version. */
+/* These four take an empty text for a value that is not readable. False: the slice ends before this version. */
+static bool seek_previous(struct scan *self, struct json_text text)
+{
+    struct reading_value value;
+    if (!reading_find(text, &self->path, &value) || !reading_is_number(value.kind))
+        return true;
+    self->tail.previous = value.number;
+    self->tail.lookback = SERIES_LOOKBACK_NONE;
+    return false;
+}
+
 static bool add_to_step(struct scan *self, uint64_t time, struct json_text text)
 {
     struct series_position *position = &self->request.position;
@@ -112,6 +123,10 @@ static bool add_to_step(struct scan *self, uint64_t time, struct json_text text)
         open_step(&self->request, time);
     }
     if (reading_find(text, &self->path, &value) && reading_is_number(value.kind)) {
+        if (self->tail.lookback == SERIES_LOOKBACK_DUE) {
+            self->tail.lookback = SERIES_LOOKBACK_RUNNING;
+            return false;
+        }
         add_number(position, value.number);
         if (self->tail.reports_increase != 0)
             add_increase(&self->tail, value.number);
@@ -204,6 +219,7 @@ static bool take(struct scan *self, const struct version *version, uint64_t time
         self->request.position.eager = needed;
     const bool taken = self->table != NULL        ? add_row(self, version, time, text)
                        : self->detections != NULL ? add_result(self, version, time, text)
+                       : self->looks_back         ? seek_previous(self, text)
                                                   : add_to_step(self, MIN(time, INT64_MAX), text);
     buf_unref(owner);
     return taken;
@@ -220,7 +236,8 @@ static bool visit(void *arg, const struct version *version)
     struct scan *self = arg;
     struct series_position *position = &self->request.position;
     const uint64_t time = self->by_event_time ? version->object_time : version->time;
-    bool shown = (self->table != NULL || (version->flags & VERSION_TOMBSTONE) == 0) && time >= self->request.from_ns;
+    bool shown = (self->table != NULL || (version->flags & VERSION_TOMBSTONE) == 0) &&
+                 (time >= self->request.from_ns || self->looks_back);
     self->slice->more = true;
     if (shown && version->time > self->query->offset &&
         !read_succeeded(self, version, read_cut__sees_version(self->replica->versions, self->query, version, &shown)))
@@ -236,8 +253,13 @@ static bool visit(void *arg, const struct version *version)
     }
     if (shown && !repeats && !take(self, version, time))
         return false;
-    position->version = version->version;
-    position->time = time;
+    if (self->looks_back) {
+        self->tail.version = version->version;
+        self->tail.time = time;
+    } else {
+        position->version = version->version;
+        position->time = time;
+    }
     self->visited++;
     const uint32_t work = VERSION_WORK + (self->with_values ? version->value_size : 0);
     if (version->owner == NULL && self->page_work < SEEK_WORK)
@@ -253,6 +275,40 @@ static bool visit(void *arg, const struct version *version)
     return !self->slice->more;
 }
 
+static bool sees_delayed(const struct scan *self)
+{
+    return (self->request.flags & SERIES_DELAYED) != 0 && machine_fixed_at(self->replica->machine, 0) != UINT64_MAX;
+}
+
+static enum sluice_status walk_back(struct scan *self, struct slice key)
+{
+    const struct series_tail *tail = &self->tail;
+    const uint64_t to = tail->version != 0 ? tail->time : self->request.from_ns - 1;
+    if (self->by_event_time) {
+        const struct versions_timeline span = {.to = to,
+                                               .behind = tail->version,
+                                               .delayed = sees_delayed(self),
+                                               .retained = true,
+                                               .descending = true,
+                                               .values = self->with_values};
+        return versions_object_history(self->replica->versions, key, &span, visit, self);
+    }
+    const struct versions_span span = {.version_to = tail->version != 0 ? tail->version - 1 : UINT64_MAX,
+                                       .time_to = to,
+                                       .descending = true,
+                                       .values = self->with_values};
+    return versions_history(self->replica->versions, key, &span, visit, self);
+}
+
+static enum sluice_status look_back(struct scan *self, struct slice key)
+{
+    const enum sluice_status walked = walk_back(self, key), status = walked == SLUICE_GONE ? SLUICE_OK : walked;
+    if (status == SLUICE_OK && !self->slice->more)
+        self->tail.lookback = SERIES_LOOKBACK_NONE;
+    self->slice->more = true;
+    return status;
+}
+
 static enum sluice_status walk(struct scan *self)
 {
     const struct wire_query *query = self->query;
@@ -260,13 +316,15 @@ static enum sluice_status walk(struct scan *self)
     const struct slice key = {wire_query_key(query), query->key_size};
     self->with_values = position->eager != 0;
     self->slice->more = false;
+    self->looks_back = self->tail.lookback == SERIES_LOOKBACK_RUNNING;
+    if (self->looks_back)
+        return look_back(self, key);
     if (self->by_event_time) {
         const struct versions_timeline span = {.from = position->version != 0 ? position->time : query->time_from,
                                                .to = query->time_to,
                                                .behind = position->version,
                                                .values = self->with_values,
-                                               .delayed = (self->request.flags & SERIES_DELAYED) != 0 &&
-                                                          machine_fixed_at(self->replica->machine, 0) != UINT64_MAX};
+                                               .delayed = sees_delayed(self)};
         return versions_object_history(self->replica->versions, key, &span, visit, self);
     }
     const struct versions_span span = {.version_from = position->version + 1,

@@ -114,6 +114,30 @@ def test_an_increase_spans_steps_without_numbers(client, pool):
     assert client.tensor(pool, clock="event").resample("10s").increase().pandas().wh.tolist() == [4, 0, 0, 6, 5]
 
 
+@pytest.mark.filterwarnings("ignore::sluice.InputWarning")
+@pytest.mark.parametrize("gap", [0, 40, 3000])
+def test_an_increase_starts_at_the_last_number_before_its_range(client, pool, gap):
+    def increases(start, clock="event", at=None):
+        tensor = client.tensor(pool, clock=clock, at=at)[start:]
+        steps = rest_steps(client, pool, step="1y", member="wh", increase=True, at=at and f"{at}ns",
+                           **{"from": start, "clock": "object" if clock == "event" else "platform"})
+        return {sum(each["increase"] for each in steps), tensor["wh"].resample("1y").increase().numpy().sum(), tensor.resample("1y").increase().pandas().wh.sum()}
+
+    client.put_many((pool, {"wh": value}, f"{second}s") for second, value in enumerate([100, 104, *[None] * gap], 10))
+    between = client.list(pool).at_ns
+    client.put_many((pool, {"wh": value}, f"{second}s") for second, value in enumerate([None, 110, 111], 5000))
+    assert increases("5s") == increases("11s") == {11}
+    assert increases("5000s") == increases(f"{between + 1}ns", "commit") == {7}
+    known = client.list(pool).at_ns
+    client.put_many([(pool, {"wh": 102}, "11s")], replace=True)
+    assert increases("5000s") == {9}
+    client.withdraw(pool, "11s", "11s")
+    assert increases("5000s") == {11}
+    client.withdraw(pool, "10s", "10s")
+    assert increases("5000s") == {1}
+    assert increases("5000s", at=known) == {7}
+
+
 def test_the_first_and_last_years_have_steps(client, pool):
     client.put_many([(pool, 1, "1s"), (pool, 2, "2100-07-01T12:00Z"), (pool, 4, 2**63 - 1)])
     starts = ["1969-12-01T00:00:00-05:00", "2100-07-01T00:00:00-04:00", "2262-04-01T00:00:00-04:00"]
