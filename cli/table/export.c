@@ -1,11 +1,11 @@
 /* sluice export. The rows go through JSON Lines in a temporary file, because a header needs the members of all rows,
- * and pandas needs the same decimals in all times. Only JSON Lines for a pipe or a terminal are written at once. */
+ * and pandas needs the same decimals in all times. Only JSON Lines for a terminal are written at once. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 #include "cli/common/http.h"
 #include "cli/common/labels.h"
@@ -491,8 +491,7 @@ static bool copy_as_lines(struct exporter *self, FILE *out)
 
 static int write_rows(struct exporter *self, FILE *out)
 {
-    struct stat target;
-    self->spools = self->format == TABLE_CSV || (fstat(fileno(out), &target) == 0 && S_ISREG(target.st_mode));
+    self->spools = self->format == TABLE_CSV || !isatty(fileno(out));
     if (!self->spools)
         return write_lines(self, out);
     FILE *spool = scratch_create(&self->common);

@@ -1,6 +1,8 @@
 """Imports and exports beside retention and purges."""
 
+import contextlib
 import json
+import os
 import subprocess
 
 import pytest
@@ -97,10 +99,14 @@ def test_an_export_that_retention_overtakes_fails(cluster, trimmed):
     if trimmed:
         wait_until_gone(cluster, f"{pool}/a", 10)
         assert exported(cluster, f"{pool}/") == list(range(10, count))
-    with start_cli("export", f"{pool}/", "--json", url=cluster.url, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        assert export.stdout.readline()
+    reader, terminal = os.openpty()  # only a terminal holds an export up
+    with start_cli("export", f"{pool}/", "--json", url=cluster.url, stdout=terminal, stderr=subprocess.PIPE) as export, open(reader, "rb") as screen:
+        os.close(terminal)
+        assert screen.readline()
         cluster.cli("pool", "put", pool, "--shards", 1, "--policy", '{"retention": {"count": 100}}')
         wait_until_gone(cluster, f"{pool}/a", count - 100)
+        with contextlib.suppress(OSError):  # at its end
+            screen.read()
         errors = export.communicate(timeout=60)[1]
     assert export.returncode == 1 and "versions were removed during the export" in str(errors)
 

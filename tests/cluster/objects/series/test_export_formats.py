@@ -12,6 +12,7 @@ def test_all_times_of_a_file_have_the_same_decimals(cluster, client, pool, tmp_p
     client.put_many([(pool, 1, T0), (pool, 2, T0 + later_ns)])
     times = [f"2024-03-01T00:00:{each}Z" for each in seconds]
     assert cluster.cli("export", pool).stdout == f"time,value\n{times[0]},1\n{times[1]},2\n"
+    assert [json.loads(line)["time"] for line in cluster.cli("export", pool, "--json").stdout.splitlines()] == times
     cluster.cli("export", pool, "--time-column", 'Z"eit', "-o", tmp_path / "a.jsonl")
     assert [json.loads(line)['Z"eit'] for line in (tmp_path / "a.jsonl").read_text().splitlines()] == times
 
