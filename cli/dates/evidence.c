@@ -12,6 +12,7 @@
 
 #define DIGITS      "0123456789"
 #define DAY_MINUTES 1440
+#define RECENT_NS   (7 * DATE_DAY_NS)
 
 void example_note(struct example *self, uint64_t line, const char *text)
 {
@@ -95,6 +96,7 @@ void date_evidence_add(struct date_evidence *self, uint64_t line, const char *te
     if (date.long_year || !date.usually_day_first)
         return;
     example_note(&self->short_year, line, text);
+    self->named_months |= date.named_month;
     add_reading(&self->year_last, date.third, date.second, date.first);
     add_reading(&self->year_first, date.first, date.second, date.third);
 }
@@ -107,19 +109,44 @@ static bool has_intervals(const struct date_evidence *self, bool has_zone)
            (!self->ranges.lengths_differ && (self->ranges.starts_differ || (has_zone && brief)));
 }
 
+static int day_at(uint64_t time_ns)
+{
+    const time_t seconds = (time_t)(time_ns / NS_PER_S);
+    struct tm day = {0};
+    (void)gmtime_r(&seconds, &day);
+    return day_number(day.tm_year + 1900, day.tm_mon + 1, day.tm_mday);
+}
+
+static bool ends_when_written(const struct date_reading *reading, uint64_t written_ns)
+{
+    return reading->latest >= day_at(written_ns - MIN(written_ns, RECENT_NS)) &&
+           reading->latest <= day_at(written_ns + DATE_DAY_NS);
+}
+
+/* For a single day, or the same day of several months, whose sequence fits both orders. */
+static bool place_year_without_sequence(const struct date_evidence *self, int tomorrow, struct date_format *format)
+{
+    const struct date_reading *last = &self->year_last, *first = &self->year_first;
+    if (first->latest > tomorrow || first->latest == last->latest || ends_when_written(last, self->written_ns))
+        return true;
+    if (!self->named_months && last->latest > first->latest && ends_when_written(first, self->written_ns)) {
+        format->order = DATE_YMD;
+        return true;
+    }
+    const bool starts_of_months = last->travel > 0 && last->latest % 31 == 1;
+    return last->latest <= tomorrow && (self->named_months || starts_of_months);
+}
+
 /* The year is usually last. Under the wrong order, dates jump by years from day to day, and often into the future.
  * Annual readings jump too, so jumps alone prove nothing. Returns false if the user must decide. */
 static bool place_year(const struct date_evidence *self, struct date_format *format)
 {
     const struct date_reading *last = &self->year_last, *first = &self->year_first;
-    const time_t soon = (time_t)((format->now_ns + DATE_DAY_NS) / NS_PER_S);
-    struct tm day = {0};
-    (void)gmtime_r(&soon, &day);
-    const int tomorrow = day_number(day.tm_year + 1900, day.tm_mon + 1, day.tm_mday);
+    const int tomorrow = day_at(format->now_ns + DATE_DAY_NS);
     if (first->valid != last->valid && MIN(first->valid, last->valid) == 0)
         return first->valid == 0;
     if (first->travel == last->travel)
-        return first->latest > tomorrow || (last->latest <= tomorrow && last->latest >= first->latest);
+        return place_year_without_sequence(self, tomorrow, format);
     if (first->travel > last->travel || first->valid < last->valid)
         return true;
     if (last->latest > tomorrow && first->latest <= tomorrow && first->travel > 31)

@@ -20,7 +20,9 @@ struct date_reading {
 };
 
 struct date_evidence {
+    uint64_t written_ns; /* the file's last change, which the caller sets */
     uint64_t rows;
+    bool named_months;
     struct example day_first, month_first, short_year;
     struct date_reading year_last, year_first;
     /* Times that end like 06:00-07:00, which is an interval or has an offset. */

@@ -113,6 +113,15 @@ size_t cell_plain_size(const char *text, char *mark)
     return *at == '\0' && at - text <= CELL_NUMBER_BYTES - 2 ? (size_t)(end - text) : 0;
 }
 
+double cell_leading_digits(const char *text, const char **end)
+{
+    double value = 0;
+    for (; *text >= '0' && *text <= '9'; text++)
+        value = 10 * value + (*text - '0');
+    *end = text;
+    return value;
+}
+
 bool cell_is_one_of(const char *text, const char *const *words)
 {
     while (*words != NULL && strcasecmp(text, *words) != 0)

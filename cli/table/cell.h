@@ -16,6 +16,8 @@ bool cell_padded_number(const char *text, char out[CELL_NUMBER_BYTES]);
 /* A shortcut for cells like 12 or -3.50: their size without trailing zeros, and their mark or 0. Returns 0 for others.
  */
 size_t cell_plain_size(const char *text, char *mark);
+/* The value of the digits that begin the text. `end` is what follows them. */
+double cell_leading_digits(const char *text, const char **end);
 /* Is it one of `words`, which end with NULL, in any letter case? */
 bool cell_is_one_of(const char *text, const char *const *words);
 /* Such as NaN or #N/A. */

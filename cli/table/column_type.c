@@ -5,7 +5,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define DIGITS "0123456789"
+#define DIGITS             "0123456789"
+#define CODE_DIGITS_MIN    5
+#define COUNTER_DRIFTS_MIN 8
 
 static bool consists_of(const char *text, const char *characters)
 {
@@ -18,12 +20,35 @@ static void count(struct cell_kind *kind, uint64_t line, const char *text)
         example_note(&kind->first, line, text);
 }
 
+static bool is_near(double a, double b)
+{
+    return MIN(a, b) >= 0.9 * MAX(a, b);
+}
+
+/* Readings drift from row to row, while postal codes and serial numbers repeat or jump. */
+static void learn_whole(struct column *column, bool padded)
+{
+    const char *end;
+    const double value = cell_leading_digits(column->cell, &end);
+    double *previous = column->whole.previous;
+    if (*end != '\0')
+        return;
+    column->whole.has_small |= padded && value < 1000;
+    if (value != previous[padded] && previous[0] + previous[1] > 0) {
+        const bool drifts = is_near(value, previous[0]) || is_near(value, previous[1]);
+        column->whole.drifts += drifts;
+        column->whole.jumps += !drifts;
+    }
+    previous[padded] = value;
+}
+
 static void learn_text(struct column *column, uint64_t line)
 {
     char number[CELL_NUMBER_BYTES];
     const char *text = column->cell;
     if (cell_padded_number(text, number)) {
         count(&column->padded, line, text);
+        learn_whole(column, true);
         column->padded_size_max = MAX(column->padded_size_max, strlen(text));
         column->has_quantities |= text[0] == '-';
         return;
@@ -50,6 +75,8 @@ static bool learn_plain(struct column *column)
         return false;
     column->numbers++;
     column->separated += mark != '\0';
+    if (mark == '\0')
+        learn_whole(column, false);
     column->has_quantities |= column->cell[0] == '-';
     return true;
 }
@@ -97,19 +124,30 @@ static bool keep_as_text(const struct table *table, struct column *column, const
     return true;
 }
 
-/* 08 is a number beside 12 or -5. 007 is a name beside 008 or among words, and beside 120 it can be either. */
+/* 007 is a name beside 008, and 01067 beside 80331. 08 beside 09 is not, or its row would change once 10 arrives. */
+static bool has_padded_names(const struct column *column)
+{
+    const bool drifts = column->whole.drifts > column->whole.jumps;
+    if (column->has_quantities || column->padded_size_max == 2)
+        return false;
+    if (column->numbers == 0)
+        return !drifts || column->whole.drifts < COUNTER_DRIFTS_MIN;
+    return column->padded_size_max >= CODE_DIGITS_MIN && !drifts && !column->whole.has_small;
+}
+
+/* 08 is a number beside 12 or -5, and a name among words. 007 beside 120 can be either. */
 static bool decide_padding(const struct table *table, struct column *column)
 {
     const struct example *padded = &column->padded.first;
     const bool wordy = 4 * column->texts >= column->numbers + column->padded.count;
     const bool has_sign = padded->text[0] != '0' && (column->padded_size_max <= 6 || column->has_quantities);
-    if (!has_sign && (wordy || (column->numbers == 0 && !column->has_quantities))) {
+    if (!has_sign && (wordy || has_padded_names(column))) {
         (void)table_complain(table, padded->line,
                              "warning: cells such as \"%s\" stay text; --number-column '%s' makes them numbers",
                              padded->text, column->name);
         return true;
     }
-    column->reads_padded = has_sign || column->has_quantities || column->padded_size_max == 2;
+    column->reads_padded = has_sign || column->has_quantities || (column->padded_size_max == 2 && column->numbers > 0);
     return column->reads_padded || ask_for_type(table, column, padded);
 }
 

@@ -290,6 +290,22 @@ bool conversion__is_partial(const struct conversion *self)
     return self->table.row_end != ROW_ENDED && self->last_line == LAST_LINE_PARTIAL;
 }
 
+/* A file counts as finished a day after its last change. For a pipe, the row's own time stands in for that. */
+static bool accept_last_line(const struct conversion *self, uint64_t time_ns)
+{
+    const struct table *table = &self->table;
+    const uint64_t changed_ns = table->activity.modified_ns != 0 ? table->activity.modified_ns : time_ns;
+    if (self->last_line == LAST_LINE_AMBIGUOUS && changed_ns + DATE_DAY_NS > self->dates.now_ns)
+        return table_complain(table, table->line,
+                              "the last line has no line ending, and may be half written; give --last-line skip if the "
+                              "file still grows, or else --last-line keep");
+    if (self->last_line != LAST_LINE_COMPLETE)
+        (void)table_complain(
+            table, table->line,
+            "warning: the last line has no line ending; if the file still grows, give --last-line skip");
+    return true;
+}
+
 static bool convert_row(void *arg)
 {
     struct conversion *self = arg;
@@ -312,11 +328,7 @@ static bool convert_row(void *arg)
                              "warning: the row has fewer cells than the header; its last columns count as empty");
         self->warned_of_short_row = true;
     }
-    if (table->row_end != ROW_ENDED && self->last_line == LAST_LINE_UNKNOWN)
-        (void)table_complain(
-            table, table->line,
-            "warning: the last line has no line ending; if the file still grows, give --last-line skip");
-    return emit_record(self, time_ns);
+    return (table->row_end == ROW_ENDED || accept_last_line(self, time_ns)) && emit_record(self, time_ns);
 }
 
 bool conversion_run(struct conversion *self)

@@ -296,7 +296,7 @@ int cli_import(int argc, char **argv)
                           .shown_ns = clock_monotonic_ns()};
     struct table *table = &self.conversion.table;
     cli_parse(&argp, argc, argv, &self);
-    table->file = input_open(&self.common, table->path, self.encoding, &table->has_writer);
+    table->file = input_open(&self.common, table->path, self.encoding, &table->activity);
     const int code = table->file != NULL ? run(&self) : CLI_ERROR;
     if (table->file != NULL)
         (void)fclose(table->file);

@@ -7,8 +7,11 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+
+#include "core/base/clock.h"
 
 #define PIECE_BYTES 16384
 
@@ -141,7 +144,15 @@ static bool is_being_written(FILE *file)
     return false;
 }
 
-FILE *input_open(const struct cli_common *common, const char *path, const char *encoding, bool *has_writer)
+static uint64_t modified_ns(FILE *file)
+{
+    struct stat status;
+    const bool known = fstat(fileno(file), &status) == 0 && S_ISREG(status.st_mode) && status.st_mtime > 0;
+    return known ? (uint64_t)status.st_mtime * NS_PER_S : 0;
+}
+
+FILE *input_open(const struct cli_common *common, const char *path, const char *encoding,
+                 struct input_activity *activity)
 {
     struct input self = {.common = common, .path = path, .encoding = encoding};
     self.file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
@@ -149,7 +160,7 @@ FILE *input_open(const struct cli_common *common, const char *path, const char *
         (void)fail(&self, strerror(errno));
         return NULL;
     }
-    *has_writer = is_being_written(self.file);
+    *activity = (struct input_activity){is_being_written(self.file), modified_ns(self.file)};
     const bool seekable = ftello(self.file) == 0, good = fill(&self) && detect_encoding(&self);
     if (good && seekable && self.encoding == NULL)
         return self.file;

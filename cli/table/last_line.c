@@ -14,14 +14,24 @@ static size_t count_decimals(const char *cell, size_t size)
     return start > 0 && (cell[start - 1] == '.' || cell[start - 1] == ',') ? size - start : 0;
 }
 
+static double magnitude_of(const char *cell, const char **end)
+{
+    return cell_leading_digits(cell + (cell[0] == '-' || cell[0] == '+'), end);
+}
+
 void last_line_learn(struct last_line *self, const struct table *table)
 {
     const char *cell = table->row[table->row_size - 1]->cell;
     const size_t size = strlen(cell), decimals = count_decimals(cell, size);
     self->cells_min = self->cells_min == 0 ? table->row_size : MIN(self->cells_min, table->row_size);
+    self->cells_max = MAX(self->cells_max, table->row_size);
     self->has_empty |= size == 0;
     if (size == 0 || cell_is_missing(cell))
         return;
+    const char *end;
+    const double magnitude = magnitude_of(cell, &end);
+    self->magnitude_max = MAX(self->magnitude_max, magnitude);
+    self->size_max = MAX(self->size_max, size);
     self->size_min = self->count == 0 ? size : MIN(self->size_min, size);
     self->decimals_min = self->count == 0 ? decimals : MIN(self->decimals_min, decimals);
     self->decimals_max = MAX(self->decimals_max, decimals);
@@ -46,6 +56,31 @@ static bool is_fragment(const struct last_line *self, const char *cell)
     return self->count >= LAST_LINE_SAMPLES;
 }
 
+/* Would the cell still fit its column with more characters? A number may reach twice the largest so far. */
+static bool can_continue(const struct last_line *self, const char *cell)
+{
+    const char *end;
+    const size_t size = strlen(cell), decimals = count_decimals(cell, size);
+    const double magnitude = magnitude_of(cell, &end);
+    if (size == 0)
+        return self->count > 0;
+    if (self->count == 0 || strchr(".,-+", cell[size - 1]) != NULL)
+        return true;
+    if (decimals > 0)
+        return decimals < self->decimals_max;
+    if (*end == '\0')
+        return self->decimals_max > 0 || (magnitude > 0 && 10 * magnitude <= 2 * self->magnitude_max);
+    bool known = cell_is_missing(cell);
+    for (size_t i = 0; i < MIN(self->count, LAST_LINE_SAMPLES); i++) {
+        if (strncmp(self->samples[i], cell, size) != 0)
+            continue;
+        if (self->samples[i][size] != '\0')
+            return true;
+        known = true;
+    }
+    return !known && size < self->size_max;
+}
+
 enum last_line_state last_line_judge(const struct last_line *self, const struct table *table)
 {
     if (table->format == TABLE_LINES)
@@ -58,7 +93,9 @@ enum last_line_state last_line_judge(const struct last_line *self, const struct 
     if (full &&
         (table->row_end == ROW_AFTER_CELL || (fixed && count_decimals(cell, strlen(cell)) == self->decimals_max)))
         return LAST_LINE_COMPLETE;
-    const bool partial = table->has_writer || table->size % WRITE_BUFFER_BYTES == 0 || is_fragment(self, cell) ||
-                         (!full && self->cells_min == 0);
-    return partial ? LAST_LINE_PARTIAL : LAST_LINE_UNKNOWN;
+    const bool partial = table->activity.has_writer || table->size % WRITE_BUFFER_BYTES == 0 ||
+                         is_fragment(self, cell) || (!full && self->cells_min == 0);
+    if (partial)
+        return LAST_LINE_PARTIAL;
+    return table->row_size < self->cells_max || can_continue(self, cell) ? LAST_LINE_AMBIGUOUS : LAST_LINE_UNKNOWN;
 }

@@ -6,14 +6,20 @@
 
 #define LAST_LINE_SAMPLES 20
 
-enum last_line_state { LAST_LINE_UNKNOWN, LAST_LINE_COMPLETE, LAST_LINE_PARTIAL };
+enum last_line_state {
+    LAST_LINE_UNKNOWN,
+    LAST_LINE_COMPLETE,
+    LAST_LINE_PARTIAL,
+    LAST_LINE_AMBIGUOUS, /* it fits the earlier rows, but so would a longer one */
+};
 
 /* How the earlier rows end. */
 struct last_line {
-    size_t cells_min; /* 0: there was no row */
+    size_t cells_min, cells_max; /* 0: there was no row */
     bool has_empty;
     /* Of their last cells that have a value. */
-    size_t count, size_min, decimals_min, decimals_max;
+    size_t count, size_min, size_max, decimals_min, decimals_max;
+    double magnitude_max;
     char samples[LAST_LINE_SAMPLES][CELL_NUMBER_BYTES];
 };
 

@@ -72,7 +72,9 @@ static void follow_letter_case(const struct table *table)
 bool conversion_survey(struct conversion *self)
 {
     struct table *table = &self->table;
-    struct survey survey = {.conversion = self};
+    const uint64_t modified_ns = table->activity.modified_ns;
+    struct survey survey = {.conversion = self,
+                            .dates.written_ns = modified_ns != 0 ? modified_ns : self->dates.now_ns};
     if (!table_open(table) || !table_read(table, survey_row, &survey))
         return false;
     if (table->column_count == 0)

@@ -5,6 +5,7 @@
 
 #include "cli/dates/evidence.h"
 #include "cli/table/cell.h"
+#include "cli/table/input.h"
 
 #define TABLE_COLUMNS_MAX   4096
 #define TABLE_ROW_BYTES_MAX (1U << 20)
@@ -36,6 +37,11 @@ struct column {
     struct cell_kind padded, lists, codes; /* such as 007, 1,2,3 and 12F3 */
     uint64_t numbers, separated, texts;    /* `separated` counts the numbers with a mark or a space */
     size_t padded_size_max;
+    struct {
+        double previous[2];                 /* without and with padding */
+        uint64_t drifts, jumps;             /* small and large changes */
+        bool has_small;                     /* such as 00450 */
+    } whole;                                /* its numbers that are only digits */
     bool has_quantities, has_bare_exponent; /* such as -5 or 1.5, and 12E3 */
     /* What it has decided. */
     bool is_text, reads_padded;
@@ -56,9 +62,9 @@ struct table {
     const char *path;
     FILE *file; /* seekable, and in UTF-8 */
     enum table_format format;
-    bool has_writer; /* a process has the file open for writing */
-    char delimiter;  /* 0: detect it */
-    bool aligned;    /* any run of spaces and tabs is a delimiter */
+    struct input_activity activity;
+    char delimiter; /* 0: detect it */
+    bool aligned;   /* any run of spaces and tabs is a delimiter */
     uint16_t widths[TABLE_COLUMNS_MAX];
     size_t width_count;
     struct line_range lines;

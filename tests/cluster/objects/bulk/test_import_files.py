@@ -109,7 +109,7 @@ def test_a_row_does_not_change_when_its_file_grows():
 
 @pytest.mark.parametrize(("content", "value", "warning"), [
     ("time;sensor;t;v\n1709272800;a;1,5;3.301\n", {"t": 1.5, "v": 3301}, "is read as thousands"),
-    ("time;sensor;v\n01.03.24 06:00Z;a;1\n", {"v": 1}, "with the year last"),
+    ("time;sensor;v\n01-Mar-24 06:00Z;a;1\n", {"v": 1}, "with the year last"),
 ], ids=["thousands", "year"])
 def test_a_guess_gets_a_warning(content, value, warning):
     assert records(content) == [("barn/a", 1709272800, value)]

@@ -1,6 +1,7 @@
 """The files of loggers and meters are read correctly, or refused with the name of the option that helps."""
 
 import json
+import os
 import shlex
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
@@ -72,6 +73,7 @@ def test_a_refusal_names_the_option_that_reads_the_file(name):
     (["2024-03-14 03:00-04:00", "2024-03-14 04:00-05:00"], "", "an interval"),
     (["1.71039E+12"], "", "seems rounded"),
     (["01.01.20", "01.01.21", "01.01.22"], "", "--date-order"),
+    (["24.03.25 06:00", "24.03.25 07:00"], "", "--date-order"),
     (["2024-07-01 06:00 CET"], "--skip-invalid", "another abbreviation"),
     (["2023-02-29"], "--time-format %F", "no such date"),
     (["2024111"], "--time-format %Y%m%d", "does not match"),
@@ -104,6 +106,19 @@ def test_the_sequence_of_dates_shows_that_the_year_is_last():
     assert times([f"{day:%d.%m.%y}" for day in days], "--time-zone UTC") == [day.timestamp() for day in days]
 
 
+@pytest.mark.parametrize("day", [datetime(2024, 3, 25, tzinfo=UTC), datetime(2025, 3, 24, tzinfo=UTC)])
+def test_a_file_of_one_day_is_of_the_day_when_it_was_written(tmp_path, day):
+    path = tmp_path / "day.csv"
+    path.write_text("t,v\n24.03.25 00:00Z,1\n")
+    os.utime(path, (0, day.timestamp() + 90_000))
+    assert rows("", path=path) == [(day.timestamp(), {"v": 1})]
+
+
+@pytest.mark.parametrize(("cells", "first"), [(["01.03.24", "01.04.24"], 1), (["24.03.24"], 24), (["05-Mar-24"], 5)])
+def test_some_dates_need_no_sequence(cells, first):
+    assert times(cells, "--time-zone UTC")[0] == datetime(2024, 3, first, tzinfo=UTC).timestamp()
+
+
 def test_dates_that_would_jump_into_the_future_have_the_year_first():
     days = [datetime(2024, 3, 1, tzinfo=UTC) + timedelta(days=n) for n in range(60)]
     cells = [f"{day:%y.%m.%d}" for day in days]
@@ -131,6 +146,8 @@ def test_an_abbreviation_resolves_the_repeated_hour():
     (["-05", "+00", "+08"], "", [-5, 0, 8]),
     (["08", "12"], "", [8, 12]),
     (["007", "008"], "", ["007", "008"]),
+    (["01067", "80331", "01069", "80331"], "", ["01067", 80331, "01069", 80331]),
+    (["08", "09"], "--number-column v", [8, 9]),
     (["005", "270"], "--number-column v", [5, 270]),
     (["4,5", "1,2,3", "6"], "", ["4,5", "1,2,3", "6"]),
     (["12E3", "12F3", "1234"], "", ["12E3", "12F3", "1234"]),
@@ -142,7 +159,9 @@ def test_the_whole_column_decides_its_type(cells, options, values):
     assert [value.get("v") for _, value in rows(column(cells), options)] == values
 
 
-@pytest.mark.parametrize("content", [column(["01067", "80331"]), column(["1.9", "1.10", "1.10.1"]), f't,v,u\n{MORNING},"1,2",0.5\n'])
+@pytest.mark.parametrize("content", [column(["08", "09"]), column(["005", "270"]), column(["09999", "10000"]), column(["00450", "12000"]),
+                                     column(f"0{4567 + n}" for n in range(10)),
+                                     column(["1.9", "1.10", "1.10.1"]), f't,v,u\n{MORNING},"1,2",0.5\n'])
 def test_a_column_that_can_be_numbers_or_text_is_refused(content):
     assert "--number-column 'v' or --text-column 'v'" in dry_run(content, status=1).stderr
 
@@ -156,6 +175,28 @@ def test_a_file_cut_anywhere_in_its_last_line_gives_no_fragment(header, line):
     assert rows(content[:-1]) == complete
     for cut in range(2, len(line)):
         assert rows(content[:-cut]) == complete[:-1], content[:-cut]
+
+
+@pytest.mark.parametrize("cells", ["998 7 1013", "998 999 1000", "21 9.25 -21.75", "5 0.5 0.5", "on open open"])
+def test_a_recent_file_never_gives_a_plausible_fragment(tmp_path, cells):
+    path, content = tmp_path / "log.csv", column(cells.split()).replace('"', "")
+    complete = rows(content)
+    path.write_text(content[:-1])
+    assert rows("", path=path) == complete
+    for cut in range(len(cells.split()[-1]) + 1, 1, -1):
+        path.write_text(content[:-cut])
+        done = dry_run("", status=None, path=path)
+        assert "--last-line keep" in done.stderr
+        assert len(done.stdout.splitlines()) == (0 if done.returncode else 2)
+
+
+def test_a_short_last_value_counts_once_its_file_is_old(tmp_path):
+    path, content = tmp_path / "log.csv", f"t,v\n{MORNING},7\n{MORNING},1013\n{MORNING},101"
+    path.write_text(content)
+    assert "--last-line skip" in dry_run("", status=1, path=path).stderr
+    os.utime(path, (0, MORNING))
+    assert len(rows("", path=path)) == len(rows(content)) == 3
+    assert "--last-line skip" in dry_run(content.replace(str(MORNING), f"{datetime.now(UTC):%FT%TZ}"), status=1).stderr
 
 
 def test_a_plausible_last_line_waits_while_its_writer_has_the_file_open(tmp_path):
