@@ -3348,7 +3348,7 @@ components:
         mean: {type: [number, "null"]}
         first: {type: [number, "null"]}
         last: {type: [number, "null"]}
-        increase: {description: "If requested: the rise since the last number before this step, within the range. A fall is a reset to 0. It is 0 without a number.", type: [number, "null"]}
+        increase: {description: "If requested: the rise since the last number before this step, even one before `from`. A fall is a reset to 0. It is 0 without a number.", type: [number, "null"]}
         local_start: {description: "With `time_zone`: the start with that zone's offset.", type: string}
     Cause:
       type: object

@@ -205,6 +205,8 @@ static int fetch_page(struct aggregate *self, json_t **cursor)
     int code = http_call(&self->common, &request, &answer);
     if (code == CLI_OK)
         code = show_page(self, (struct json_text){cli_text(&answer.body), answer.body.size}, cursor);
+    else if (answer.status == 410 && !self->gaps && *cursor == NULL)
+        cli_complain(&self->common, "if retention has passed --from, --gaps uses the readings that remain");
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
