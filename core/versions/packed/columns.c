@@ -16,6 +16,7 @@
 #define WIDTH_MAX           56u  /* that one load can read at any bit offset */
 #define PLACES_MAX          256u /* of strings that are packed by position */
 #define DICTIONARY_ROWS_MIN 4u
+#define REPEAT_BYTES        16u /* above which comparing two strings costs less than measuring one */
 
 enum strings_mode { STRINGS_SAME, STRINGS_PLAIN, STRINGS_PLACES, STRINGS_DICTIONARY };
 
@@ -71,6 +72,7 @@ static void end_bits(struct column_writer *self, struct bits *bits)
 
 struct frame {
     uint64_t base, scale;
+    uint64_t inverse;       /* of the scale's odd part, modulo 2^64 */
     uint32_t width, narrow; /* equal: there is one width */
     bool deltas;
     size_t bits; /* of the whole column, about */
@@ -91,10 +93,21 @@ static uint64_t common_divisor(uint64_t a, uint64_t b)
     return a;
 }
 
+/* Divisions would take half of the time. Each of Newton's steps doubles the inverse's correct bits, from 3 on. */
+static void set_scale(struct frame *frame, uint64_t scale)
+{
+    const uint64_t odd = scale >> __builtin_ctzll(scale);
+    frame->scale = scale;
+    frame->inverse = odd;
+    while (frame->inverse * odd != 1)
+        frame->inverse *= 2 - frame->inverse * odd;
+}
+
+/* Only right if the scale divides the term's distance from the base. */
 static inline uint64_t offset_of(const struct frame *frame, const uint64_t *values, size_t i)
 {
     const uint64_t offset = term(values, i, frame->deltas) - frame->base;
-    return frame->scale > 1 ? offset / frame->scale : offset;
+    return (offset >> __builtin_ctzll(frame->scale)) * frame->inverse;
 }
 
 /* Returns the bits that the numbers then take. */
@@ -125,9 +138,13 @@ static inline struct frame frame_of(const uint64_t *values, size_t count, bool d
         high = MAX(high, (int64_t)term(values, i, deltas));
     }
     const uint64_t range = (uint64_t)high - (uint64_t)low;
-    struct frame frame = {.base = (uint64_t)low, .scale = MAX(range, 1), .deltas = deltas};
-    for (size_t i = deltas; i < count && frame.scale > 1; i++)
-        frame.scale = common_divisor(term(values, i, deltas) - frame.base, frame.scale);
+    struct frame frame = {.base = (uint64_t)low, .deltas = deltas};
+    set_scale(&frame, MAX(range, 1));
+    for (size_t i = deltas; i < count && frame.scale > 1; i++) {
+        const uint64_t distance = term(values, i, deltas) - frame.base;
+        if ((__uint128_t)offset_of(&frame, values, i) * frame.scale != distance)
+            set_scale(&frame, common_divisor(distance, frame.scale));
+    }
     frame.width = width_of(frame.scale <= 1 ? range : range / frame.scale);
     frame.width = frame.width > WIDTH_MAX ? 64 : frame.width;
     frame.bits = choose_narrow(&frame, values, count);
@@ -221,6 +238,8 @@ static void measure(const struct slice *strings, size_t count, struct places *ou
     memset(out->low, UINT8_MAX, out->count);
     for (size_t i = 0; i < count; i++) {
         const uint8_t *bytes = strings[i].data;
+        if (i > 0 && strings[i].size > REPEAT_BYTES && same_string(strings[i], strings[i - 1]))
+            continue;
         for (size_t at = 0, size = strings[i].size; at < size; at++) {
             out->low[at] = MIN(out->low[at], bytes[at]);
             high[at] = MAX(high[at], bytes[at]);
