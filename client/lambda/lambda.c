@@ -470,6 +470,12 @@ static void rollback_found(struct image *image, const struct reply *failed, stru
         job__fail_reply(&self->job, failed);
 }
 
+/* Then the version in service does not become the one to roll back to. */
+static bool is_identical(const struct lambda_job *self)
+{
+    return self->job.client->map->level >= KEEPS_ROLLBACK_LEVEL && self->share == 0 && lambda_settings__unchanged(self);
+}
+
 /* Stores the uploaded file, after a copy of the one in service. */
 static void keep_both(struct lambda_job *self)
 {
@@ -478,6 +484,8 @@ static void keep_both(struct lambda_job *self)
     const uint64_t version = (uint64_t)json_integer_value(json_object_get(before, "version"));
     if (version == 0)
         copy_former(self);
+    else if (is_identical(self))
+        keep(self);
     else if (!image__fetch_copy(&self->image, &self->job, self->job.name, version, rollback_found))
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
 }

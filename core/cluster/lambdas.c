@@ -8,14 +8,14 @@
 #include "core/cluster/backfills__.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "protocol/lambda/kept_files.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/placement.h"
 #include "protocol/lambda/run.h"
 #include "protocol/lambda/run_load.h"
 
-#define LAMBDAS_MAX          256u
-#define KEEPS_ROLLBACK_LEVEL 6U
+#define LAMBDAS_MAX 256u
 
 static char *lambda_text(const struct map_lambda *lambda)
 {

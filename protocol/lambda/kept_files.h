@@ -12,6 +12,7 @@
 #define LAMBDA_FILE_TYPE     "application/x-sharedlib"
 #define KEPT_FILES           2U
 #define KEPT_FILE_TYPE_BYTES 64U
+#define KEEPS_ROLLBACK_LEVEL 6U /* an identical upload leaves the rollback as it is, and so needs no copy */
 
 static inline const char *kept_file_suffix(unsigned index)
 {

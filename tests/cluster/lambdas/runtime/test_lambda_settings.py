@@ -29,6 +29,7 @@ def test_an_identical_version_keeps_the_rollback(store):
     put(store, "same", "--max-hops", 2, config=dict(reversed(CONFIG.items())))
     store.cli("lambda", "config", "same", json.dumps(CONFIG))
     store.cli("lambda", "set", "same", "--max-hops", 2)
+    assert store.http().get("_sluice/lambdas/same/kept-1").status == 404, "only a change copies the file in service"
     put(store, "same", "--max-hops", 2, "--canary", 0.5)
     assert store.http().call("POST", "/v1/lambdas/same/promote").status == 200
     for expected in 1, 2:
