@@ -225,7 +225,7 @@ def test_other_branches_do_not_decide_a_call(client):
         assert failure(client, "side/in/k", b"1", result="side/mistyped/").reason == "no_result"
 
 
-def test_a_failure_is_not_the_outcome_while_a_second_producer_runs(cluster, client):
+def test_a_failure_is_not_the_outcome_while_a_second_producer_runs(cluster, client, tmp_path):
     http = cluster.http()
 
     def post(value, timeout="60s"):
@@ -236,8 +236,20 @@ def test_a_failure_is_not_the_outcome_while_a_second_producer_runs(cluster, clie
         assert post(b"good").body == b"goodabc"
         wait_for(lambda: "stages could not write" in post(b"refuse", "500ms").json["detail"], 60, "the timeout hides the failure")
         assert post(b"refuse", "500ms").status == 504
+        late = failure(client, "volatile/a/beside", b"refuse", result="volatile/out/beside", timeout=2)
+        assert late.reason == "timeout" and "stages could not write" in str(late)
+        (tmp_path / "value").write_text("refuse")
+        assert "stages could not write" in cluster.cli("call", "volatile/a/beside", tmp_path / "value", "--result", "volatile/out/beside",
+                                                       "--timeout", "2s", env={"SLUICE_TOKEN": ADMIN}, status=5).stderr
         client.configure_lambda(name, {"from": "volatile/a/beside", "to": "volatile/out/beside"})
         assert post(b"refuse").body == b"refuse"
+
+
+@pytest.mark.long
+def test_permissions_rule_out_a_stuck_side_lambda(cluster, client):
+    with relay(client, "volatile/a/audited", "log/", {"fails": "refuse"}, retry_ms=600_000) as name:
+        cluster.cli("lambda", "set", name, "--read", "/", "--write", "log/", env={"SLUICE_TOKEN": ADMIN})
+        assert failure(client, "volatile/a/audited", b"refuse", result="volatile/out/").reason == "failed"
 
 
 def test_a_stuck_side_branch_of_a_graph_does_not_delay_the_first_failure(client):
