@@ -12,8 +12,8 @@
 #include "protocol/hex.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/parked.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/lambda/run.h"
-#include "protocol/lambda/waiting.h"
 
 void backup_lambdas_free(struct backup_lambdas *self)
 {
@@ -22,6 +22,7 @@ void backup_lambdas_free(struct backup_lambdas *self)
     json_decref(self->parked);
     json_decref(self->state);
     json_decref(self->waiting);
+    json_decref(self->causes);
     json_decref(self->wheels);
     json_decref(self->needs);
     if (self->spool != NULL)
@@ -36,6 +37,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->files = cli_must(json_object());
     self->parked = cli_must(json_object());
     self->waiting = cli_must(json_object());
+    self->causes = cli_must(json_array());
     self->state = cli_must(json_object());
     self->wheels = cli_must(json_object());
     self->needs = cli_must(json_object());
@@ -168,8 +170,8 @@ static void take_state(struct backup_lambdas *self, const struct backup_view *vi
     const size_t pool = strlen(RUN_STATE_POOL "/");
     const char *slash = memchr(view->key + pool, '/', view->record.key_size - pool);
     /* The waiting events bring those inputs of an earlier restore that are still needed. */
-    const bool is_inputs =
-        slash != NULL && slash + 1 < view->key + view->record.key_size && slash[1] == WAITING_INPUTS_SPACE[0];
+    const bool is_inputs = slash != NULL && slash + 3 < view->key + view->record.key_size &&
+                           slash[1] == WAITING_INPUTS_SPACE[0] && slash[3] != RESTORED_PAUSES[0];
     if (!self->keep || is_inputs)
         return;
     json_t *entry = json_pack("[o, o]", json_stringn_nocheck(view->content_type, view->record.content_type_size),
@@ -198,6 +200,8 @@ static void take_waiting(struct backup_lambdas *self, const struct backup_view *
             take_inputs(self, backup_text(event, "state"), json_object_get(event, "inputs"));
             continue;
         }
+        if (json_array_extend(self->causes, json_object_get(event, "causes")) == 0)
+            continue;
         const char *name = backup_text(event, "lambda");
         if (json_object_get(self->waiting, name) == NULL)
             json_object_set_new(self->waiting, name, cli_must(json_array()));
@@ -239,6 +243,7 @@ json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
         {"excess", "shards that were not searched beyond its first 100,000 waiting events"},
         {"old", "shards where events may wait beyond the backlog limits, which need --history"},
         {"fan_in", "fan-ins whose inputs could not be searched within this --timeout"},
+        {"causes", "lists of its results' origins, too long or too slow to search, so a restore estimates them"},
         {"unsent", "runs whose unsent effects were too large or gone"},
         {"unread", "shards whose log was corrupt, or too slow to search with this --timeout"},
         {"parked", "parked events, whose replay may need a backup with --history"},

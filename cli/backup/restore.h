@@ -46,7 +46,9 @@ const json_t *restore_policies_before(const struct backup_chain *chain, const js
 int restore_state(const struct cli_common *common, json_t *state, bool keeps);
 /* Gives a copy of the backup's state whose timers do not fire until restore_timers_start. */
 int restore_timers_suspend(struct restore_site *site, const struct backup_lambdas *backup, bool keeps, json_t **out);
-int restore_timers_start(const struct cli_common *common, const struct backup_lambdas *backup);
+int restore_timers_start(const struct restore_site *site, const struct backup_lambdas *backup);
+/* Just before the waiting events run: tells unfinished fan-ins how long their timeouts have paused. */
+int restore_timers_end_pause(const struct restore_site *site, const struct backup_lambdas *backup);
 bool restore_timers_exist(const struct backup_lambdas *backup);
 /* Has a window closed since the backup? The second call waits until those have run. */
 bool restore_timers_overdue(const struct backup_lambdas *backup);

@@ -7,8 +7,8 @@
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/lambda/timer_head.h"
-#include "protocol/lambda/waiting.h"
 
 #define SUSPENDED INT64_MAX
 #define POLL_NS   (50 * NS_PER_MS)
@@ -148,7 +148,61 @@ static int by_due_time(const void *a, const void *b)
     return left->view.head.due < right->view.head.due ? -1 : left->view.head.due > right->view.head.due;
 }
 
-int restore_timers_start(const struct cli_common *common, const struct backup_lambdas *backup)
+/* Reads the pauses of the lambda whose state has `key`. The first call for a backup adds its pause if `ends` is set.
+ * `*out` is the end of that pause, or 0. */
+static int pause_end(const struct restore_site *site, const struct backup_lambdas *backup, const char *key, bool ends,
+                     uint64_t *out)
+{
+    const json_int_t at = (json_int_t)backup_time(backup->begin, "at_ns");
+    const char *slash = strchr(key + strlen(RUN_STATE_POOL "/"), '/');
+    json_auto_t *name =
+        cli_must(json_sprintf("%.*s/" WAITING_INPUTS_SPACE "/" RESTORED_PAUSES, (int)(slash - key), key));
+    json_auto_t *pauses = NULL;
+    const struct restore_call get = {
+        .method = "GET", .route = "/v1/objects/", .name = json_string_value(name), .quiet = {404}, .out = &pauses};
+    const long status = restore_site_call(site, get);
+    const json_t *last = json_array_get(pauses, json_array_size(pauses) - 1);
+    *out =
+        json_integer_value(json_array_get(last, 0)) == at ? (uint64_t)json_integer_value(json_array_get(last, 1)) : 0;
+    if (status != 200 && status != 404)
+        return CLI_ERROR;
+    if (*out != 0 || !ends)
+        return CLI_OK;
+    *out = clock_realtime_ns();
+    pauses = pauses != NULL ? pauses : cli_must(json_array());
+    json_array_append_new(pauses, cli_must(json_pack("[I, I]", at, (json_int_t)*out)));
+    const struct restore_call put = {.method = "PUT", .route = get.route, .name = get.name, .body = pauses};
+    return restore_site_call(site, put) == 200 ? CLI_OK : CLI_ERROR;
+}
+
+int restore_timers_end_pause(const struct restore_site *site, const struct backup_lambdas *backup)
+{
+    json_auto_t *done = cli_must(json_object());
+    int code = CLI_OK;
+    for (void *at = json_object_iter(backup->state); code == CLI_OK && at != NULL;
+         at = json_object_iter_next(backup->state, at)) {
+        const char *key = json_object_iter_key(at), *slash = strchr(key + strlen(RUN_STATE_POOL "/"), '/');
+        uint64_t end;
+        if (slash == NULL || slash[1] != WAITING_INPUTS_SPACE[0] ||
+            json_object_getn(done, key, (size_t)(slash - key)) != NULL)
+            continue;
+        json_object_setn_new(done, key, (size_t)(slash - key), json_true());
+        code = pause_end(site, backup, key, true, &end);
+    }
+    return code;
+}
+
+/* After a failed installation the pause goes on, until the restore is repeated. */
+static int start_timeout(const struct restore_site *site, const struct backup_lambdas *backup, struct timer *timer)
+{
+    struct lambda__timer_head *head = &timer->view.head;
+    uint64_t end;
+    const int code = pause_end(site, backup, timer->key, false, &end);
+    head->due = restored_due(head->since, head->due, backup_time(backup->begin, "at_ns"), end);
+    return code == CLI_OK && end != 0 ? start(site->common, timer) : code;
+}
+
+int restore_timers_start(const struct restore_site *site, const struct backup_lambdas *backup)
 {
     struct timer *timers = cli_must(calloc(json_object_size(backup->state) + 1, sizeof(*timers)));
     size_t count = 0;
@@ -157,7 +211,8 @@ int restore_timers_start(const struct cli_common *common, const struct backup_la
         count++;
     qsort(timers, count, sizeof(*timers), by_due_time);
     for (size_t i = 0; code == CLI_OK && i < count; i++)
-        code = start(common, &timers[i]);
+        code = timer_view_is(&timers[i].view, "fan-in") ? start_timeout(site, backup, &timers[i])
+                                                        : start(site->common, &timers[i]);
     free(timers);
     return code;
 }

@@ -29,20 +29,25 @@ static int by_commit_order(const void *a, const void *b)
 }
 
 /* Returns the HTTP status. */
+static long post_page(const struct restore_site *site, json_t *page)
+{
+    return restore_site_call(
+        site, (struct restore_call){
+                  .method = "POST", .route = "/v1/restore?waiting=true", .name = "", .body = page, .quiet = {409}});
+}
+
 static long send_page(const struct restore_site *site, const struct backup_lambdas *backup, const char *name,
                       size_t first, json_t *events)
 {
     json_auto_t *page = cli_must(json_pack("{s:s, s:I, s:I, s:O}", "lambda", name, "at_ns",
                                            (json_int_t)backup_time(backup->begin, "at_ns"), "first", (json_int_t)first,
                                            "events", events));
-    return restore_site_call(
-        site, (struct restore_call){
-                  .method = "POST", .route = "/v1/restore?waiting=true", .name = "", .body = page, .quiet = {409}});
+    return post_page(site, page);
 }
 
 /* A repeated restore must send the same pages. */
 static long queue(const struct restore_site *site, const struct backup_lambdas *backup, const char *name,
-                  const json_t *events)
+                  const json_t *events, bool has_causes)
 {
     const size_t count = json_array_size(events);
     json_t **sorted = (json_t **)cli_must(calloc(count, sizeof(*sorted)));
@@ -56,12 +61,28 @@ static long queue(const struct restore_site *site, const struct backup_lambdas *
         for (size_t bytes = 0; next < count && next - first < RESUME_EVENTS_MAX && bytes < PAGE_BYTES; next++) {
             bytes += json_string_length(json_object_get(sorted[next], "outbox"));
             json_object_del(sorted[next], "number");
+            if (has_causes && number_of(sorted[next], "backfill_to") != 0)
+                json_object_set_new(sorted[next], "yields", json_true());
             json_array_append(page, sorted[next]);
         }
         status = send_page(site, backup, name, first, page);
     }
     free((void *)sorted);
     return status;
+}
+
+/* False: the backup has none, or they were not stored. */
+static bool store_causes(struct restore_site *site, const struct backup_lambdas *backup)
+{
+    if (json_array_size(backup->causes) == 0)
+        return false;
+    json_auto_t *page = cli_must(json_pack("{s:s, s:I, s:i, s:[], s:O}", "lambda", "", "at_ns",
+                                           (json_int_t)backup_time(backup->begin, "at_ns"), "first", 0, "events",
+                                           "causes", backup->causes));
+    const long status = post_page(site, page);
+    if (status != 200 && status != 409)
+        restore_site_omit(site, "the origins of the results of unfinished pipelines, which are estimated instead");
+    return status == 200;
 }
 
 /* The definition, if the lambda is to be enabled. */
@@ -84,10 +105,11 @@ int restore_waiting(struct restore_site *site, const struct backup_lambdas *back
     const char *name;
     json_t *events;
     bool queued = false;
+    const bool has_causes = store_causes(site, backup);
     json_object_foreach(backup->waiting, name, events)
     {
         const size_t count = json_array_size(events);
-        const long status = get_status(site, name, NULL) == 404 ? 404 : queue(site, backup, name, events);
+        const long status = get_status(site, name, NULL) == 404 ? 404 : queue(site, backup, name, events, has_causes);
         queued |= status == 200;
         if (status == 200)
             fprintf(stderr, "queued %zu waiting event%s for the lambda %s\n", count, restore_plural(count), name);
@@ -98,6 +120,8 @@ int restore_waiting(struct restore_site *site, const struct backup_lambdas *back
         else
             return CLI_ERROR;
     }
+    if (restore_timers_end_pause(site, backup) != CLI_OK)
+        return CLI_ERROR;
     json_object_foreach(backup->waiting, name, events)
     {
         json_auto_t *route = cli_must(json_sprintf("/v1/lambdas/%s/enable", name));

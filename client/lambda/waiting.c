@@ -7,6 +7,7 @@
 #include "client/lambda/lambda__.h"
 #include "client/lambda/runs__.h"
 #include "client/objects/objects__.h"
+#include "protocol/lambda/restored.h"
 
 void sluice__waiting_ask(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, json_t *request,
                          sluice_done done, void *arg)
@@ -34,10 +35,11 @@ struct resume_job {
     struct job job;
     struct change change;
     struct ask ask;
-    json_t *page, *events;
+    json_t *page, *events, *causes;
     const char *lambda;
     json_int_t at, first;
     uint32_t shards[RESUME_EVENTS_MAX]; /* by event; 0: it is queued */
+    uint32_t last_shard;                /* that was sent the causes */
     struct bytes command;
 };
 
@@ -103,12 +105,74 @@ static void write_next(struct resume_job *self)
     ask__start(&self->ask);
 }
 
+static int by_value(const void *a, const void *b)
+{
+    const uint64_t *left = a, *right = b;
+    return *left < *right ? -1 : *left > *right;
+}
+
+static bool build_causes(struct resume_job *self)
+{
+    const size_t count = json_array_size(self->causes), key_size = strlen(CAUSES_KEY);
+    const struct wire_operation operation = {.kind = WIRE_PUT,
+                                             .key_size = (uint16_t)key_size,
+                                             .value_size = (uint32_t)(count * sizeof(uint64_t)),
+                                             .size =
+                                                 (uint32_t)wire_operation_bytes(key_size, 0, count * sizeof(uint64_t))};
+    const struct wire_command head = {.version = 1,
+                                      .kind = WIRE_COMMAND_WRITE,
+                                      .operation_count = 1,
+                                      .size = (uint32_t)sizeof(head) + operation.size};
+    uint64_t *words = calloc(head.size / sizeof(*words), sizeof(*words));
+    if (words == NULL)
+        return false;
+    (void)mempcpy(mempcpy(mempcpy(words, &head, sizeof(head)), &operation, sizeof(operation)), CAUSES_KEY, key_size);
+    uint64_t *numbers = words + head.size / sizeof(*words) - count;
+    for (size_t i = 0; i < count; i++)
+        numbers[i] = (uint64_t)json_integer_value(json_array_get(self->causes, i));
+    qsort(numbers, count, sizeof(*numbers), by_value);
+    const bool good = bytes_append(&self->command, words, head.size) == SLUICE_OK;
+    free(words);
+    return good;
+}
+
+/* The next shard that stores the objects of users. NULL: none. */
+static const struct map_shard *shard_after(const struct map *map, uint32_t id)
+{
+    const struct map_shard *next = NULL;
+    for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
+        const struct map_pool *pool = &map->pools[shard->pool];
+        if (pool->state != MAP_POOL_LIVE || pool->kind == MAP_POOL_TRIGGER || run_is_internal_pool(pool->prefix))
+            continue;
+        if (shard->id > id && (next == NULL || shard->id < next->id))
+            next = shard;
+    }
+    return next;
+}
+
+static void write_causes(struct resume_job *self)
+{
+    const struct map_shard *shard = shard_after(self->job.client->map, self->last_shard);
+    const bool good = self->command.size > 0 || build_causes(self);
+    if (!good || shard == NULL) {
+        job__answer_document(&self->job, good ? json_pack("{s:b}", "restored", true) : NULL);
+        return;
+    }
+    self->last_shard = shard->id;
+    job__ask(&self->job, &self->ask, WIRE_WRITE, written);
+    write__ask(&self->ask, (const void *)self->command.data, shard->id);
+    ask__start(&self->ask);
+}
+
 static void written(struct ask *ask, const struct reply *reply)
 {
-    if (reply->status == SLUICE_OK || reply->status == SLUICE_CONDITION_FAILED)
-        write_next(ask->owner);
+    struct resume_job *self = ask->owner;
+    if (reply->status != SLUICE_OK && reply->status != SLUICE_CONDITION_FAILED)
+        job__fail_reply(&self->job, reply);
+    else if (self->causes != NULL)
+        write_causes(self);
     else
-        job__fail_reply(ask->owner, reply);
+        write_next(self);
 }
 
 static bool find_shards(struct resume_job *self)
@@ -138,6 +202,8 @@ static void resume_go(struct job *job)
         job__fail(job, SLUICE_INVALID, "restoring waiting events needs cluster level 6; finish upgrading the nodes");
     else if (map->history.restore.until_ns != (uint64_t)self->at)
         job__fail(job, SLUICE_CONFLICT, "this store was not restored to the time of these events' backup");
+    else if (self->causes != NULL)
+        write_causes(self);
     else if (map_lambda_find(map, self->lambda) == NULL)
         job__fail(job, SLUICE_INVALID, "the lambda of these events is not installed");
     else if (!find_shards(self))
@@ -153,6 +219,7 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
     if (self == NULL)
         return;
     self->page = json_loadb(page, size, 0, NULL);
+    self->causes = json_object_get(self->page, "causes");
     if (!call->admin)
         job__refuse(&self->job, SLUICE_FORBIDDEN, "a restore needs admin");
     else if (json_unpack(self->page, "{s:s, s:I, s:I, s:o}", "lambda", &self->lambda, "at_ns", &self->at, "first",
@@ -161,6 +228,9 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
              json_array_size(self->events) > RESUME_EVENTS_MAX)
         job__refuse(&self->job, SLUICE_INVALID, "expected JSON with lambda, at_ns, first and at most %u events",
                     RESUME_EVENTS_MAX);
+    else if (self->causes != NULL && (!json_is_array(self->causes) || json_array_size(self->causes) > CAUSES_MAX ||
+                                      json_array_size(self->events) > 0))
+        job__refuse(&self->job, SLUICE_INVALID, "expected at most %u causes, in a page without events", CAUSES_MAX);
     else if (json_dumpb(self->events, NULL, 0, JSON_COMPACT) > WIRE_VALUE_BYTES_MAX)
         job__refuse(&self->job, SLUICE_TOO_LARGE, "a page of waiting events has at most 64 MiB");
     else

@@ -8,7 +8,7 @@
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/lambda/call.h"
-#include "protocol/lambda/waiting.h"
+#include "protocol/lambda/restored.h"
 
 #define SLOTS 4096u
 
@@ -156,6 +156,22 @@ static bool watched(const struct inputs *self, const char *key)
     return false;
 }
 
+static int skip_pauses(struct sluice_context *context, struct lambda__timer_head *head)
+{
+    struct sluice_lambda_object stored = {0};
+    if (head->since > atomic_load(&context->host->restored))
+        return 0;
+    const int result = lambda__state_load(context, WAITING_INPUTS_SPACE RESTORED_PAUSES, &stored);
+    if (result != 0 || stored.size == 0)
+        return result;
+    json_auto_t *pauses = json_loadb(stored.value, stored.size, 0, NULL);
+    json_int_t from, to;
+    for (size_t i = 0; i < json_array_size(pauses); i++)
+        if (json_unpack(json_array_get(pauses, i), "[I, I]", &from, &to) == 0)
+            head->due = restored_due(head->since, head->due, (uint64_t)from, (uint64_t)to);
+    return pauses != NULL ? 0 : SLUICE_LAMBDA_MEMORY;
+}
+
 static int input_came(struct sluice_context *context, const struct inputs *inputs, struct lambda__timer *timer,
                       struct sluice_event *view)
 {
@@ -164,6 +180,9 @@ static int input_came(struct sluice_context *context, const struct inputs *input
     timer->head.since = inputs->first->time;
     timer->head.due = inputs->first->time + timer->timed.span;
     timer->head.slot = (uint32_t)(lambda__mix(timer->head.origin.id) % SLOTS + 1);
+    int result = skip_pauses(context, &timer->head);
+    if (result != 0)
+        return result;
     if (view->object.time_ns > timer->head.due) {
         lambda__count(context->feed->slot, "late_inputs", 1);
         return 0;
@@ -177,7 +196,7 @@ static int input_came(struct sluice_context *context, const struct inputs *input
     if (!is_event(inputs->last, &view->object))
         return 0;
     /* This only saves work: a timeout that finds all inputs does nothing. */
-    int result = lambda__timer_disarm(context, timer);
+    result = lambda__timer_disarm(context, timer);
     return result != 0 ? result : inputs_load(context, inputs, view);
 }
 

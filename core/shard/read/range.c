@@ -216,14 +216,22 @@ static enum sluice_status take_entry(struct range *self)
     const struct wire_operation_view *view = &log->view;
     for (; !self->end && seek(self, self->skip); self->skip++) {
         const uint64_t time = self->restored ? wire_restored(view)->time : log->entry.time;
-        struct version version;
         if (!range_walks__wants_key(self->query, self->internal,
                                     (struct slice){view->key, view->operation->key_size}) ||
             !check_time(self, time, in_order(self)) ||
-            !read_cut__sees(self->query, time, view->operation->object_time, log->command) ||
             !stored_type_matches(self->query, view->content_type, view->operation->content_type_size))
             continue;
-        enum sluice_status status =
+        struct version version = {.key = view->key,
+                                  .key_size = view->operation->key_size,
+                                  .time = time,
+                                  .object_time = view->operation->object_time};
+        bool seen;
+        enum sluice_status status = read_cut__sees(self->replica->versions, self->query, &version, log->command, &seen);
+        if (status != SLUICE_OK)
+            return status;
+        if (!seen)
+            continue;
+        status =
             repair__made(self->replica, &log->entry, log->command, view, self->skip, false, &version, &self->corrupt);
         if (status == SLUICE_OK) {
             status = take_found(self, &version, in_order(self));
@@ -247,10 +255,10 @@ static enum sluice_status take_indexed(struct range *self, const struct version 
     if (status != SLUICE_OK)
         return status;
     const bool ordered = !in_cut || in_order(self);
-    if (check_time(self, version->time, ordered) &&
-        (!by_origin || read_cut__sees(self->query, version->time, version->object_time, self->log.command)))
-        status = take_found(self, version, ordered);
-    return status;
+    bool seen = check_time(self, version->time, ordered);
+    if (seen && by_origin)
+        status = read_cut__sees(self->replica->versions, self->query, version, self->log.command, &seen);
+    return status == SLUICE_OK && seen ? take_found(self, version, ordered) : status;
 }
 
 /* The first entry at or after `revision` whose version belongs to the restored run, and that version's time.

@@ -1,5 +1,6 @@
 #include "core/shard/read/read_author.h"
 
+#include "core/shard/read/causes.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
@@ -68,6 +69,16 @@ static enum sluice_status find_by_revision(struct replica *self, const struct wi
     return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
 }
 
+/* A restored cluster map has no backfills, so the sender gives its origin's time as the end of the range. */
+static enum sluice_status find_range_end(struct versions *versions, const struct wire_query *query, uint64_t *out)
+{
+    uint64_t listed = UINT64_MAX;
+    const enum sluice_status status =
+        query->time_to == query->time_from ? causes__next(versions, query->time_from, &listed) : SLUICE_OK;
+    *out = listed < CAUSES_DIGEST_MIN ? listed : query->time_to;
+    return status;
+}
+
 /* Must a backfill's write leave this version in place? A backfill replaces the results that its range had before, and
  * rebuilds those that a client has deleted. */
 static enum sluice_status is_newer(struct replica *self, const struct wire_query *query, const struct version *version,
@@ -75,13 +86,21 @@ static enum sluice_status is_newer(struct replica *self, const struct wire_query
 {
     struct logged logged = {0};
     *out = false;
-    if (version->time <= query->time_to || version_is_backdated(version))
-        return SLUICE_OK;
-    const enum sluice_status status =
-        logged_read(self->versions, version->revision, version->operation, &logged, damaged);
+    uint64_t end;
+    enum sluice_status status = find_range_end(self->versions, query, &end);
+    if (status != SLUICE_OK || version->time <= end || version_is_backdated(version))
+        return status;
+    if ((version->flags & VERSION_RESTORED) != 0) {
+        bool listed;
+        status = causes__has(self->versions, causes_digest(wire_query_key(query), query->key_size, version->time, 0),
+                             &listed);
+        *out = listed == ((version->flags & VERSION_TOMBSTONE) != 0);
+        return status;
+    }
+    status = logged_read(self->versions, version->revision, version->operation, &logged, damaged);
     const struct wire_run *run = status == SLUICE_OK ? wire_run_of(logged.command) : NULL;
     if (run != NULL)
-        *out = run->origin.time > (run_origin_in_background(&run->origin) ? query->time_to : query->time_from);
+        *out = run->origin.time > (run_origin_in_background(&run->origin) ? end : query->time_from);
     else
         *out = (version->flags & VERSION_TOMBSTONE) == 0;
     buf_unref(logged.entry.body);

@@ -1,5 +1,6 @@
 #include "core/shard/read/read_cut.h"
 
+#include "core/shard/read/causes.h"
 #include "core/versions/walk/outline.h"
 #include "protocol/lambda/run.h"
 
@@ -9,25 +10,37 @@ static bool origin_decides(const struct wire_query *query, uint64_t time)
     return (query->flags & WIRE_QUERY_CUT) != 0 && time > query->offset && time <= query->at && query->epoch != 0;
 }
 
-bool read_cut__sees(const struct wire_query *query, uint64_t time, uint64_t event_time,
-                    const struct wire_command *command)
+static enum sluice_status sees_restored(struct versions *versions, const struct wire_query *query,
+                                        const struct version *version, bool *seen)
 {
-    if (!origin_decides(query, time))
-        return (query->flags & WIRE_QUERY_CUT) == 0 || time <= query->offset;
-    /* A restored version has no origin, but a pipeline with this cut passes on its origin's event time. */
+    bool listed;
+    const enum sluice_status status = causes__has(versions, causes_digest("", 0, 0, query->epoch), &listed);
+    if (listed)
+        return causes__has(versions, causes_digest(version->key, version->key_size, version->time, query->epoch), seen);
+    /* By default, a pipeline with this cut passes on its origin's event time. */
+    *seen = version->object_time == ((query->flags & WIRE_QUERY_RANGE) != 0 ? query->to : query->length);
+    return status;
+}
+
+enum sluice_status read_cut__sees(struct versions *versions, const struct wire_query *query,
+                                  const struct version *version, const struct wire_command *command, bool *seen)
+{
+    if (!origin_decides(query, version->time)) {
+        *seen = (query->flags & WIRE_QUERY_CUT) == 0 || version->time <= query->offset;
+        return SLUICE_OK;
+    }
     if (command->kind == WIRE_COMMAND_RESTORE)
-        return event_time == ((query->flags & WIRE_QUERY_RANGE) != 0 ? query->to : query->length);
+        return sees_restored(versions, query, version, seen);
     const struct wire_run *run = wire_run_of(command);
-    return run != NULL && run->origin.id == query->epoch;
+    *seen = run != NULL && run->origin.id == query->epoch;
+    return SLUICE_OK;
 }
 
 enum sluice_status read_cut__sees_version(struct versions *versions, const struct wire_query *query,
                                           const struct version *version, bool *seen)
 {
-    if (!origin_decides(query, version->time)) {
-        *seen = read_cut__sees(query, version->time, version->object_time, NULL);
-        return SLUICE_OK;
-    }
+    if (!origin_decides(query, version->time))
+        return read_cut__sees(versions, query, version, NULL, seen);
     struct entry entry;
     const struct wire_command *command;
     const char *why;
@@ -35,7 +48,7 @@ enum sluice_status read_cut__sees_version(struct versions *versions, const struc
     if (status != SLUICE_OK)
         return status;
     if (entry.body != NULL && wire_command_read(entry.body->data, entry.body->size, &command, &why) == SLUICE_OK)
-        *seen = read_cut__sees(query, version->time, version->object_time, command);
+        status = read_cut__sees(versions, query, version, command, seen);
     else
         status = SLUICE_CORRUPT;
     buf_unref(entry.body);

@@ -21,6 +21,7 @@
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/outbox.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/map/map.h"
 
 #define PAGE_ITEMS 1000U
@@ -239,19 +240,29 @@ static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
            !resume_is_obsolete(key, size, self->map->history.restore.until_ns);
 }
 
-/* Has the key of a backfill's event changed between the end of the range and the backup? */
-static bool is_overtaken(struct inquiry *self, const struct version *event)
+/* Has the event's key changed between these times? */
+static bool has_changed(struct inquiry *self, const struct version *event, uint64_t after, uint64_t until)
 {
     struct version newest;
-    const enum sluice_status status = versions_here(
-        self->replica->versions, (struct slice){event->key, event->key_size}, 0, asked(self, "background"), &newest);
+    const enum sluice_status status =
+        versions_here(self->replica->versions, (struct slice){event->key, event->key_size}, 0, until, &newest);
     if (status == SLUICE_MEMORY || status == SLUICE_CORRUPT)
         self->status = status;
     if (status != SLUICE_OK)
         return false;
-    const bool overtaken = newest.time > self->lambda->background.to_ns;
+    const bool changed = newest.time > after;
     version_release(&newest);
-    return overtaken;
+    return changed;
+}
+
+/* As a later stage assumes it: the earliest end of a range that may hold the origin. 1: none is known. */
+static uint64_t backfill_end(const struct map *map, uint64_t origin)
+{
+    uint64_t end = UINT64_MAX;
+    for (size_t i = 0; i < map->lambda_count; i++)
+        if (map->lambdas[i].background.to_ns >= origin)
+            end = MIN(end, map->lambdas[i].background.to_ns);
+    return end != UINT64_MAX ? end : 1;
 }
 
 static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda, const struct wire_command *command,
@@ -278,9 +289,12 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
     set(self, event, "origin",
         json_sprintf("%llu %llu %llu", (unsigned long long)origin.time, (unsigned long long)origin.object_time,
                      (unsigned long long)origin.id));
-    if (background != NULL ? is_overtaken(self, version)
+    if (background != NULL ? has_changed(self, version, background->to_ns, asked(self, "background"))
                            : run_origin_in_background(&origin) && version_is_backdated(version))
         set(self, event, "yields", json_true());
+    if (background != NULL || (run_origin_in_background(&origin) && version->time > in_order_to))
+        set(self, event, "backfill_to",
+            json_integer((json_int_t)(background != NULL ? background->to_ns : backfill_end(self->map, origin.time))));
     if (type.labels_size > 0)
         set(self, event, "labels", json_stringn(type.labels, type.labels_size));
     return event;
@@ -304,6 +318,42 @@ static void find_events(struct inquiry *self, const struct entry *entry, const s
         }
         set(self, event, "number", json_integer((json_int_t)run_event(entry->index, i)));
         add(self, event);
+    }
+}
+
+static void add_cause(struct inquiry *self, uint64_t number, uint64_t origin)
+{
+    add(self, json_pack("[I, o]", (json_int_t)number,
+                        origin != 0 ? json_sprintf("%llu", (unsigned long long)origin) : json_string("")));
+}
+
+static void add_restored_causes(struct inquiry *self, const struct wire_operation_view *view)
+{
+    uint64_t number;
+    for (size_t at = 0; at + sizeof(number) <= view->operation->value_size; at += sizeof(number)) {
+        memcpy(&number, (const uint8_t *)view->value + at, sizeof(number));
+        add_cause(self, number, 0);
+    }
+}
+
+static void find_causes(struct inquiry *self, const struct entry *entry, const struct wire_command *command)
+{
+    const struct wire_run *run = wire_run_of(command);
+    struct wire_operation_view view;
+    struct version version;
+    size_t offset = 0;
+    for (uint32_t i = 0; command->kind == WIRE_COMMAND_WRITE && wire_operation_next(command, &offset, &view); i++) {
+        const size_t size = view.operation->key_size;
+        if (size == strlen(CAUSES_KEY) && memcmp(view.key, CAUSES_KEY, size) == 0)
+            add_restored_causes(self, &view);
+        if (run == NULL || wire_key_internal(view.key, size))
+            continue;
+        if (asked(self, "origins") != 0)
+            add_cause(self, causes_digest(view.key, size, entry->time, run->origin.id), run->origin.id);
+        if (asked(self, "backfills") != 0 &&
+            run_origin_in_background(&run->origin) != (view.operation->kind == WIRE_DELETE) &&
+            made(self, entry, &view, i, &version) && !has_changed(self, &version, version.time, asked(self, "to")))
+            add_cause(self, causes_digest(view.key, size, entry->time, 0), 0);
     }
 }
 
@@ -359,7 +409,7 @@ static void tell_log(struct inquiry *self, uint64_t after_ns, visitor visit)
     uint64_t first = 1;
     enum sluice_status status = SLUICE_OK;
     /* Only once, because this search releases an entry that was fetched for the previous request. */
-    if (visit == find_events && asked(self, "placed") == 0)
+    if (visit != find_marks && asked(self, "placed") == 0)
         self->status = host_revision_after(host, self->replica->group, MAX(after_ns, asked(self, "after")), &first);
     set(self, self->response, "old", json_boolean(asked(self, "after") > after_ns && first > asked(self, "from")));
     if (asked(self, "epoch") != self->replica->epoch) /* the backup reports the loss of the pool's memory */
@@ -429,6 +479,8 @@ static void tell(struct inquiry *self, const char *ask, const char *lambda)
         tell_marks(self);
     else if (strcmp(ask, "outbox") == 0)
         tell_outbox(self);
+    else if (strcmp(ask, "causes") == 0)
+        tell_log(self, 0, find_causes);
     else if (strcmp(ask, "events") != 0)
         self->status = SLUICE_INVALID;
     else if (select_lambda(self, map_lambda_find(self->map, lambda)))

@@ -90,18 +90,25 @@ static void on_events(void *arg, const struct sluice_answer *answer)
         read_log(self);
 }
 
+bool fan_in_search__advance(struct fan_in_search *self)
+{
+    if (self->from != 0)
+        return true;
+    const struct map_shard *shard = archive__shard_after(sluice__map(self->writer->client), self->shard);
+    if (shard == NULL)
+        return false;
+    self->shard = shard->id;
+    self->epoch = shard->epoch;
+    self->stalls = 0;
+    return true;
+}
+
 static void read_log(struct fan_in_search *self)
 {
     struct archive_writer *writer = self->writer;
-    if (self->from == 0) {
-        const struct map_shard *shard = archive__shard_after(sluice__map(writer->client), self->shard);
-        if (shard == NULL) {
-            end_lambda(self, true);
-            return;
-        }
-        self->shard = shard->id;
-        self->epoch = shard->epoch;
-        self->stalls = 0;
+    if (!fan_in_search__advance(self)) {
+        end_lambda(self, true);
+        return;
     }
     writer->asking = true;
     sluice__waiting_ask(writer->client, &writer->call, self->shard,
@@ -187,8 +194,7 @@ static void next_lambda(struct fan_in_search *self)
         list_state(self, NULL);
         return;
     }
-    json_object_clear(self->origins);
-    archive__begin_stream(self->writer);
+    cause_search__start(self);
 }
 
 void fan_in_search__start(struct fan_in_search *self, struct archive_writer *writer, uint64_t ends_ns)
@@ -203,4 +209,5 @@ void fan_in_search__deinit(struct fan_in_search *self)
 {
     json_decref(self->origins);
     json_decref(self->inputs);
+    json_decref(self->causes.numbers);
 }

@@ -225,6 +225,15 @@ static void write_event(struct archive_writer *writer, json_t *event)
     count(self, lambda_name(writer), "events");
     keep_history(writer, event);
     fan_in_search__add(&self->fan_ins, event);
+    cause_search__add(&self->fan_ins, lambda_name(writer), event);
+}
+
+void archive__write_causes(struct archive_writer *writer, const char *name, const json_t *line)
+{
+    if (line != NULL)
+        write_line(writer->waiting, line);
+    else
+        count(writer->waiting, name, "causes");
 }
 
 static uint64_t history_limit(const struct archive_writer *writer)

@@ -257,6 +257,43 @@ def test_the_timeout_of_a_fan_in_runs_after_a_restore(store, target, tmp_path):
 
 
 @pytest.mark.long
+def test_the_time_until_a_restore_does_not_count_toward_a_fan_ins_timeout(store, target, tmp_path):
+    install_fan_in(store, tmp_path, 20)
+    disable(store, "right")
+    store.put("in/a", "1")
+    await_handled(store, "join", 2)
+    store.backup(tmp_path / "b")
+    await_value(store, "out/a", "11-")
+    restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "right")
+    await_handled(target, "join", 1)
+    assert values(target, "out/a") == ["111"]
+
+
+@pytest.mark.long
+def test_an_origins_cut_does_not_depend_on_event_times(store, target, tmp_path):
+    install(store, tmp_path, "side", target="side", extra='context.put("timed/a", value, event_time=1.8e9 - int(value) * 1e8)')
+    install(store, tmp_path, "one", target="mid")
+    reads = '[context.get("side/a"), context.get("timed/a"), [*context.range(prefix="side/", start=event.origin_time_ns)][-1]]'
+    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra=f'value = b"".join(each.value for each in {reads})')
+    store.works("lambda", "set", "side", "--cut", "origin")
+    disable(store, "one")
+    with sluice.Client(store.url) as client:
+        for value in "123":
+            client.put("in/a", value, event_time=1.7e9)
+    await_value(store, "side/a", "3")
+    store.backup(tmp_path / "b")
+    restore(target, tmp_path / "b")
+    target.backup(tmp_path / "again")
+    with Store() as third:
+        restore(third, tmp_path / "again")
+        for each in target, third:
+            each.works("lambda", "enable", "one")
+            await_handled(each, "two", 3)
+            assert values(each, "out/a") == ["111", "222", "333"], status(each, "two")
+
+
+@pytest.mark.long
 def test_a_waiting_stage_reads_its_origins_cut(store, target, tmp_path):
     install(store, tmp_path, "one", "--cut", "origin", target="mid", extra='context.put("side/a", value)')
     reads = '[context.get("in/a"), context.get("side/a"), [*context.range("side/a")][-1], [*context.range(prefix="side/", start=event.origin_time_ns)][-1]]'
@@ -281,20 +318,22 @@ def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
     for value in "123":
         store.put("in/a", value)
     store.put("in/b", "2")
+    store.put("in/c", "2")
+    store.put("out/c", "an earlier model's")
     store.put("model", "m")
-    source = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context)')
+    source = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context); name = name[0]')
     (tmp_path / "copy.py").write_text(source + 'from sluice_lambda import resource\nmodel = resource("model")(lambda load: str(load.value, "ascii"))')
     with sluice.Client(store.url) as client:
         client.put_lambda(tmp_path / "copy.py", retry_ms=600_000, pins={"model": "latest"}, **{"from": "0", "to": "now"})
-    store.put("in/b", "4")
+    store.put("in/b2", "4")  # shares its output with in/b
     await_value(store, "out/a", "1m")
     await_value(store, "out/b", "4m")
     assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
     broken.unlink()
-    assert "queued 3 waiting events" in restore(target, tmp_path / "b")
-    await_handled(target, "copy", 3)
+    assert "queued 4 waiting events" in restore(target, tmp_path / "b")
+    await_handled(target, "copy", 4)
     assert values(target, "out/a") == ["1m", "2m", "3m"]
-    assert [target.client.get(key).body for key in ("out/a", "out/b")] == [b"3m", b"4m"]
+    assert [target.client.get(key).body for key in ("out/a", "out/b", "out/c")] == [b"3m", b"4m", b"2m"]
     assert target.client.get("out/b", "?version=2").body == b"2m"
 
 
