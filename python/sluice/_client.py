@@ -349,10 +349,10 @@ class Client:
         yield from first
         yield from versions
 
-    def _with_values(self, found: Iterable[Object], query: dict[str, object]) -> Iterator[Object]:
-        load = self._source.load if query["prefix"] is None else self._source.load_held
+    def _with_values(self, found: Iterable[Object], query: dict[str, object] | None = None) -> Iterator[Object]:
+        load = self._source.load if query is None or query["prefix"] is None else self._source.load_held
         for portion in portions(found, HISTORY_BYTES, 1024):
-            loaded = self._source.load_range(query, portion)
+            loaded = {} if query is None else self._source.load_range(query, portion)
             ordered = sorted((each for each in portion if (each.key, each.version) not in loaded), key=lambda each: (each.key, each.version))
             loaded |= {(each.key, each.version): each for _, versions in itertools.groupby(ordered, lambda each: each.key)
                        for each in load([*versions])}
