@@ -1,13 +1,12 @@
 #include "video/store.h"
 
-#include "cli/common/http.h"
+#include "cli/common/retry.h"
 #include "protocol/stored_type.h"
 
 #define ERROR_BYTES   640
 #define REORDERED_MAX 32             /* more than the B-frames in a row */
 #define SILENCE_NS    (5 * NS_PER_S) /* beyond the timeout of a request */
-#define PAUSE_NS_MIN  (50 * NS_PER_MS)
-#define PAUSE_NS_MAX  NS_PER_S
+#define PAUSE_MS_MAX  1000u
 #define RIVAL_NS      (2 * NS_PER_S)
 #define RECOVERED_NS  (10 * NS_PER_S) /* a filling disk accepts a write now and then */
 
@@ -41,8 +40,7 @@ static bool explain(struct call *self, CURLcode code)
     if (code != CURLE_OK && status != 413) {
         (void)snprintf(self->error, sizeof(self->error), "%s",
                        code == CURLE_COULDNT_CONNECT ? "cannot connect" : http_failure(code));
-        return code != HTTP_NOT_SENT && code != HTTP_WRONG_SIZE && code != CURLE_URL_MALFORMAT &&
-               code != CURLE_PEER_FAILED_VERIFICATION && code != CURLE_SSL_CACERT_BADFILE;
+        return !retry_is_futile(code);
     }
     json_auto_t *problem = json_loads(cli_text(&self->answer.body), 0, NULL);
     const char *detail = json_string_value(json_object_get(problem, "detail"));
@@ -59,9 +57,9 @@ static bool send_call(struct call *self)
     self->request.path = cli_text(&self->path);
     self->request.moved = may_continue;
     self->request.arg = self;
-    bool done = false;
-    uint64_t pause_ns = 0;
-    while (!done && camera_sleep(self->interrupt, pause_ns)) {
+    bool done = false, waiting = false;
+    struct retry retry = {.pause_ms_max = PAUSE_MS_MAX, .stopping = self->interrupt};
+    for (bool running = !*self->interrupt; running; running = retry_wait(&retry)) {
         self->moved_ns = clock_monotonic_ns();
         const CURLcode code = http_attempt(common, &self->request, common->timeout_ms, &self->answer);
         done = code == CURLE_OK && self->answer.status / 100 == 2;
@@ -70,10 +68,10 @@ static bool send_call(struct call *self)
         const bool begins = atomic_exchange(&failed_ns, clock_monotonic_ns()) == 0;
         if (repeat_is_new(clock_monotonic_ns(), "store %d %ld", code, self->answer.status) || begins)
             LOG_WARN(CAMERA_LOG, "waiting for the store at %s: %s", common->url, self->error);
-        self->camera->store_waiting += pause_ns == 0;
-        pause_ns = FFMIN(FFMAX(2 * pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
+        self->camera->store_waiting += !waiting;
+        waiting = true;
     }
-    self->camera->store_waiting -= pause_ns > 0;
+    self->camera->store_waiting -= waiting;
     uint64_t failed = failed_ns;
     if (done && failed != 0 && clock_monotonic_ns() - failed > RECOVERED_NS &&
         atomic_compare_exchange_strong(&failed_ns, &failed, 0))

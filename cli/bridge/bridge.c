@@ -1,13 +1,10 @@
 #include "cli/bridge/bridge.h"
 
-#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
-#include <sys/param.h>
 #include <unistd.h>
 
-#define PAUSE_MS_STEP 50u
-#define PAUSE_MS_MAX  2000u
+#include "cli/common/retry.h"
 
 void bridge_fail(struct bridge *self, const char *format, ...)
 {
@@ -24,8 +21,8 @@ void bridge_fail(struct bridge *self, const char *format, ...)
 
 bool bridge_back_off(const struct bridge *self, unsigned *pause_ms)
 {
-    *pause_ms = MIN(MAX(2 * *pause_ms, PAUSE_MS_STEP), PAUSE_MS_MAX);
-    for (unsigned waited_ms = 0; waited_ms < *pause_ms && !self->stopping; waited_ms += PAUSE_MS_STEP)
-        (void)poll(NULL, 0, PAUSE_MS_STEP);
-    return !self->stopping;
+    struct retry retry = {.pause_ms = *pause_ms, .stopping = &self->stopping};
+    const bool running = retry_wait(&retry);
+    *pause_ms = retry.pause_ms;
+    return running;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/common/retry.h"
 #include "core/base/text.h"
 
 #define SILENCE_NS (15 * NS_PER_S) /* beyond the timeout of a request */
@@ -79,9 +80,7 @@ static enum store_result classify_transfer(struct store_call *self, CURLcode cod
 {
     (void)snprintf(self->error, sizeof(self->error), "%s",
                    code == CURLE_ABORTED_BY_CALLBACK ? "no response" : http_failure(code));
-    const bool misconfigured = code == HTTP_NOT_SENT || code == HTTP_WRONG_SIZE || code == CURLE_URL_MALFORMAT ||
-                               code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
-    return misconfigured ? STORE_REFUSED : STORE_UNAVAILABLE;
+    return retry_is_futile(code) ? STORE_REFUSED : STORE_UNAVAILABLE;
 }
 
 enum store_result store_call_classify(struct store_call *self, CURLcode code)

@@ -11,11 +11,10 @@
 #include <unistd.h>
 
 #include "cli/common/http_check.h"
+#include "cli/common/retry.h"
 #include "core/base/clock.h"
 #include "protocol/lambda/lambda_limits.h"
 
-#define PAUSE_MS_FIRST     50u
-#define PAUSE_MS_MAX       2000u
 #define ERROR_BYTES_MAX    (1u << 20)
 #define ANSWER_BYTES_MAX   (UINT32_C(1) << 30)
 #define SILENCE_SECONDS    15L   /* without a byte, beyond the time that the request may take */
@@ -466,13 +465,6 @@ void http_complain(const struct cli_common *common, const struct http_request *r
         (void)complain_transfer(common, code);
 }
 
-static void pause_ms(uint64_t ms)
-{
-    struct timespec pause = {.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000 * 1000000)};
-    while (nanosleep(&pause, &pause) != 0)
-        ;
-}
-
 /* Such an error comes from a call whose write was applied. */
 static bool has_reason(const struct http_answer *answer)
 {
@@ -525,23 +517,14 @@ static bool leaves_timeout_to_gateway(const struct cli_common *common, const str
 /* Sends until there is an answer that stands, or the time has passed. */
 static CURLcode send_until(const struct cli_common *common, struct http_request *request, struct http_answer *answer)
 {
-    uint64_t deadline = clock_monotonic_ns() + common->timeout_ms * NS_PER_MS, pause = PAUSE_MS_FIRST;
+    struct retry retry = {.deadline_ns = clock_monotonic_ns() + common->timeout_ms * NS_PER_MS};
     long silence_s = request->silence_s != 0 ? request->silence_s : (long)(common->timeout_ms / 1000) + SILENCE_SECONDS;
     const bool untimed = leaves_timeout_to_gateway(common, request);
     silence_s += buffered_upload_s(request) + loading_s(request) + (untimed ? SILENCE_SECONDS : 0);
-    for (uint64_t left_ms = common->timeout_ms;;) {
-        CURLcode code = perform(common, request, untimed ? 0 : left_ms, silence_s, answer);
-        const char *asked = http_header(answer, "Retry-After");
-        uint64_t wait = asked != NULL && atoi(asked) > 0 ? (uint64_t)atoi(asked) * 1000 : pause;
-        uint64_t now = clock_monotonic_ns();
-        if (!again(request, answer, code) || now + wait * NS_PER_MS >= deadline)
-            return code;
-        pause_ms(wait);
-        pause = pause * 2 < PAUSE_MS_MAX ? pause * 2 : PAUSE_MS_MAX;
-        left_ms = (deadline - now) / NS_PER_MS - wait;
-        if (left_ms == 0)
-            return code;
-    }
+    CURLcode code = perform(common, request, untimed ? 0 : common->timeout_ms, silence_s, answer);
+    while (again(request, answer, code) && retry_wait_as_asked(&retry, http_header(answer, "Retry-After")))
+        code = perform(common, request, untimed ? 0 : retry_left_ms(&retry), silence_s, answer);
+    return code;
 }
 
 /* A command with many requests shows only the first warning. */
@@ -747,7 +730,7 @@ int http_follow(const struct cli_common *common, const char *path, const char *w
     struct http_answer answer = {0};
     struct following self = {.on_event = on_event, .arg = arg, .answer = &answer};
     struct sse_parser *parser = &self.parser;
-    uint64_t pause = PAUSE_MS_FIRST;
+    struct retry retry = {0};
     bool connected = false, told = false;
     int result = CLI_OK;
     parser->on_event = on_each;
@@ -775,14 +758,13 @@ int http_follow(const struct cli_common *common, const char *path, const char *w
             break;
         }
         if (answer.sunk && self.failed == 0) {
-            pause = parser->retry_ms > 0 ? parser->retry_ms : PAUSE_MS_FIRST;
+            retry.pause_ms = parser->retry_ms;
             told = false;
         }
         if (!told)
             tell_lost(common, parser, &answer, code);
         told = true;
-        pause_ms(pause);
-        pause = pause * 2 < PAUSE_MS_MAX ? pause * 2 : PAUSE_MS_MAX;
+        (void)retry_wait(&retry);
     }
     http_answer_free(&answer);
     sse_free(parser);

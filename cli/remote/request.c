@@ -1,6 +1,5 @@
 /* One request with its retries, and its result as an errno value. */
 #include <errno.h>
-#include <poll.h>
 #include <pthread.h>
 #include <string.h>
 
@@ -55,16 +54,16 @@ static bool on_moved(void *arg, uint64_t sent, uint64_t received)
     uint64_t now = clock_monotonic_ns(), moved = sent + (call->answer.sunk ? received : 0);
     if (moved > call->furthest) {
         call->furthest = moved;
-        call->deadline_ns = now + call->patience_ns;
+        call->retry.deadline_ns = now + call->patience_ns;
         if (call->sent != NULL)
             call->sent(call->arg, call->sent_before + sent);
     }
-    if (now >= call->deadline_ns + GRACE_NS && call->work_ns > 0 && store_responds(call)) {
+    if (now >= call->retry.deadline_ns + GRACE_NS && call->work_ns > 0 && store_responds(call)) {
         const uint64_t more = call->work_ns < call->patience_ns ? call->work_ns : call->patience_ns;
         call->work_ns -= more;
-        call->deadline_ns = now + more;
+        call->retry.deadline_ns = now + more;
     }
-    return now < call->deadline_ns + GRACE_NS && !call->remote->stopping;
+    return now < call->retry.deadline_ns + GRACE_NS && !call->remote->stopping;
 }
 
 static bool has_code(const struct http_answer *answer, const char *code)
@@ -125,14 +124,9 @@ static int errno_of(const struct remote__call *call, CURLcode code)
         return EINVAL;
     case HTTP_NOT_GATEWAY:
         return call->request.optional ? EACCES : ETIMEDOUT;
-    case HTTP_WRONG_SIZE:
-    case CURLE_READ_ERROR:
-    case CURLE_URL_MALFORMAT:
-    case CURLE_PEER_FAILED_VERIFICATION:
-    case CURLE_SSL_CACERT_BADFILE:
-    case CURLE_UNSUPPORTED_PROTOCOL:
-        return EIO;
     default:
+        if (retry_is_futile(code) || code == CURLE_UNSUPPORTED_PROTOCOL)
+            return EIO;
         return call->answer.sunk && code != CURLE_ABORTED_BY_CALLBACK ? EAGAIN : ETIMEDOUT;
     }
 }
@@ -140,24 +134,21 @@ static int errno_of(const struct remote__call *call, CURLcode code)
 int remote__send(struct remote *self, struct remote__call *call)
 {
     const uint64_t timeout_ns = self->common->timeout_ms * NS_PER_MS;
-    uint64_t now = clock_monotonic_ns();
     CURLcode code;
     int error;
     call->remote = self;
     call->patience_ns = self->down && timeout_ns > DOWN_NS ? DOWN_NS : timeout_ns;
-    call->deadline_ns = now + call->patience_ns;
+    call->retry = (struct retry){.pause_ms = PAUSE_MS_FIRST,
+                                 .pause_ms_max = PAUSE_MS_MAX,
+                                 .deadline_ns = clock_monotonic_ns() + call->patience_ns,
+                                 .stopping = &self->stopping};
     call->request.path = cli_text(&call->path);
     call->request.moved = on_moved;
     call->request.arg = call;
-    for (unsigned pause_ms = PAUSE_MS_FIRST;; pause_ms = 2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX) {
-        code = http_attempt(self->common, &call->request, (call->deadline_ns - now + NS_PER_MS - 1) / NS_PER_MS,
-                            &call->answer);
+    do {
+        code = http_attempt(self->common, &call->request, retry_left_ms(&call->retry), &call->answer);
         error = errno_of(call, code);
-        now = clock_monotonic_ns() + pause_ms * NS_PER_MS;
-        if (error != ETIMEDOUT || now >= call->deadline_ns || self->stopping)
-            break;
-        (void)poll(NULL, 0, (int)pause_ms);
-    }
+    } while (error == ETIMEDOUT && retry_wait(&call->retry));
     self->down = error == ETIMEDOUT;
     if (error != 0 && error != ENOENT && error != ECANCELED && error != EAGAIN && error != call->expected &&
         call->failed == 0)

@@ -1,7 +1,7 @@
 #ifndef CLI_REMOTE_REQUEST_H
 #define CLI_REMOTE_REQUEST_H
 
-#include "cli/common/http.h"
+#include "cli/common/retry.h"
 #include "cli/remote/remote.h"
 
 struct remote__call {
@@ -16,7 +16,8 @@ struct remote__call {
     uint64_t work_ns; /* the response may take so much longer than the timeout, while the key can still be read */
     /* For remote__send alone. */
     struct remote *remote;
-    uint64_t deadline_ns, patience_ns, furthest;
+    struct retry retry;
+    uint64_t patience_ns, furthest;
 };
 
 /* Begins a call whose path is `route` and the key. */
