@@ -227,15 +227,23 @@ const char *sluice_label_filter_error(const char *filter, size_t size)
     return why;
 }
 
+/* name==2 asks for the value 2. It also finds the value =2, for which there is no other filter. */
+static bool value_matches(const struct requirement *wanted, const struct sluice_label *found)
+{
+    const struct sluice_label *label = &wanted->label;
+    const bool doubled = !wanted->negated && label->value_size == found->value_size + 1 && label->value[0] == '=';
+    return label->value_size == found->value_size + doubled &&
+           memcmp(label->value + doubled, found->value, found->value_size) == 0;
+}
+
 bool sluice_labels_match(const char *filter, size_t filter_size, const char *labels, size_t labels_size)
 {
     const char *line;
     for (size_t offset = 0, line_size; next_line(filter, filter_size, &offset, &line, &line_size);) {
         const struct requirement wanted = requirement_read(line, line_size);
         struct sluice_label found;
-        bool holds = find(labels, labels_size, &wanted.label, &found) &&
-                     (!wanted.has_value || (found.value_size == wanted.label.value_size &&
-                                            memcmp(found.value, wanted.label.value, found.value_size) == 0));
+        bool holds =
+            find(labels, labels_size, &wanted.label, &found) && (!wanted.has_value || value_matches(&wanted, &found));
         if (holds == wanted.negated)
             return false;
     }
