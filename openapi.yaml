@@ -2904,8 +2904,8 @@ components:
     NodeId: {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/NodeId"}, example: 3}
     Version: {name: version, in: query, description: Read this version., schema: {type: integer, minimum: 1}}
     At: {name: at, in: query, description: Read the latest version whose commit timestamp is at or before this time. Waits until the time is closed., schema: {$ref: "#/components/schemas/TimeText"}}
-    Clock: {name: clock, in: query, description: "The clock that times refer to: `platform` (commit timestamp) or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object], default: platform}}
-    AtClock: {name: clock, in: query, description: "The clock that `at` refers to: `platform` (commit timestamp), `object` (event time; the default time is now) or `source` (commit timestamp at a mirror's source). A read by event time does not wait, and `Sluice-Closed` says whether its result is final. A listing by source time takes no delimiter.", schema: {enum: [platform, object, source], default: platform}}
+    Clock: {name: clock, in: query, description: "The clock that times refer to: `commit` or `platform` (commit timestamp), or `event` or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object, commit, event], default: platform}}
+    AtClock: {name: clock, in: query, description: "The clock that `at` refers to: `commit` or `platform` (commit timestamp), `event` or `object` (event time; the default time is now) or `source` (commit timestamp at a mirror's source). A read by event time does not wait, and `Sluice-Closed` says whether its result is final. A listing by source time takes no delimiter.", schema: {enum: [platform, object, source, commit, event], default: platform}}
     Member: {name: member, in: query, description: "A member of JSON values: its name, or a JSON pointer such as `/air/celsius`. The default is the value itself.", schema: {type: string, maxLength: 255}}
     SeriesFrom: {name: from, in: query, description: Inclusive start time. The default is all that is retained., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesTo: {name: to, in: query, description: Inclusive end time., schema: {$ref: "#/components/schemas/TimeText"}}
@@ -3399,7 +3399,7 @@ components:
         keys: {type: array, items: {type: string}, maxItems: 10000}
         prefixes: {type: array, items: {type: string}, maxItems: 10000}
         at: {$ref: "#/components/schemas/TimeText"}
-        clock: {description: The clock that `at` refers to., enum: [platform, object, source], default: platform}
+        clock: {description: The clock that `at` refers to., enum: [platform, object, source, commit, event], default: platform}
     Snapshot:
       type: object
       required: [at, at_ns, objects, missing]

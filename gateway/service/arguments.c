@@ -46,11 +46,18 @@ static bool check_list(struct service_call *self, const struct parameter *parame
     return true;
 }
 
-static bool check_choice(struct service_call *self, const struct parameter *parameter, const char *text)
+static bool is_choice(const struct parameter *parameter, const char *text)
 {
     for (size_t i = 0; text != NULL && parameter->choices[i] != NULL; i++)
         if (strcmp(text, parameter->choices[i]) == 0)
             return true;
+    return false;
+}
+
+static bool check_choice(struct service_call *self, const struct parameter *parameter, const char *text)
+{
+    if (is_choice(parameter, text))
+        return true;
     if (parameter->choices[2] != NULL)
         return service_refuse(self, SLUICE_INVALID, "%s must be %s, %s or %s", parameter->name, parameter->choices[0],
                               parameter->choices[1], parameter->choices[2]);
@@ -58,12 +65,25 @@ static bool check_choice(struct service_call *self, const struct parameter *para
                           parameter->choices[1]);
 }
 
-/* Drops the leading slash of a key, a prefix or a pool. */
+/* Replaces the manual's names of the clocks with those that handlers use. */
+static bool check_clock(struct service_call *self, const struct parameter *parameter, json_t *value)
+{
+    const char *text = json_is_string(value) ? json_string_value(value) : "";
+    const char *name = strcmp(text, "commit") == 0 ? "platform" : strcmp(text, "event") == 0 ? "object" : NULL;
+    if (name != NULL)
+        return json_string_set_nocheck(value, name) == 0 || service_no_memory(self);
+    return is_choice(parameter, text) ||
+           expected(self, parameter, is_choice(parameter, "source") ? "commit, event or source" : "commit or event");
+}
+
+/* Drops the leading slash of a key, a prefix or a pool, and the trailing slash of a pool. */
 static bool check_path(struct service_call *self, const struct parameter *parameter, json_t *value)
 {
     const char *text = json_string_value(value);
     size_t size = json_string_length(value);
     bool slash = size > 0 && text[0] == '/';
+    const bool trailing = parameter->type == PARAMETER_POOL && size > 1u + slash && text[size - 1] == '/';
+    size -= trailing;
     const char *error = text_key_error(text + slash, size - slash);
     if (parameter->type == PARAMETER_PREFIX && size - slash > KEY_BYTES_MAX)
         return service_refuse(self, SLUICE_INVALID, "a prefix must be at most 1,024 bytes long, like a key");
@@ -72,7 +92,8 @@ static bool check_path(struct service_call *self, const struct parameter *parame
                               error);
     if (parameter->type == PARAMETER_KEY && error != NULL)
         return service_refuse(self, SLUICE_INVALID, "the key is malformed: %s", error);
-    return !slash || json_string_setn_nocheck(value, text + 1, size - 1) == 0 || service_no_memory(self);
+    return !(slash || trailing) || json_string_setn_nocheck(value, text + slash, size - slash) == 0 ||
+           service_no_memory(self);
 }
 
 static bool check_value_count(struct service_call *self, const char *what, const char *text, size_t size)
@@ -119,7 +140,8 @@ static bool check(struct service_call *self, const struct parameter *parameter, 
         return (json_number_value(value) > 0 && json_number_value(value) < 1) ||
                expected(self, parameter, "more than 0 and less than 1");
     case PARAMETER_CHOICE:
-        return check_choice(self, parameter, text);
+        return strcmp(parameter->name, "clock") == 0 ? check_clock(self, parameter, value)
+                                                     : check_choice(self, parameter, text);
     case PARAMETER_TEXTS:
     case PARAMETER_NUMBERS:
         return check_list(self, parameter, value);

@@ -76,8 +76,8 @@ Test(http_input, malformed_queries_are_named)
         {"/v1/history/k?from=then", "from"},
         {"/v1/history/k?data=yes", "data"},
         {"/v1/history/k?data=true", "Accept"},
-        {"/v1/history/k?clock=sun", "clock must be platform or object"},
-        {"/v1/objects?clock=sun", "clock must be platform, object or source"},
+        {"/v1/history/k?clock=sun", "clock must be commit or event"},
+        {"/v1/objects?clock=sun", "clock must be commit, event or source"},
         {"/v1/watch", "one of key"},
         {"/v1/watch?key=a&prefix=b", "one of key"},
         {"/v1/watch?regex=%5B", "1"},
@@ -233,7 +233,7 @@ Test(http_input, paths_where_nothing_is)
     EXPECT(&server, 400, "GET", "/v1/lambdas/%2F", NULL, NULL);
     EXPECT(&server, 400, "GET", "/v1/lambdas/", NULL, NULL);
     EXPECT(&server, 400, "GET", "/v1/pools/", NULL, NULL);
-    EXPECT(&server, 400, "GET", "/v1/pools/farm/", NULL, NULL);
+    EXPECT(&server, 400, "GET", "/v1/pools/farm//", NULL, NULL);
     EXPECT(&server, 200, "GET", "/v1/pools/%2F", NULL, NULL);
     EXPECT(&server, 200, "GET", "/v1/pools//", NULL, NULL);
 }

@@ -65,7 +65,8 @@ def test_openapi_has_the_same_parameters_and_limits(name):
             limits = schema["minimum"], schema.get("maximum", 2**63 - 1)
             assert limits == (parameter["low"], parameter["high"]), parameter
         if parameter["type"] == "choice":
-            assert schema["enum"] == parameter["choices"], parameter
+            aliases = ["commit", "event"] if parameter["name"] == "clock" else []
+            assert schema["enum"] == parameter["choices"] + aliases, parameter
     assert ("requestBody" in operation) == any(each["place"] in ("member", "body") for each in row["parameters"])
     assert (operation.get("security") == []) == (row["scope"] == "public")
     if row["has_handler"]:
