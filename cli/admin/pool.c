@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/pool_details.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
 #include "protocol/bom.h"
@@ -187,6 +188,8 @@ static int show_answer(const struct pool *self, const char *path)
     const json_t *list = json_object_get(json, "pools");
     if (!self->common.json) {
         show_pools(list != NULL ? list : json);
+        if (self->prefix != NULL)
+            pool_details_show(&self->common, json);
     } else if (json_is_array(list)) {
         size_t i;
         const json_t *pool;
@@ -216,7 +219,8 @@ static int pool_get(int argc, char **argv)
         .parser = parse_prefix,
         .children = cli_common_child,
         .args_doc = "PREFIX",
-        .doc = "Shows one pool.\vExamples:\n  sluice pool get /\n  sluice pool get farm/frames --json\n" CLI_EXIT_DOC};
+        .doc = "Shows one pool. Its retention and the number of copies that are online follow on standard error.\v"
+               "Examples:\n  sluice pool get /\n  sluice pool get farm/frames --json\n" CLI_EXIT_DOC};
     struct pool self = {0};
     struct bytes path = {0};
     cli_parse(&argp, argc, argv, &self);

@@ -442,8 +442,8 @@ def test_pools_are_shown_made_and_removed():
         check(server.sluice("pool", "get", "/"), 0, "persistent")
         check(server.sluice("pool", "put", "/farm/frames/", "--kind", "volatile", "--shards", "4", "--replicas", "3", "--affinity", "(a)/.*", "--lateness", "0.25", "--policy", '{"kind":"x","extra":1}'), 0)
         check(server.sluice("pool", "rm", "farm/frames", "--force"), 0, "removed")
-        assert [(method, path) for method, path, _, _ in server.requests] == [("GET", "/v1/pools/%2F"), ("GET", "/v1/pools/farm%2Fframes"), ("PUT", "/v1/pools/farm%2Fframes"), ("DELETE", "/v1/pools/farm%2Fframes?force=true")]
-        assert json.loads(server.requests[2][3]) == {"kind": "volatile", "shards": 4, "replicas": 3, "affinity": "(a)/.*", "lateness": "250000000", "extra": 1}
+        assert [(method, path) for method, path, _, _ in server.requests] == [("GET", "/v1/pools/%2F"), ("GET", "/v1/cluster"), ("GET", "/v1/pools/farm%2Fframes"), ("PUT", "/v1/pools/farm%2Fframes"), ("DELETE", "/v1/pools/farm%2Fframes?force=true")]
+        assert json.loads(server.requests[3][3]) == {"kind": "volatile", "shards": 4, "replicas": 3, "affinity": "(a)/.*", "lateness": "250000000", "extra": 1}
 
 
 def test_a_lambda_is_uploaded_whole_and_steered_by_its_name():
