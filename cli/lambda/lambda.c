@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "cli/lambda/get.h"
 #include "cli/lambda/run.h"
 
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
@@ -40,30 +41,6 @@ void cli_lambda_warn(const struct lambda *self, const json_t *json)
     const char *warning = json_string_value(json_object_get(json, "warning"));
     if (warning != NULL)
         cli_complain(&self->common, "warning: %s", warning);
-}
-
-/* --- get --------------------------------------------------------------------------------------------------------- */
-
-static int lambda_get(int argc, char **argv)
-{
-    static const struct argp argp = {.parser = cli_lambda_parse,
-                                     .children = cli_common_child,
-                                     .args_doc = "NAME",
-                                     .doc = "Shows one lambda: its state, watches, counters and errors, as JSON.\v"
-                                            "Example:\n  sluice lambda get shapes | jq .counters\n" CLI_EXIT_DOC};
-    struct lambda self = {.expected = "NAME"};
-    struct bytes path = {0};
-    json_t *json = NULL;
-    cli_parse(&argp, argc, argv, &self);
-    cli_lambda_path(&path, self.argument, NULL);
-    int code = http_get_json(&self.common, cli_text(&path), self.argument, &json);
-    if (code == CLI_OK && self.common.json)
-        cli_print_json(json);
-    else if (code == CLI_OK && json_dumpf(json, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(15)) == 0)
-        putchar('\n');
-    json_decref(json);
-    bytes_free(&path);
-    return code;
 }
 
 /* --- rm ---------------------------------------------------------------------------------------------------------- */
@@ -217,7 +194,7 @@ int cli_lambda(int argc, char **argv)
         {"new", "create a project in C, C++ or Python", cli_lambda_new},
         {"run", "run a Python lambda here on a stored event, without committing", cli_lambda_run},
         {"ls", "list the lambdas", cli_lambda_ls},
-        {"get", "show a lambda's watches, counters and errors", lambda_get},
+        {"get", "show a lambda's watches, counters and errors", cli_lambda_get},
         {"put", "upload a lambda or a new version", cli_lambda_put},
         {"set", "change some options of a lambda", cli_lambda_set},
         {"config", "change a lambda's configuration", cli_lambda_config},
