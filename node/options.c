@@ -162,7 +162,7 @@ const struct option_row node_option_table[] = {
              "(default: 8)"},
     {.name = "tls-ca", .kind = OPTION_PATH, .argument = "FILE", MEMBER(options.tls_ca), .aliases = {"core-tls-ca"},
      .help = "Require mutual TLS 1.3 on all TCP links, with certificates signed by this CA (PEM). Use it on all nodes,"
-             " gateways and clients, or on none. Read at startup"},
+             " gateways and clients, or on none. TLS files are reloaded when they change"},
     {.name = "tls-cert", .kind = OPTION_PATH, .argument = "FILE", MEMBER(options.tls_certificate),
      .aliases = {"tls-certificate", "core-tls-cert"},
      .help = "This node's certificate chain (PEM), for server and client use"},
@@ -220,7 +220,8 @@ const struct option_row node_option_table[] = {
      .help = "Report background work as stalled after this long without progress (default: 30000)"},
     {.kind = OPTION_HEADING, .help = "Lambdas:"},
     {.name = "allow-inprocess", .kind = OPTION_SWITCH, MEMBER(options.allow_inprocess),
-     .help = "Let lambdas run in the node's process, without a sandbox (default: no)"},
+     .help = "Run lambdas in the node's process, without a sandbox, unless their upload asks for or needs "
+             "process isolation (default: no; yes in sluice up)"},
     {.name = "allow-compiler", .kind = OPTION_SWITCH, MEMBER(options.allow_compiler),
      .help = "Accept lambdas as C source, and compile them with cc in a sandbox (default: no)"},
     {.name = "lambda-workers", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.lambda_workers), .low = 1,
