@@ -112,11 +112,12 @@ static error_t parse_common(int key, char *arg, struct argp_state *state)
     }
 }
 
+static char timeout_help[64]; /* with the default of the command */
 static const struct argp_option common_options[] = {
     {NULL, 0, NULL, 0, "Common options:", 100},
     {"json", OPTION_JSON, NULL, 0, "Print JSON, one document per line", 100},
     {"url", OPTION_URL, "URL", 0, "Gateway URL (overrides SLUICE_URL)", 100},
-    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "How long to keep trying, at most 60s (default: 5s)", 100},
+    {"timeout", OPTION_TIMEOUT, "DURATION", 0, timeout_help, 100},
     {0},
 };
 static const struct argp common_argp = {.options = common_options, .parser = parse_common};
@@ -129,6 +130,8 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
     common->timeout_implied = common->timeout_ms == 0;
     if (common->timeout_implied)
         common->timeout_ms = DEFAULT_TIMEOUT_MS;
+    snprintf(timeout_help, sizeof(timeout_help), "How long to keep trying, at most 60s (default: %us)",
+             common->timeout_ms / 1000);
     argp_err_exit_status = CLI_USAGE;
     error_t failed = argp_parse(argp, argc, argv, 0, NULL, input);
     if (failed != 0) {
@@ -145,20 +148,24 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
 
 /* --- arguments --------------------------------------------------------------------------------------------------- */
 
+/* Returns the name that gateways of all releases accept. */
+static const char *select_clock(const struct argp_state *state, const char *text, const char *expected)
+{
+    by_object_clock = strcmp(text, "event") == 0 || strcmp(text, "object") == 0;
+    if (!by_object_clock && strcmp(text, "commit") != 0 && strcmp(text, "platform") != 0)
+        argp_error(state, "--clock: expected %s (also called platform or object); got: %s", expected, text);
+    return by_object_clock ? "object" : "platform";
+}
+
 const char *cli_clock(const struct argp_state *state, const char *text)
 {
-    if (strcmp(text, "platform") != 0 && strcmp(text, "object") != 0)
-        argp_error(state, "--clock: expected platform or object; got: %s", text);
-    by_object_clock = strcmp(text, "object") == 0;
-    return text;
+    return select_clock(state, text, "commit or event");
 }
 
 const char *cli_at_clock(const struct argp_state *state, const char *text)
 {
-    by_object_clock = strcmp(text, "object") == 0;
-    if (!by_object_clock && strcmp(text, "platform") != 0 && strcmp(text, "source") != 0)
-        argp_error(state, "--clock: expected source, platform or object; got: %s", text);
-    return text;
+    by_object_clock = false;
+    return strcmp(text, "source") == 0 ? text : select_clock(state, text, "source, commit or event");
 }
 
 void cli_tell_open(const struct cli_common *common)
@@ -320,8 +327,12 @@ const char *cli_text(struct bytes *bytes)
 static void list(FILE *file, const char *parent, const char *about, const struct cli_command *of)
 {
     fprintf(file, "Usage: %s COMMAND [ARGUMENT...]\n%s\n", parent, about);
-    for (const struct cli_command *command = of; command->name != NULL; command++)
-        fprintf(file, "  %-10s %s\n", command->name, command->summary);
+    for (const struct cli_command *command = of; command->name != NULL; command++) {
+        if (command->run == NULL)
+            fprintf(file, "%s%s:\n", command == of ? "" : "\n", command->name);
+        else
+            fprintf(file, "  %-10s %s\n", command->name, command->summary);
+    }
     fprintf(file, "\n\"%s COMMAND --help\" explains a command, with examples.\n", parent);
 }
 
@@ -340,7 +351,7 @@ int cli_dispatch(const char *parent, const char *about, const struct cli_command
         argv[2] = (char *)(uintptr_t) "--help";
     }
     for (const struct cli_command *command = of; command->name != NULL; command++) {
-        if (strcmp(argv[1], command->name) != 0)
+        if (command->run == NULL || strcmp(argv[1], command->name) != 0)
             continue;
         struct bytes name = {0};
         cli_must_status(bytes_printf(&name, "%s %s", parent, command->name));

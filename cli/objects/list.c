@@ -278,7 +278,7 @@ int cli_ls(int argc, char **argv)
                "  sluice ls farm/ --start-after farm/cow2716/photo --limit 100\n"
                "  sluice ls farm/ --label cow=2716 --show-labels\n"
                "  sluice ls farm/ --at -1d --json | jq .key\n"
-               "  sluice ls cams/ --at -1s --clock object -l\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC CLI_TIME_DOC
+               "  sluice ls cams/ --at -1s --clock event -l\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC CLI_TIME_DOC
                    CLI_EXIT_DOC};
     struct ls self = {0};
     cli_parse(&argp, argc, argv, &self);
@@ -322,7 +322,7 @@ static const struct argp_option history_options[] = {
     {"from", OPTION_FROM, "TIME", 0, "Start at this time", 0},
     {"to", OPTION_TO, "TIME", 0, "End at this time", 0},
     {"clock", OPTION_CLOCK, "CLOCK", 0,
-     "Clock of --from and --to: platform (commit timestamp, the default) or object (event time)", 0},
+     "Clock of --from and --to: commit (the default; also called platform) or event (also called object)", 0},
     {"limit", OPTION_LIMIT, "N", 0, "Print at most N versions", 0},
     {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
     {"show-labels", OPTION_SHOW_LABELS, NULL, 0, "Also show the labels, in the last column", 0},
@@ -424,8 +424,8 @@ int cli_history(int argc, char **argv)
             "Examples:\n"
             "  sluice history farm/cow2716/photo\n"
             "  sluice history farm/cow2716/photo --from -1h --desc --limit 10\n"
-            "  sluice history results/ --clock object --from -1d --label class=cow\n"
-            "  sluice history cams/gate --from -10s --to -1s --clock object\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
+            "  sluice history results/ --clock event --from -1d --label class=cow\n"
+            "  sluice history cams/gate --from -10s --to -1s --clock event\n" CLI_CLOCK_DOC CLI_TIME_DOC CLI_EXIT_DOC};
     struct history self = {0};
     cli_parse(&argp, argc, argv, &self);
 
@@ -482,7 +482,7 @@ static error_t parse_snapshot(int key, char *arg, struct argp_state *state)
         json_object_set_new(self->body, "clock", json_string(cli_at_clock(state, arg)));
         return 0;
     case ARGP_KEY_ARG:
-        snapshot_add(self, "keys", arg);
+        snapshot_add(self, arg[0] != '\0' && arg[strlen(arg) - 1] == '/' ? "prefixes" : "keys", arg);
         return 0;
     case ARGP_KEY_END:
         if (!self->any)
@@ -530,14 +530,14 @@ int cli_snapshot(int argc, char **argv)
         .options = snapshot_options,
         .parser = parse_snapshot,
         .children = cli_common_child,
-        .args_doc = "[KEY...]",
+        .args_doc = "[KEY|PREFIX/...]",
         .doc = "Reads many objects as of one instant, consistently across shards. With --json, the output includes the "
                "values in base64.\v"
                "Examples:\n"
                "  sluice snapshot farm/gate farm/cow2716/position\n"
-               "  sluice snapshot --prefix farm/ --at -10m\n"
+               "  sluice snapshot farm/ --at -10m\n"
                "  sluice snapshot farm/gate --json | jq -r '.objects[0].data' | base64 -d\n"
-               "  sluice snapshot --prefix cams/ --at -1s --clock object\n"
+               "  sluice snapshot --prefix cams/ --at -1s --clock event\n"
                "  sluice snapshot --prefix sites/ --clock source\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC CLI_TIME_DOC
                    CLI_EXIT_DOC};
     struct snapshot self = {.body = cli_must(json_pack("{s:[],s:[]}", "keys", "prefixes"))};

@@ -257,6 +257,11 @@ int cli_rm(int argc, char **argv)
     cli_parse(&argp, argc, argv, &self);
     if (self.prefix != NULL)
         return cli_rm_prefix(&self.common, self.prefix, self.dry_run);
+    /* An empty variable in `rm farm/$name` must not delete the whole folder. */
+    if (self.key[0] != '\0' && self.key[strlen(self.key) - 1] == '/') {
+        cli_complain(&self.common, "%s: a key must not end with a slash; --prefix deletes all keys under it", self.key);
+        return CLI_ERROR;
+    }
 
     struct bytes path = {0};
     struct http_answer answer = {0};
@@ -434,7 +439,7 @@ int cli_get(int argc, char **argv)
                "  sluice get farm/cow2716/photo -o cow.jpg\n"
                "  sluice get farm/cow2716/temperature --version 1\n"
                "  sluice get farm/cow2716/temperature --at -5m\n"
-               "  sluice get cams/gate --at -1s --clock object -o seen.jpg\n"
+               "  sluice get cams/gate --at -1s --clock event -o seen.jpg\n"
                "  sluice get farm/cow2716/photo --range 0-1023 | file -\n"
                "  sluice get farm/cow2716/photo --json | jq .content_type\n"
                "  sluice get maps/farm --since 3 --from old.tif -o new.tif\n" CLI_CLOCK_DOC CLI_SOURCE_CLOCK_DOC
