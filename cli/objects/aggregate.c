@@ -74,6 +74,10 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
     case ARGP_KEY_END:
         if ((self->key != NULL) == (self->prefix != NULL) || (self->key != NULL && *self->key == '\0'))
             argp_error(state, "expected either a KEY or --prefix");
+        if (self->key != NULL && self->key[strlen(self->key) - 1] == '/') {
+            self->prefix = self->key;
+            self->key = NULL;
+        }
         if (self->step == NULL)
             argp_error(state, "expected --step, such as --step 1h");
         return 0;
@@ -253,7 +257,8 @@ int cli_aggregate(int argc, char **argv)
         {"increase", OPTION_INCREASE, NULL, 0, "Also show the increase of a counter; a fall is a reset to 0", 0},
         {"member", OPTION_MEMBER, "NAME", 0, "Use this member of JSON objects; a nested one is /outer/inner", 0},
         {"prefix", OPTION_PREFIX, "PREFIX", 0, "Aggregate each key under this prefix", 0},
-        {"clock", OPTION_CLOCK, "CLOCK", 0, "platform (commit timestamp, the default) or object (event time)", 0},
+        {"clock", OPTION_CLOCK, "CLOCK", 0, "commit (the default; also called platform) or event (also called object)",
+         0},
         {"from", OPTION_FROM, "TIME", 0, "Start at this time", 0},
         {"to", OPTION_TO, "TIME", 0, "End at this time, inclusive", 0},
         {"origin", OPTION_ORIGIN, "TIME", 0, "A time at which a step starts (default: midnight, Monday, January 1)", 0},
@@ -265,13 +270,13 @@ int cli_aggregate(int argc, char **argv)
         .options = options,
         .parser = parse_aggregate,
         .children = cli_common_child,
-        .args_doc = "KEY\n--prefix PREFIX",
+        .args_doc = "KEY\nPREFIX/\n--prefix PREFIX",
         .doc = "Shows the count, minimum, maximum, mean, sum, first and last of a key's numbers for each step of "
                "time.\v"
                "Values that are not numbers count as skipped, and empty steps are left out. The table rounds to 10 "
                "digits; --json prints one exact line for each step.\n"
                "Examples:\n"
-               "  sluice aggregate barn/north --member celsius --step 1h --clock object\n"
+               "  sluice aggregate barn/north --member celsius --step 1h --clock event\n"
                "  sluice aggregate --prefix meters/ --step 1mo --time-zone Europe/Berlin --increase\n" CLI_TIME_DOC
                    CLI_EXIT_DOC};
     struct aggregate self = {0};
@@ -290,10 +295,10 @@ int cli_aggregate(int argc, char **argv)
                                            : "; check the spelling of --member");
     if (code == CLI_OK && self.count + self.skipped == 0)
         cli_complain(&self.common,
-                     "no readings in this range; imported ones need --clock object, by which late ones do not count");
+                     "no readings in this range; imported ones need --clock event, by which late ones do not count");
     if (code == CLI_OK && self.clock == NULL && looks_imported(&self))
         cli_complain(&self.common,
-                     "these steps show when the readings were stored; for when they were taken, give --clock object");
+                     "these steps show when the readings were stored; for when they were taken, give --clock event");
     json_decref(self.first);
     json_decref(cursor);
     json_decref(self.incomplete);

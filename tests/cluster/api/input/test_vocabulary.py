@@ -49,6 +49,8 @@ def test_an_unknown_clock_is_refused_with_the_known_ones(store):
 
 def test_a_trailing_slash_makes_a_prefix(store):
     assert [each["key"] for each in documents(store, "snapshot", "barn/")[0]["objects"]] == ["barn/a"]
+    steps = documents(store, "aggregate", "barn/", "--step", "1d", "--clock", "event")
+    assert [(each["key"], each["sum"]) for each in steps] == [("barn/a", 3)]
 
 
 def test_rm_deletes_a_prefix_only_with_the_option(store):

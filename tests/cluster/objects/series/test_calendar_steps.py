@@ -162,7 +162,7 @@ def test_a_bad_calendar_is_named(client, options, words):
 @pytest.mark.filterwarnings("error::sluice.InputWarning")
 def test_only_an_import_in_one_step_points_to_the_event_clock(cluster, client, meter, pool):
     client.put(pool, 1)
-    assert "--clock object" in cluster.cli("aggregate", "meters/a", "--step", "1d").stderr
+    assert "--clock event" in cluster.cli("aggregate", "meters/a", "--step", "1d").stderr
     assert cluster.cli("aggregate", pool, "--step", "1d").stderr == ""
     with pytest.warns(sluice.InputWarning, match='clock="event"'):
         client.tensor("meters/a").resample("1d").sum().numpy()
