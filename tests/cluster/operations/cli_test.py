@@ -432,6 +432,15 @@ def test_watch_shows_values_that_are_text_and_never_drives_the_terminal():
         child.wait()
 
 
+def test_a_lambda_summary_shortens_long_text_and_cannot_drive_the_terminal():
+    status = {"name": "a", "version": 1, "state": "active", "parked": 3, "last_error": "\x1b[2J\n" + "ë" * 900,
+              "counters": {f"c{i}": i for i in range(99)}, "backfill": {"done": 1, "total": 9, "finished": False, "gap": None}}
+    with Server(answer(status)) as server:
+        out = check(server.sluice("lambda", "get", "a", "--summary"), 0, "parked 3").stdout.decode()
+    assert "done 1, total 9, finished no\n" in out and "?[2J ë" in out and "ë...\n" in out, out
+    assert sum(len(line) // 80 + 1 for line in out.splitlines()) < 24
+
+
 def test_pools_are_shown_made_and_removed():
     root = {"prefix": "", "kind": "persistent", "shards": [1, 2, 3], "replicas": 3, "affinity": None, "lateness": "1500000000", "state": "live"}
     with Server(answer({"pools": [root]})) as server:
