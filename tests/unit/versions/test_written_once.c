@@ -2,8 +2,10 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "core/base/crc.h"
+#include "core/versions/values/files__.h"
 #include "core/versions/versions__.h"
 #include "stack.h"
 
@@ -212,9 +214,20 @@ Test(written_once, values_that_compress_end_up_in_rocksdb)
     stack_verify(&stack);
 }
 
+/* The reclaim thread collects once after the start. If it ran late, it would take the files that a test expects. */
+static void await_first_collection(struct value_files *files)
+{
+    for (bool begun = false; !begun; usleep(1000)) {
+        pthread_mutex_lock(&files->mutex);
+        begun = files->users_known;
+        pthread_mutex_unlock(&files->mutex);
+    }
+}
+
 Test(written_once, a_collection_looks_only_at_the_files_that_have_lost_a_user)
 {
     struct value_sweep sweep;
+    await_first_collection(stack.store->cold.values);
     for (size_t i = 0; i < 20; i++) {
         append(i == 9 || i == 10, frame(i), false);
         commit();
