@@ -35,16 +35,19 @@ struct bulk_record {
     bool conflicts; /* it is counted in the losses */
 };
 
-/* What plan.c knows about a key. */
+/* What plan.c and room.c know about a key. */
 struct bulk_plan {
     uint64_t oldest, latest; /* version numbers; 0: none */
     uint64_t oldest_time;
-    uint64_t until;        /* BACKDATED_LABEL's value for the records before oldest_time */
-    uint64_t pending;      /* records */
-    size_t at;             /* the next sorted record to admit */
-    uint64_t added;        /* versions, for the records before that one */
-    uint64_t evicted_time; /* the highest event time that those push out */
-    uint64_t ceiling;      /* the highest version number for a backdated record; 0: any */
+    uint64_t until;                  /* BACKDATED_LABEL's value for the records before oldest_time */
+    uint64_t arriving;               /* pending records that count toward the limit */
+    uint64_t live_from;              /* the earliest backdated record, if all are live; else 0 */
+    uint64_t unread;                 /* the highest version number that has not been read */
+    uint64_t counted, earliest_time; /* of the versions that have */
+    uint64_t replaced_time;          /* of the last current value among them, if that is a replacement */
+    uint64_t used;                   /* uncounted versions from the oldest needed reading on */
+    uint64_t room;                   /* for further backdated records */
+    uint64_t ceiling;                /* the highest version number for a backdated record; 0: any */
 };
 
 struct bulk_key {
@@ -56,9 +59,9 @@ struct bulk_key {
     uint64_t batch;               /* the latest command that has the key */
     uint64_t sent_time;           /* the event time in that command */
     uint64_t stored, stored_past; /* records; those that are not live and not yet counted as displacing */
-    uint64_t written;             /* the number of the last one */
+    uint64_t written;             /* the number of the last one, less `uncounted` */
     uint64_t backdated;           /* the number of the last backdated one; 0: no restatement is due */
-    uint32_t plans;               /* so far */
+    uint64_t uncounted;           /* stored records that are backdated or supersede others */
     struct bulk_plan plan;
 };
 
@@ -143,6 +146,18 @@ void bulk__key_done(struct bulk_key *key);
 /* `done` gets the key as its argument. */
 void bulk__read_current(struct bulk_key *key, bool with_value, sluice_done done);
 void bulk__read_history(struct bulk_key *key, struct sluice_history history, sluice_done done);
+
+static inline bool bulk__is_pending_past(const struct bulk_record *record)
+{
+    return record->state == BULK_PENDING && record->backdated;
+}
+
+/* plan.c. Omits the backdated records before this event time. */
+void bulk__leave_out_below(struct bulk_key *key, uint64_t time);
+/* False: the key's turn has ended. One that has changed meanwhile is planned again. */
+bool bulk__has_versions(struct bulk_key *key, const struct sluice_answer *answer);
+/* room.c. Completes the plan, and ends the key's turn. */
+void bulk__plan_room(struct bulk_key *key);
 
 /* plan.c and finish.c, for bulk__each_key. */
 bool bulk__plan(struct bulk_key *key);

@@ -211,11 +211,20 @@ static void note_stored(struct bulk *self, struct bulk_record *record, const str
     key->stored++;
     if (record->backdated)
         key->backdated = version != NULL ? MAX(key->backdated, version->version) : UINT64_MAX;
+    const bool counts = !record->backdated && !(record->replaces && record->ties > 0);
+    const bool overflows = record->backdated && key->count_limit != 0 && key->plan.room == 0;
+    key->uncounted += !counts;
+    key->plan.room -= record->backdated && key->plan.room > 0;
     if (version == NULL)
         return;
-    key->written = MAX(key->written, version->version);
-    if (record->guarded && record->time >= BACKDATED_ABSOLUTE_NS && record->time < version->time_ns - BACKDATED_LIVE_NS)
-        ++*(key->lane->refusals > 0 ? &self->losses->displaced : &key->stored_past);
+    key->written = MAX(key->written, version->version - MIN(version->version, key->uncounted));
+    if (!record->guarded || record->time < BACKDATED_ABSOLUTE_NS ||
+        record->time >= version->time_ns - BACKDATED_LIVE_NS)
+        return;
+    if (key->lane->refusals > 0 || overflows)
+        self->losses->displaced++;
+    else
+        key->stored_past += counts;
 }
 
 static void on_written(void *arg, const struct sluice_answer *answer)

@@ -73,8 +73,9 @@ enum sluice_status versions_latest(struct versions *self, struct slice key, bool
     return SLUICE_NOT_FOUND;
 }
 
-static enum sluice_status apply_rules(const struct versions_retention *self, retention__newest_at newest_at, void *arg,
-                                      uint64_t *first, struct retention__newest *at_cutoff)
+static enum sluice_status apply_rules(const struct versions_retention *self, retention__newest_at newest_at,
+                                      const struct counted_key *key, uint64_t *first,
+                                      struct retention__newest *at_cutoff)
 {
     *first = 1;
     for (uint32_t i = 0; i <= self->rule_count; i++) {
@@ -82,7 +83,7 @@ static enum sluice_status apply_rules(const struct versions_retention *self, ret
         uint64_t time = purge ? self->purged_time : self->rules[i].time;
         uint64_t keep = purge ? 0 : self->rules[i].keep;
         struct retention__newest newest;
-        enum sluice_status status = time == 0 ? SLUICE_NOT_FOUND : newest_at(arg, time, &newest);
+        enum sluice_status status = time == 0 ? SLUICE_NOT_FOUND : newest_at(key->arg, time, &newest);
         if (status == SLUICE_NOT_FOUND)
             continue;
         if (status != SLUICE_OK)
@@ -91,8 +92,13 @@ static enum sluice_status apply_rules(const struct versions_retention *self, ret
             *at_cutoff = newest;
         bool counts = purge ? (newest.flags & VERSION_TOMBSTONE) && retention__purges(self, newest.time, newest.flags)
                             : newest.number >= keep;
-        if (counts && newest.number - keep + 1 > *first)
-            *first = newest.number - keep + 1;
+        uint64_t from = counts ? newest.number - keep + 1 : 1;
+        if (from > *first && keep > 1 && (newest.flags & VERSION_IMPORTED) != 0)
+            status = counted_first(key, keep, newest.number, newest.time, &from);
+        if (status != SLUICE_OK)
+            return status;
+        if (from > *first)
+            *first = from;
     }
     return SLUICE_OK;
 }
@@ -100,17 +106,19 @@ static enum sluice_status apply_rules(const struct versions_retention *self, ret
 /* Of the states at the cutoff and at holds that lie within the history, the earliest reaches back furthest. All
  * replicas store the versions that decide this. */
 enum sluice_status retention__first_kept(const struct versions_retention *self, retention__newest_at newest_at,
-                                         retention__current_of current_of, void *arg, struct retention__first *out)
+                                         retention__current_of current_of, const struct counted_key *key,
+                                         struct retention__first *out)
 {
     struct retention__newest earliest = {0}, held;
-    enum sluice_status status = apply_rules(self, newest_at, arg, &out->by_rules, &earliest);
+    enum sluice_status status = apply_rules(self, newest_at, key, &out->by_rules, &earliest);
     out->kept = out->by_rules;
+    out->at_cutoff = earliest.number;
     if (status != SLUICE_OK || out->by_rules == 1)
         return status;
     for (uint32_t i = self->hold_count; i-- > 0 && earliest.number > out->by_rules;) {
         if (self->holds[i] >= earliest.time)
             continue;
-        status = newest_at(arg, self->holds[i], &held);
+        status = newest_at(key->arg, self->holds[i], &held);
         if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
             return status;
         if (status == SLUICE_NOT_FOUND || held.number < out->by_rules)
@@ -118,7 +126,7 @@ enum sluice_status retention__first_kept(const struct versions_retention *self, 
         earliest = held;
     }
     uint64_t current = 0;
-    status = earliest.backdated ? current_of(arg, &earliest, &current) : SLUICE_OK;
+    status = earliest.backdated ? current_of(key->arg, &earliest, &current) : SLUICE_OK;
     if (current != 0 && current < out->kept)
         out->kept = current;
     return status;
@@ -156,19 +164,43 @@ static enum sluice_status current_of(void *arg, const struct retention__newest *
     return status;
 }
 
+static enum sluice_status walk_numbers(void *arg, uint64_t from, uint64_t to, versions_visit visit, void *visit_arg)
+{
+    const struct object *object = arg;
+    const struct versions_span span = {.version_from = from, .version_to = to, .time_to = UINT64_MAX};
+    return versions__history(object->versions, object->key, &span, visit, visit_arg);
+}
+
 /* What is missing here of the older versions lowers no rule's answer that counts: the version from which the strictest
  * one counts is kept. */
 static enum sluice_status first_kept(struct versions *self, struct slice key, uint64_t *first)
 {
     struct object object = {self, key};
+    const struct counted_key counted = {&self->hot.counted, 0, key, walk_numbers, &object};
     const struct floor *floor = floors_find(self, key);
     struct retention__first found;
     enum sluice_status status =
-        retention__first_kept(versions__rules(self, key), newest_at, current_of, &object, &found);
+        retention__first_kept(versions__rules(self, key), newest_at, current_of, &counted, &found);
     *first = found.kept;
     if (floor != NULL && floor->mark.number > *first)
         *first = floor->mark.number;
     return status;
+}
+
+enum sluice_status versions_uncounted(struct versions *self, struct slice key, uint64_t keep, uint64_t since,
+                                      uint64_t *out)
+{
+    struct object object = {self, key};
+    const struct counted_key counted = {&self->hot.counted, 1, key, walk_numbers, &object};
+    struct retention__newest latest = {0}, before = {0};
+    enum sluice_status status = newest_at(&object, UINT64_MAX, &latest);
+    *out = 0;
+    if (status != SLUICE_OK || (latest.flags & VERSION_IMPORTED) == 0 || keep > COUNTED_KEEP_MAX)
+        return status;
+    status = newest_at(&object, since, &before);
+    return status != SLUICE_OK && status != SLUICE_NOT_FOUND
+               ? status
+               : counted_extra(&counted, keep, latest.number, before.number, out);
 }
 
 static uint64_t later(uint64_t time, uint64_t span)

@@ -6,7 +6,7 @@
 #ifndef VERSIONS_RETENTION_H
 #define VERSIONS_RETENTION_H
 
-#include "core/versions/versions.h"
+#include "core/versions/counted.h"
 
 /* Up to this time versions may have gone; 0: all are there. */
 static inline uint64_t retention__time(const struct versions_retention *self)
@@ -67,10 +67,12 @@ typedef enum sluice_status (*retention__current_of)(void *arg, const struct rete
 /* The lowest number of an object's history, holds and what deltas build on aside. */
 struct retention__first {
     uint64_t by_rules;
-    uint64_t kept; /* lower if the history reaches back to a current value */
+    uint64_t kept;      /* lower if the history reaches back to a current value */
+    uint64_t at_cutoff; /* the newest version then; 0: none */
 };
+/* The callbacks get key->arg. */
 enum sluice_status retention__first_kept(const struct versions_retention *self, retention__newest_at newest_at,
-                                         retention__current_of current_of, void *arg,
+                                         retention__current_of current_of, const struct counted_key *key,
                                          struct retention__first *out) SLUICE_MUST_CHECK;
 
 #endif

@@ -370,7 +370,7 @@ struct schedule_due schedule_due(const struct schedule *self, const struct sched
     if (self->age.keep != 0 && lookup(arg, first.number + 1, &later))
         due.at[SCHEDULE_AGE] = later.time;
     if (self->count.keep != 0 && self->count.keep < NEVER - first.number &&
-        lookup(arg, first.number + self->count.keep, &later))
+        lookup(arg, MAX(first.number + self->count.keep, visit->at_cutoff + 1), &later))
         due.at[SCHEDULE_COUNT] = later.time;
     /* purged_time never passes the age cutoff, so a later tombstone becomes the first version before it can go. */
     if (self->age.keep == 0 || (first.flags & VERSION_TOMBSTONE) == 0)

@@ -82,10 +82,11 @@ void schedule_finish(struct schedule *self);
 
 /* What a visit has left of a key. */
 struct schedule_visit {
-    uint64_t first;   /* the lowest number that the rules keep */
-    uint64_t blocked; /* the revision of an older version that the log still needs; 0: none */
-    bool held;        /* a hold keeps an older version */
-    bool extended;    /* the history reaches back to a current value, possibly for a later hold */
+    uint64_t first;     /* the lowest number that the rules keep */
+    uint64_t at_cutoff; /* the newest version that the rules have taken into account */
+    uint64_t blocked;   /* the revision of an older version that the log still needs; 0: none */
+    bool held;          /* a hold keeps an older version */
+    bool extended;      /* the history reaches back to a current value, possibly for a later hold */
 };
 struct schedule_version {
     uint64_t number, time;

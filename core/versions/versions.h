@@ -41,9 +41,11 @@ struct store;
 #define VERSION_DELAYED (VERSION_LATE | VERSION_IN_ORDER)
 /* From cluster level 6: this version, or an earlier one of the key, is a correction (corrections.h). */
 #define VERSION_CORRECTED 64u
+/* From cluster level 6: this version, or an earlier one of the key, is backdated or a correction (counted.h). */
+#define VERSION_IMPORTED 128u
 #define VERSION_FLAGS                                                                                                  \
     (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD |       \
-     VERSION_IN_ORDER | VERSION_TIED | VERSION_CORRECTED)
+     VERSION_IN_ORDER | VERSION_TIED | VERSION_CORRECTED | VERSION_IMPORTED)
 
 #define VERSION_PART 256u /* what was read is a part of the value: see versions_read_as */
 /* Never stored. The value is corrupt and no replica could repair it: `value` is NULL, and the rest is right. */

@@ -139,8 +139,8 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
             made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
             made[count].flags |= machine__ahead_flags(self, &latest, &made[count]);
-            if (self->imports > IMPORTS_BACKDATED)
-                made[count].flags |= machine__corrected_flag(self, &latest, &made[count]);
+            if (self->imports >= IMPORTS_BACKDATED)
+                made[count].flags |= machine__import_flags(self, &latest, &made[count]);
         }
         if (holds && command->operation_count == 1 && operation->kind != WIRE_PATCH) {
             outcome->made = made;

@@ -36,12 +36,14 @@ uint64_t machine__affected_time(const struct machine *self, const struct wire_op
     return is_withdrawal(self, operation, &range) ? range.from : operation->object_time;
 }
 
-uint32_t machine__corrected_flag(const struct machine *self, const struct version *latest, const struct version *next)
+uint32_t machine__import_flags(const struct machine *self, const struct version *latest, const struct version *next)
 {
     const bool corrected =
         (latest->flags & VERSION_CORRECTED) != 0 ||
         (machine_has_corrections(self) && type_corrects(next->content_type, next->content_type_size));
-    return corrected ? VERSION_CORRECTED : 0;
+    const bool imported = corrected || (latest->flags & VERSION_IMPORTED) != 0 ||
+                          (self->imports >= IMPORTS_BACKDATED && version_is_backdated(next));
+    return (corrected ? VERSION_CORRECTED : 0) | (imported ? VERSION_IMPORTED : 0);
 }
 
 static enum sluice_status check_time_taken(const struct machine *self, const struct wire_operation_view *view,

@@ -12,8 +12,8 @@ enum machine_imports { IMPORTS_NONE, IMPORTS_GUARDED, IMPORTS_BACKDATED };
 enum machine_imports machine_imports(const struct machine *self);
 /* Has the log had a guarded put that is a correction? Only from there on do the labels of corrections count. */
 bool machine_has_corrections(const struct machine *self);
-/* VERSION_CORRECTED or 0, for a version that follows `latest`. */
-uint32_t machine__corrected_flag(const struct machine *self, const struct version *latest, const struct version *next);
+/* VERSION_CORRECTED and VERSION_IMPORTED, for a version that follows `latest`. */
+uint32_t machine__import_flags(const struct machine *self, const struct version *latest, const struct version *next);
 /* The earliest event time at which the operation changes what reads return. */
 uint64_t machine__affected_time(const struct machine *self, const struct wire_operation *operation);
 bool machine_is_backdated(const struct wire_operation_view *view);

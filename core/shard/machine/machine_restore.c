@@ -244,7 +244,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     status = skips ? drop_earlier(self, &latest, version, taking, facts) : SLUICE_OK;
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);
-    version->flags |= machine__corrected_flag(self, &latest, version);
+    version->flags |= machine__import_flags(self, &latest, version);
     if (taking->why == NULL && !taking->crowded && !taking->held)
         machine__superseded(self, &latest, version);
     *live_change += machine__live_change(self, &latest, version);

@@ -186,7 +186,7 @@ void store_close(struct store *self)
     merge_deinit(self->packer);
     tidy_deinit(self->packer);
     free(self->packer);
-    free(self->sweep_marks);
+    store__forget_sweep_marks(self);
     free(self);
 }
 

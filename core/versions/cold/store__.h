@@ -205,6 +205,7 @@ struct store {
     uint64_t waiters;                /* for room */
     uint64_t since_flush;            /* bytes written */
     struct sweep_mark *sweep_marks;  /* store_retain.c */
+    struct counted_cache *counted;   /* store_retain.c */
     _Atomic uint64_t schedule_bytes; /* of all groups, as of their last sweeps */
     _Atomic uint64_t dropped_bytes;  /* by sweeps, since space was given back last */
     _Atomic uint64_t borrowed_bytes; /* see STORE_BORROWED_BYTES */

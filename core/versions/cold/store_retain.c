@@ -248,6 +248,8 @@ void store__forget_sweep_marks(struct store *self)
 {
     free(self->sweep_marks);
     self->sweep_marks = NULL;
+    counted_cache_destroy(self->counted);
+    self->counted = NULL;
 }
 
 static void meet_oldest(struct sweep *self, struct slice key, struct sweep_mark *mark, struct store_version *out)
@@ -399,11 +401,42 @@ static enum sluice_status search_current(void *arg, const struct retention__newe
     return met.number == 0 ? SLUICE_IO : SLUICE_OK;
 }
 
+static enum sluice_status walk_numbers(void *arg, uint64_t from, uint64_t to, versions_visit visit, void *visit_arg)
+{
+    const struct history *history = arg;
+    struct cursor *cursor = &history->sweep->cursor;
+    if (history->whole)
+        return SLUICE_AGAIN; /* as in search_current */
+    for (cursor_seek_from(cursor, history->key, MAX(from, history->oldest.number));
+         cursor_in(cursor, history->key) && cursor->number <= to; cursor_prev(cursor)) {
+        const struct page_row *row = cursor_row(cursor);
+        if (row == NULL)
+            return SLUICE_IO;
+        (void)visit(visit_arg, &(struct version){.version = cursor->number,
+                                                 .time = row->record.time,
+                                                 .object_time = row->record.object_time,
+                                                 .flags = row->record.flags,
+                                                 .content_type = row->type,
+                                                 .content_type_size = row->record.type_size});
+        if (cursor->number == to) /* another step could cross the deleted records of the previous key */
+            break;
+    }
+    return cursor_status(cursor);
+}
+
+static enum sluice_status find_first(struct history *history, struct retention__first *out)
+{
+    struct sweep *self = history->sweep;
+    const struct counted_key key = {&self->store->counted, self->group, history->key, walk_numbers, history};
+    return retention__first_kept(self->retention, history->whole ? newest_at : search_newest_at, search_current, &key,
+                                 out);
+}
+
 /* False: the piece is full, and the next one visits this key again. */
 static bool visit_key(struct sweep *self, struct schedule *schedule, struct slice key)
 {
     struct history history = {.sweep = self, .key = key, .count = 1};
-    struct retention__first first = {1, 1};
+    struct retention__first first = {.by_rules = 1, .kept = 1};
     const struct store_version *newest = &history.versions[0];
     self->unsure = false;
     cursor_seek(&self->cursor, key, UINT64_MAX);
@@ -413,9 +446,10 @@ static bool visit_key(struct sweep *self, struct schedule *schedule, struct slic
         meet_oldest(self, key, mark, &history.oldest);
     if (history.oldest.number == 0)
         self->unsure = cursor_status(&self->cursor) != SLUICE_OK || cursor_in(&self->cursor, key);
-    else if (retention__first_kept(self->retention, search_newest_at, search_current, &history, &first) != SLUICE_OK)
+    else if (find_first(&history, &first) != SLUICE_OK)
         self->unsure = true;
-    struct schedule_visit visit = {.first = first.by_rules, .extended = first.kept < first.by_rules};
+    struct schedule_visit visit = {
+        .first = first.by_rules, .at_cutoff = first.at_cutoff, .extended = first.kept < first.by_rules};
     if (!self->unsure && first.kept > 1)
         sweep_object(self, key, history.oldest.number, first.kept, mark, &visit);
     if (self->drop.count >= SWEEP_VERSIONS)
@@ -439,11 +473,10 @@ static bool pass_by(struct sweep *self, struct schedule *schedule, struct slice 
             return false;
         cursor_next(&self->cursor);
     }
-    if (history.count == 0 ||
-        retention__first_kept(self->retention, newest_at, search_current, &history, &first) != SLUICE_OK ||
+    if (history.count == 0 || find_first(&history, &first) != SLUICE_OK ||
         first.kept > history.versions[history.count - 1].number)
         return false;
-    const struct schedule_visit visit = {.first = first.kept};
+    const struct schedule_visit visit = {.first = first.kept, .at_cutoff = first.at_cutoff};
     const struct schedule_due due = schedule_due(schedule, &visit, oldest_from, &history);
     schedule_set(schedule, key, &due);
     return true;

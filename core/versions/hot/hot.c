@@ -224,6 +224,7 @@ static void version_add(struct hot *self, struct hot_object *object, const struc
         .key_offset = offset_in(body, made->key, made->key_size) & HOT_TYPE_OFFSET_MAX,
         .tied = (made->flags & VERSION_TIED) != 0,
         .corrected = (made->flags & VERSION_CORRECTED) != 0,
+        .imported = (made->flags & VERSION_IMPORTED) != 0,
         .type_offset = offset_in(body, made->content_type, made->content_type_size) & HOT_TYPE_OFFSET_MAX,
         .type_size_high = made->content_type_size >> 8 & 31,
         .operation = made->operation & HOT_OPERATION_MAX,
@@ -394,7 +395,7 @@ void hot_dress(struct hot *self, struct hot_object *object, const struct version
     bare->key_offset = offset_in(version->owner, version->key, version->key_size) & HOT_TYPE_OFFSET_MAX;
     bare->type_offset =
         offset_in(version->owner, version->content_type, version->content_type_size) & HOT_TYPE_OFFSET_MAX;
-    bare->flags = (uint8_t)version->flags;
+    bare->flags = (uint8_t)(version->flags & ~HOT_FLAGS);
     bare->charge = version->owner->size;
     self->bytes += bare->charge;
     hot__version_own(self, bare, object->key_size);

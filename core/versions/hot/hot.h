@@ -42,6 +42,7 @@ struct hot_version {
     uint32_t key_offset : 27;
     uint32_t tied : 1;      /* VERSION_TIED */
     uint32_t corrected : 1; /* VERSION_CORRECTED */
+    uint32_t imported : 1;  /* VERSION_IMPORTED */
     uint32_t type_offset : 27;
     uint32_t type_size_high : 5; /* see hot_type_size */
     uint16_t operation : 10;
@@ -66,7 +67,8 @@ static inline uint32_t hot_type_size(const struct hot_version *version)
 static inline uint32_t hot_flags(const struct hot_version *version)
 {
     return (version->flags & ~HOT_FLAGS) | (uint32_t)version->ahead << VERSION_AHEAD_SHIFT |
-           (version->tied ? VERSION_TIED : 0) | (version->corrected ? VERSION_CORRECTED : 0);
+           (version->tied ? VERSION_TIED : 0) | (version->corrected ? VERSION_CORRECTED : 0) |
+           (version->imported ? VERSION_IMPORTED : 0);
 }
 
 /* An old version that a hold keeps, apart from those that follow each other. */
@@ -149,6 +151,8 @@ struct hot {
     bool all_keys;         /* every key that has a version is here */
     bool whole;            /* every version is */
     bool jumps;            /* an object's numbers may: what lay between, or before, has gone */
+    /* For reads, and for sweeps without a store. */
+    struct counted_cache *counted;
     /* Without a store. */
     struct schedule schedule;
     struct hot_place swept; /* the next object that a scan visits */

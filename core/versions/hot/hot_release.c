@@ -1,6 +1,7 @@
 /* Frees the in-memory tier in bounded steps. Once that has begun, the tier cannot be read any more. */
 #include <stdlib.h>
 
+#include "core/versions/counted.h"
 #include "core/versions/hot/hot.h"
 
 static void release_body(struct buf *body, int64_t *steps)
@@ -72,6 +73,7 @@ static bool release(void *arg, int64_t *steps)
         free(self->chunks[i]);
     free((void *)self->chunks);
     free(self->kept);
+    counted_cache_destroy(self->counted);
     free((void *)self->table.buckets);
     free((void *)self->old.buckets);
     *steps -= (int64_t)(self->table.mask * sizeof(struct hot_object *) / TRASH_STEP_BYTES);

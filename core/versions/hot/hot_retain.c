@@ -106,12 +106,25 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     return SLUICE_OK;
 }
 
-static struct retention__first first_by_rules(struct hot_object *object, const struct versions_retention *retention)
+static enum sluice_status walk_numbers(void *arg, uint64_t from, uint64_t to, versions_visit visit, void *visit_arg)
 {
-    struct retention__first first;
-    enum sluice_status status = retention__first_kept(retention, newest_at, current_of, object, &first);
-    ASSERT(status == SLUICE_OK);
-    return (struct retention__first){MAX(first.by_rules, object->first), MAX(first.kept, object->first)};
+    const struct hot_object *object = arg;
+    for (uint64_t number = MAX(from, object->first); number <= to; number++) {
+        struct version view;
+        hot_view(object, number, false, &view);
+        (void)visit(visit_arg, &view);
+    }
+    return SLUICE_OK;
+}
+
+static enum sluice_status first_by_rules(struct hot *self, struct hot_object *object,
+                                         const struct versions_retention *retention, struct retention__first *out)
+{
+    const struct counted_key key = {&self->counted, 0, {hot_key(object), object->key_size}, walk_numbers, object};
+    const enum sluice_status status = retention__first_kept(retention, newest_at, current_of, &key, out);
+    out->by_rules = MAX(out->by_rules, object->first);
+    out->kept = MAX(out->kept, object->first);
+    return status;
 }
 
 static uint64_t first_kept(const struct hot_object *object, uint64_t first)
@@ -282,7 +295,8 @@ static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out
 static struct schedule_due next_due(const struct schedule *schedule, struct hot_object *object,
                                     struct retention__first first, uint64_t upto)
 {
-    struct schedule_visit visit = {.first = first.by_rules, .extended = first.kept < first.by_rules};
+    struct schedule_visit visit = {
+        .first = first.by_rules, .at_cutoff = first.at_cutoff, .extended = first.kept < first.by_rules};
     const uint64_t oldest = hot_at(object, object->first)->revision;
     if (oldest > upto && object->first < first_kept(object, first.kept))
         visit.blocked = oldest;
@@ -302,10 +316,12 @@ static enum sluice_status visit_key(struct hot *self, struct slice key, struct h
     struct schedule_due due = schedule_due_at(SCHEDULE_REVISION, UINT64_MAX);
     if (object != NULL) {
         const uint64_t objects = self->objects;
-        const struct retention__first first = first_by_rules(object, retention);
+        struct retention__first first;
+        enum sluice_status status = first_by_rules(self, object, retention, &first);
+        if (status != SLUICE_OK)
+            return status;
         object->scheduled = false;
-        enum sluice_status status =
-            sweep_object(self, object, retention, upto, first_kept(object, first.kept), dropped);
+        status = sweep_object(self, object, retention, upto, first_kept(object, first.kept), dropped);
         if (status != SLUICE_OK || *dropped >= HOT_SWEEP_VERSIONS)
             return status != SLUICE_OK ? status : SLUICE_AGAIN;
         if (self->objects == objects)

@@ -137,11 +137,14 @@ def test_a_full_key_can_be_corrected_and_a_hold_brings_nothing_back(cluster, cli
     cluster.cli("pool", "put", "full", "--policy", json.dumps({"retention": {"count": 20}}), "--shards", 1)
     client.put_many(rows("full/a", range(20)))
     cluster.cli("hold", "put", "wrong")
-    assert client.put_many(rows("full/a", range(100, 120)), replace=True).replaced == 20
+    for first in 50, 100:
+        assert client.put_many(rows("full/a", range(first, first + 20)), replace=True).replaced == 20
+    with pytest.raises(sluice.Unprocessable, match="has room for 0 older records"):
+        client.put_many(rows("full/a", [7], 10), replace=True)
     wait_until_gone(19)
     assert readings(cluster, "full/a") == exported(cluster, "full/") == list(range(100, 120))
     client.put_many(rows("full/a", range(200, 220), 20))
-    wait_until_gone(40)
+    wait_until_gone(60)
     assert readings(cluster, "full/a") == list(range(200, 220))
     assert [each.version for each in client.history(prefix="full/", values=False) if "sluice/superseded" in each.labels] == [20]
     cluster.cli("hold", "rm", "wrong")

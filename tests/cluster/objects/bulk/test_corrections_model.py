@@ -14,7 +14,7 @@ from harness import Cluster
 
 SEED = int(os.environ.get("SLUICE_SEED", "1"))
 START, MINUTE = 1_700_000_000 * 10**9, 60 * 10**9
-KEY, KEPT = "farm/meter", 70
+KEY, KEPT = "farm/meter", 35
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*replace=True")
 
@@ -80,17 +80,24 @@ class Run:
     def latest(self):
         return next(self.client.history(KEY, descending=True, limit=1))
 
+    def cutoff(self):
+        (shard,) = (each for each in self.client.request("GET", "/v1/cluster")["shards"] if each["pool"] == "farm")
+        rules = shard["replicas"][0].get("cutoffs", {}).get("", [])
+        return max((int(each["time_ns"]) for each in rules if int(each["count"]) == KEPT), default=0)
+
     def trim(self):
         """Lets retention catch up. The model learns only which values are still stored, not which of them count."""
         self.step("live")
         latest = self.latest().version
-        if latest <= KEPT:
+        if latest <= 2 * KEPT:
             return
         self.cluster.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": KEPT}}))
-        self.cluster.wait_for(lambda: self.cluster.http().get(KEY, f"?version={latest - KEPT}").status == 410, 90, "nothing is removed")
+        self.cluster.wait_for(lambda: self.cutoff() >= self.cuts[-1][0], 90, "nothing is removed")
         self.cluster.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": 100_000}}))
+        first = next(self.client.history(KEY, limit=1)).version
+        assert latest - 2 * KEPT < first <= latest - KEPT + 1
         copies = (self.client.request("GET", f"/v1/history/{KEY}", query={"from": number, "to": number})["versions"][0]
-                  for number in range(latest - KEPT + 1, latest + 1))
+                  for number in range(first, latest + 1))
         stored = [(int(each["time_ns"]), int(self.client.get(KEY, version=each["version"]).value)) for each in copies if each["object_time_ns"] != "1"]
         self.cuts = [(cut, rows[rows.value.isin([value for time, value in stored if time <= cut])], current)
                      for cut, rows, current in self.cuts if cut >= stored[0][0]]
@@ -144,3 +151,21 @@ def test_reads_equal_the_model(kind, rounds):
             run.trim()
             run.check_all()
         assert run.trimmed
+
+
+@pytest.mark.deep
+def test_corrections_cost_a_full_key_no_live_reading():
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", "1000")) as cluster, sluice.Client(cluster.url, timeout=60) as client:
+        cluster.cli("pool", "put", "farm", "--shards", 1, "--policy", json.dumps({"retention": {"count": 20}}))
+        run = Run(cluster, client, SEED)
+        for number in range(21):
+            run.step("live")
+            if number % 5 == 4:
+                file = run.file([run.minute - run.random.randint(1, 3), run.minute])
+                client.put_many([(KEY, row.value, row.time) for row in file.itertuples()], replace=True)
+                run.model.put_many(file, True)
+                time = int(file.time[number % 2])
+                assert client.withdraw(KEY, time, time) == run.model.withdraw(time, time)
+        cluster.wait_for(lambda: cluster.http().get(KEY, "?version=1").status == 410, 90, "nothing is removed")
+        assert cluster.http().get(KEY, "?version=2").status == 200
+        run.check(run.latest().time_ns, run.model.rows[1:], run.model.current)

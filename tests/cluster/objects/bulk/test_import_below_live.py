@@ -117,16 +117,50 @@ def test_patches_and_conditional_puts_build_on_the_current_value_during_an_impor
 def test_a_count_limit_keeps_the_newer_readings(cluster, client):
     make_pool(cluster, "few", shards=1, retention={"count": 10})
     put_live(client, "few/a", range(900, 905))
-    with pytest.raises(sluice.Unprocessable, match="keeps 10 versions of few/a, which has 5.*No record"):
-        client.put_many(past("few/a", range(5)))
-    assert client.put_many(past("few/a", range(4))).stored == 4
+    with pytest.raises(sluice.Unprocessable, match="keeps 10 versions of few/a and has room for 9 older.*No record"):
+        client.put_many(past("few/a", range(10)))
+    assert client.put_many(past("few/a", range(9))) == sluice.BulkResult(9, 0)
     with pytest.warns(sluice.InputWarning, match="3 records were left out"):
-        assert client.put_many(past("few/a", range(7))).left_out == 3
-    assert_readings(cluster, "few/a", [*range(900, 905), *range(4)], 904)
-    with pytest.warns(sluice.InputWarning, match="16 records exceed"):
-        client.put_many(past("few/a", range(20)), evict=True)
-    wait_until_gone(cluster, "few/a", 17)
-    assert_readings(cluster, "few/a", [*range(11, 20), 904], 904)
+        assert client.put_many(past("few/a", range(12))).left_out == 3
+    put_live(client, "few/a", range(905, 911))
+    wait_until_gone(cluster, "few/a", 1)
+    assert_readings(cluster, "few/a", [*range(901, 905), *range(9), *range(905, 911)], 910)
+    with pytest.warns(sluice.InputWarning, match="21 records exceed"):
+        client.put_many(past("few/a", range(30)), evict=True)
+    wait_until_gone(cluster, "few/a", 23)
+    assert_readings(cluster, "few/a", [*range(11, 30), 910], 910)
+
+
+def test_live_records_out_of_order_always_have_room(cluster, client):
+    make_pool(cluster, "jitter", shards=1, retention={"count": 10})
+    for first in range(0, 40, 4):
+        assert client.put_many(("jitter/a", n, NOW + n) for n in range(first + 3, first - 1, -1)) == sluice.BulkResult(4, 0)
+
+
+@pytest.mark.long
+def test_live_readings_outlast_an_import_in_mirrors_and_restores(tmp_path):
+    options, kept = ("--history-ms-min", "1000"), [*range(901, 950), *range(49), *range(950, 1001)]
+    with Cluster(nodes=3, sluiced_options=options) as store, sluice.Client(store.url, timeout=60) as client:
+        for pool in "farm", "copy":
+            make_pool(store, pool, shards=1, retention={"count": 100})
+        store.cli("mirror", "add", "copy", "--prefix", "farm/", "--from", store.url, "--into", "copy/")
+        put_live(client, "farm/a", range(900, 950))
+        client.put_many(past("farm/a", range(49)))
+        store.wait_for(lambda: store.http().get("copy/a", "?version=100").status == 200, 90, "the mirror lags")
+        put_live(client, "farm/a", range(950, 1001))
+        store.nodes[store.leader_of("farm/a")].kill()
+        for key in "farm/a", "copy/a":
+            wait_until_gone(store, key, 1)
+            assert_readings(store, key, kept, 1000)
+        store.cli("backup", "--history", tmp_path)
+    with Empty(nodes=1, sluiced_options=options) as restored, sluice.Client(restored.url, timeout=60) as client:
+        restored.cli("restore", tmp_path)
+        put_live(client, "farm/a", [1001])
+        wait_until_gone(restored, "farm/a", 2)
+        assert_readings(restored, "farm/a", [*kept[1:], 1001], 1001)
+        put_live(client, "farm/a", range(1002, 1050))
+        wait_until_gone(restored, "farm/a", 100)
+        assert_readings(restored, "farm/a", list(range(950, 1050)), 1049)
 
 
 @pytest.mark.parametrize("policy", [{"retention": {"bytes": 3_000_000}}, {"retention": {"max_bytes": 3_000_000}}, {"kind": "volatile"}],
@@ -285,8 +319,15 @@ class Model:
         if values and values[-1] < self.versions.value.max():
             self.add([self.versions.value.max()])
 
+    def counted(self):
+        return self.versions.value.cummax().drop_duplicates().tail(self.limit)
+
+    def kept(self):
+        """Everything from the oldest reading that the limit would keep without backdated rows."""
+        return self.versions.loc[self.counted().index[0]:] if len(self.versions) else self.versions
+
     def readings(self):
-        return self.versions.tail(self.limit).value.drop_duplicates().tolist()
+        return self.kept().value.drop_duplicates().tolist()
 
 
 @pytest.mark.deep
@@ -303,31 +344,30 @@ def test_imports_and_live_writes_under_retention_equal_a_pandas_model(cluster, c
         if rng.random() < 0.3:
             rng.shuffle(rows)
         new = [n for n in rows if n not in before]
+        fits = len(model.kept()) - len(model.counted()) + len(new) < limit
         try:
             result = client.put_many(past(key, rows))
         except sluice.Unprocessable:
-            assert len(model.versions) < limit <= len(model.versions) + len(new)
+            assert len(model.versions) < limit and not fits
             return
         assert result.stored + result.left_out == len(new) and result.stored + result.skipped == len(rows)
-        assert result.left_out == 0 or len(model.versions) + len(new) >= limit
         newest = [n for i, n in enumerate(new) if n == max(before + new[:i + 1])]
         older = sorted(set(new) - set(newest))[result.left_out:]
         model.add([n for n in new if n in newest + older])
-        lost = set(before) - set(model.readings())
-        assert not older or max(lost, default=0) <= min(older)
+        assert result.left_out == 0 or not fits or len(model.counted()) == limit
 
-    for turn in range(4):
+    for turn in range(5):
         for key, model in models.items():
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore", sluice.InputWarning)
                 import_some(key, model)
             assert int(client.get(key).value) == model.versions.value.max()
-            live = [1000 + 10 * turn + n for n in range(rng.choice([0, 0, 1, 6]))]
+            live = [1000 + 10 * turn + n for n in range(rng.choice([0, 1, 6, 10]))]
             put_live(client, key, live)
             model.add(live)
         for key, model in models.items():
-            if len(model.versions) > limit:
-                wait_until_gone(cluster, key, len(model.versions) - limit)
+            if model.kept().index[0] > 1:
+                wait_until_gone(cluster, key, model.kept().index[0] - 1)
             readings = model.readings()
             assert [int(each.value) for each in client.history(key)] == readings
             assert [int(each.value) for each in client.history(key, clock="event")] == sorted(readings)
