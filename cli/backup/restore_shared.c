@@ -184,15 +184,15 @@ static const json_t *cutoffs_of(const json_t *replica, const char *prefix)
     return found;
 }
 
-/* Would this retention arrive at the cutoff too? A limit in bytes can only have done so if the pool is `filled`. */
+/* Would this retention arrive at the cutoff too? A limit in bytes passes the restored time only by expiring
+ * objects, for which the pool must be `filled`. */
 static bool allows_cutoff(const json_t *retention, bool filled, const json_t *cutoff)
 {
     const uint64_t count = backup_time(retention, "count"), age = history_age(retention);
     const uint64_t now = clock_realtime_ns() + CLOCK_ERROR_NS;
-    const bool has_bytes = backup_time(retention, "bytes") != 0 || backup_time(retention, "max_bytes") != 0;
     return (count != 0 && count <= backup_time(cutoff, "count")) ||
            (age != 0 && age < now && backup_time(cutoff, "time_ns") <= now - age) ||
-           (filled && has_bytes && backup_time(cutoff, "count") == 1);
+           (filled && backup_time(retention, "max_bytes") != 0 && backup_time(cutoff, "count") == 1);
 }
 
 /* Cutoffs advance even while a pool is empty, outlast its retention, and pass to the shared pools within it. */

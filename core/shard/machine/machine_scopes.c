@@ -111,6 +111,7 @@ void scopes__save(struct machine *self, uint64_t time, bool wrote, struct facts 
             usage__commit(item, time);
         item->superseded = 0;
         item->live_change = 0;
+        item->made_time = 0;
     }
     for (; scopes->unsaved != 0; scopes->unsaved &= scopes->unsaved - 1) {
         const uint8_t name[] = {SCOPE_FACT, (uint8_t)scope_first(scopes->unsaved)};

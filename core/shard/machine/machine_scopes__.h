@@ -24,6 +24,7 @@ struct machine_scope {
     struct machine_usage *usage; /* the first scope of its set owns it */
     uint64_t superseded;         /* by the entry that is being applied, if it succeeds */
     int64_t live_change;         /* likewise */
+    uint64_t made_time;          /* the latest of its versions, which is earlier than the entry in a restore */
 };
 
 struct machine_scopes {

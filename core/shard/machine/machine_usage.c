@@ -103,6 +103,7 @@ static bool is_counted(const struct machine_usage *self, const struct version *v
 
 void usage__note(struct machine_scope *scope, const struct version *latest, const struct version *made)
 {
+    scope->made_time = MAX(scope->made_time, made->time);
     if (latest->version != 0)
         scope->superseded += history_cost(latest);
     if (scope->usage != NULL && is_counted(scope->usage, made))
@@ -117,7 +118,7 @@ void usage__commit(struct machine_scope *scope, uint64_t time)
         return;
     scope->usage->objects.bytes += (uint64_t)scope->live_change;
     if (scope->superseded != 0 && scope->usage->wanted.history_bytes != 0)
-        add_history(scope->usage, time, scope->superseded);
+        add_history(scope->usage, scope->made_time, scope->superseded);
 }
 
 /* ---- The count ---- */

@@ -183,8 +183,10 @@ struct scope_limits scoped__limits(const struct scoped *self, const struct repli
     if (size != 0) /* history gets what the objects leave */
         most = MIN(most, size - MIN(size, objects->bytes));
     limits.size_time = machine_usage_cutoff(replica->machine, owner->members, most);
-    /* If not even the latest history fits, a later cutoff also lets the last tombstones go. */
-    if (size != 0 && limits.size_time != 0 &&
+    /* If not even the latest history fits, a later cutoff also lets the last tombstones go. After a restore, it would
+     * remove the history of the following backups too. */
+    const struct machine_restored *restored = machine_restored(replica->machine);
+    if (size != 0 && limits.size_time > MAX(restored->time, restored->cut) &&
         limits.size_time == machine_usage_cutoff(replica->machine, owner->members, 0))
         limits.size_time = host_time(replica->host);
     return limits;

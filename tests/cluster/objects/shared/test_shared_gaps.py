@@ -100,6 +100,29 @@ def test_a_continued_restore_that_replaces_the_host_keeps_a_new_shared_pool_whol
     assert retained(target, keys) == retained(source, keys)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("strict", [{"max_bytes": 1500}, {"age": "1ms"}], ids=["max_bytes", "age"])
+def test_a_lifted_limit_costs_a_continued_restore_no_history(stores, tmp_path, strict):
+    source, target = stores
+    key, lenient = "farm/kept/k", {"bytes": 1_000_000}
+    pool(source, "farm")
+    write(source, key, size=1000)
+    limit(source, "farm/kept", **lenient)
+    source.cli("backup", "--history", tmp_path)
+    target.cli("restore", tmp_path)
+    at = write(source, key, size=1000)[-1]
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    wait_for(lambda: int(target.now()) > int(at) + 10**9)
+    limit(target, "farm/kept", **strict)
+    wait_until_trimmed(target, {key: 1})
+    limit(target, "farm/kept", **lenient)
+    if "age" in strict:
+        assert "history of the shared pool farm/kept" in target.cli("restore", tmp_path, status=1).stderr
+    else:
+        target.cli("restore", tmp_path)
+        assert numbers(target, key) == [4, 5, 6, 7, 8]
+
+
 def test_a_range_of_a_lambda_continues_past_nested_shared_pools_and_names_them(site):
     def ranged(name, prefix):
         site.put(f"ask/{name}", json.dumps({"prefix": prefix, "start": int(start)}).encode())
