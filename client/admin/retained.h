@@ -17,6 +17,9 @@
  * sets the two flags above. */
 void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
                         sluice_done done, void *arg);
+/* As sluice_range, but with every version as it is stored: with restatements, and none marked as superseded. */
+void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done,
+                          void *arg);
 /* As sluice_backup_list, with only the versions that were written after `after_ns` and replaced by `until_ns`. */
 void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
                            uint64_t until_ns, sluice_done done, void *arg);

@@ -70,7 +70,7 @@ struct range_job {
     bool with_gaps, with_lost;
     bool names_shared; /* a shared pool's gap has its own name, not its host's */
     bool strict;       /* without `with_gaps`, it also fails where a volatile shard has lost its memory */
-    bool open, values, skips_purged_later, with_held;
+    bool open, values, skips_purged_later, with_held, hides_delayed;
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
 };
@@ -329,10 +329,12 @@ static void merge(struct range_job *self)
         }
         struct sluice_object object;
         record__object(&run->view, self->values, run->page, &object);
-        object.ranged = (uint8_t)((self->with_gaps ? WITH_GAPS : 0) |
-                                  ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0) |
-                                  ((run->view.record->flags & WIRE_RECORD_HELD) != 0 ? RANGE_HELD : 0) |
-                                  ((run->view.record->flags & WIRE_RECORD_DELAYED) != 0 ? RANGE_DELAYED : 0));
+        object.ranged =
+            (uint8_t)((self->with_gaps ? WITH_GAPS : 0) |
+                      ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0) |
+                      ((run->view.record->flags & WIRE_RECORD_HELD) != 0 ? RANGE_HELD : 0) |
+                      ((run->view.record->flags & WIRE_RECORD_DELAYED) != 0 && !self->hides_delayed ? RANGE_DELAYED
+                                                                                                    : 0));
         if ((!pages__holds(&self->pages, run->page) && !pages__hold(&self->pages, run->page)) ||
             !pages__add(&self->pages, &object)) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
@@ -553,6 +555,15 @@ void sluice__site_range(struct sluice_client *client, const struct sluice_range 
         return;
     self->job.skips_purged = !incremental;
     self->with_held = true;
+    range_begin(self, request, &(struct read_cut){0});
+}
+
+void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->with_held = self->hides_delayed = sluice__retains(client);
     range_begin(self, request, &(struct read_cut){0});
 }
 

@@ -158,8 +158,10 @@ static enum sluice_status take_state(struct range *self, const struct version *v
 {
     struct versions *versions = self->replica->versions;
     struct version current;
-    if (self->query->object_version == 0 || !version_is_backdated(version) ||
-        version->time > versions_cutoffs(versions, UINT64_MAX).time || !gaps__only_held(versions, version))
+    const uint32_t kind = self->query->flags & (WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER | WIRE_QUERY_CUT);
+    const bool backs_up = self->query->object_version != 0 || kind == WIRE_QUERY_SKIP_PURGED;
+    if (!backs_up || !version_is_backdated(version) || version->time > versions_cutoffs(versions, UINT64_MAX).time ||
+        !gaps__only_held(versions, version))
         return take_version(self, version, number, ordered);
     enum sluice_status status = versions_current_as(versions, version, self->values, &current);
     self->corrupt = status == SLUICE_CORRUPT ? versions_damaged(versions) : 0;

@@ -315,7 +315,7 @@ static void ask_range(struct archive_writer *self, const struct sluice_range *ra
     if (self->plan.site.wanted)
         sluice__site_range(self->client, range, incremental, done, self);
     else
-        (incremental ? sluice_range : sluice_backup_range)(self->client, range, done, self);
+        (incremental ? sluice__stored_range : sluice_backup_range)(self->client, range, done, self);
 }
 
 void archive__ask_page(struct archive_writer *self)

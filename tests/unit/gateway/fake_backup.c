@@ -51,6 +51,11 @@ void sluice__site_range(struct sluice_client *client, const struct sluice_range 
     sluice_range(client, request, done, arg);
 }
 
+void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    sluice_range(client, request, done, arg);
+}
+
 void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
                            uint64_t until_ns, sluice_done done, void *arg)
 {

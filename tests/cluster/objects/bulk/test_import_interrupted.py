@@ -113,6 +113,28 @@ def test_a_restore_that_ends_within_an_import_keeps_the_current_value_and_can_co
         wait_for_version(target, "farm/a", 150, 410)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("held", [False, True], ids=["incremental", "held"])
+def test_a_backup_without_the_option_site_keeps_the_current_value(tmp_path, released_4, held):
+    with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client, Empty(nodes=1) as target:
+        make_pool(store, "farm", shards=1)
+        if not held:
+            store.cli("backup", "--history", tmp_path, build=released_4)
+        import_below(client, "farm/a", 9)
+        client.put_many(past("farm/a", [9]))
+        if held:
+            middle = client.get("farm/a", version=6).time_ns
+            store.cli("hold", "put", "middle", "--at", middle)
+            keep(store, 2)
+            wait_for_version(store, "farm/a", 9, 410)
+            (tmp_path / "held").write_bytes(store.http().call("GET", f"/v1/backup?history=true&notes=true&at={middle}").body)
+        else:
+            store.cli("backup", "--since", tmp_path, tmp_path, build=released_4)
+        target.cli("restore", tmp_path / "held" if held else tmp_path)
+        assert target.http().get("farm/a").body == b"900"
+        assert exported(target, "farm/a") == ([900] if held else [899, 900, *range(10)])
+
+
 def test_a_mirror_target_restates_a_value_whose_restatement_does_not_arrive():
     with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client:
         make_pool(store, "copy", shards=1, retention={"age": "1s"})
