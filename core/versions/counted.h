@@ -10,6 +10,12 @@
 /* Frozen. Above this limit, counting could stall a shard, so no version with the flag counts. */
 #define COUNTED_KEEP_MAX 65536U
 
+/* Does the version push out the one that is 2 * keep numbers before it? */
+static inline bool counted_doubles(const struct version *version, uint64_t keep)
+{
+    return keep > COUNTED_KEEP_MAX && (version->flags & VERSION_IMPORTED) != 0;
+}
+
 /* Belongs to one thread, and only saves time. NULL is an empty one. */
 struct counted_cache;
 void counted_cache_destroy(struct counted_cache *self);

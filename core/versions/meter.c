@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "core/base/panic.h"
+#include "core/versions/counted.h"
 #include "core/versions/step.h"
 #include "core/versions/versions__.h"
 #include "protocol/large.h"
@@ -216,8 +217,11 @@ static void note(struct meter *self, const struct version *made, bool was_live)
     segment->tally.scopes |= scope_bit(versions_scope_of(self->versions, key));
     if (!is_live(made))
         due_by(&segment->tally, TOMBSTONES, made->time);
-    for (size_t i = 0; i < self->keep_count && self->keeps[i] < made->version; i++)
+    for (size_t i = 0; i < self->keep_count && self->keeps[i] < made->version; i++) {
         due_by(&segment_of(self, key, made->version - self->keeps[i])->tally, i, made->time);
+        if (counted_doubles(made, self->keeps[i]) && 2 * self->keeps[i] < made->version)
+            due_by(&segment_of(self, key, made->version - 2 * self->keeps[i])->tally, i, made->time);
+    }
     if (segment->stale && self->owed < OWED_STEPS_MAX)
         self->owed += 2;
 }
@@ -327,6 +331,11 @@ static void find_cutoffs(struct piece *self)
         if (status == SLUICE_OK)
             status = versions__by_version(meter->versions, (struct slice){self->key, self->key_size},
                                           self->number + meter->keeps[i], false, &later);
+        if (status == SLUICE_OK && counted_doubles(&later, meter->keeps[i])) {
+            version_release(&later);
+            status = versions__by_version(meter->versions, (struct slice){self->key, self->key_size},
+                                          self->number + 2 * meter->keeps[i], false, &later);
+        }
         if (status == SLUICE_OK) {
             due_by(&self->tally, i, later.time);
             version_release(&later);

@@ -4,6 +4,7 @@
 #include "core/shard/replication/repair.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
+#include "core/versions/counted.h"
 #include "core/versions/walk/outline.h"
 #include "protocol/lambda/precedence.h"
 
@@ -110,15 +111,20 @@ static enum sluice_status is_newer(struct replica *self, const struct wire_query
     return SLUICE_OK;
 }
 
-/* Would the count limit remove a newer result for a backdated version and its restatement? */
+/* Would the count limit remove a newer result for a backdated version and its restatement, now or after more live
+ * results? As in an import, a key that is full of newer results takes no older one. */
 static enum sluice_status evicts_newer(struct replica *self, const struct wire_query *query, uint64_t latest, bool *out,
                                        uint64_t *damaged)
 {
     const struct slice key = {wire_query_key(query), query->key_size};
-    enum sluice_status status = SLUICE_OK;
+    uint64_t uncounted = 0;
+    if (query->to == 0)
+        return SLUICE_OK;
+    enum sluice_status status = versions_uncounted(self->versions, key, query->to, query->time_to, &uncounted);
+    *out = *out || uncounted + 2 > query->to;
     for (uint64_t added = latest + 1; added <= latest + 2 && status == SLUICE_OK && !*out; added++) {
         struct version evicted;
-        if (query->to == 0 || added <= query->to)
+        if (added <= query->to)
             continue;
         status = versions_by_version(self->versions, key, added - query->to, false, &evicted);
         if (status == SLUICE_OK) {
