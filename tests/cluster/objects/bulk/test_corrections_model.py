@@ -103,13 +103,21 @@ class Run:
                      for cut, rows, current in self.cuts if cut >= stored[0][0]]
         self.model.rows, self.trimmed = self.cuts[-1][1], True
 
+    def steps(self, query):
+        """A page ends after a second, even within its first step."""
+        while True:
+            page = self.client.request("GET", f"/v1/aggregates/{KEY}", query=query)
+            yield from (step for each in page["series"] for step in each["steps"])
+            if "cursor" not in page:
+                return
+            query = {**query, "cursor": page["cursor"]}
+
     def check(self, cut, rows, current):
         http, ordered = self.cluster.http(), by_time(rows)
         found = http.get(KEY, f"?at={cut}")
         assert (int(found.body) if found.status == 200 else None) == (current and current.value)
         for clock in "object", "platform":
-            series = http.call("GET", f"/v1/aggregates/{KEY}?step=1h&clock={clock}&at={cut}").json["series"]
-            steps = [step for each in series for step in each["steps"]]
+            steps = list(self.steps({"step": "1h", "clock": clock, "at": cut}))
             assert (sum(step["count"] for step in steps), sum(step["sum"] for step in steps)) == (len(rows), rows.value.sum())
         for decode in None, lambda version: int(version.value):
             tensor = self.client.tensor(KEY, clock="event", at=cut, decode=decode)
