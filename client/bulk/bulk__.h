@@ -62,6 +62,7 @@ struct bulk_key {
     uint64_t written;             /* the number of the last one, less `uncounted` */
     uint64_t backdated;           /* the number of the last backdated one; 0: no restatement is due */
     uint64_t uncounted;           /* stored records that are backdated or supersede others */
+    bool has_planned;             /* its room, once */
     struct bulk_plan plan;
 };
 

@@ -75,6 +75,7 @@ static void end_plan(struct bulk_key *key)
     struct bulk_plan *plan = &key->plan;
     const uint64_t allowance = key->count_limit > 1 ? key->count_limit : 0, used = plan->used + count_overhead(key);
     plan->room = allowance - MIN(allowance, used);
+    key->has_planned = true;
     if (!key->bulk->evicts)
         admit_newest(key);
     bulk__key_done(key);
@@ -145,6 +146,8 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     bool more = true;
     if (!bulk__has_versions(key, answer))
         return;
+    if (!key->has_planned) /* a long history must not use up the timeout, but endless plans must */
+        task__renew(&key->bulk->task);
     for (size_t i = 0; more && i < answer->object_count; i++)
         more = step_back(key, &answer->objects[i]);
     if (more && answer->cursor != NULL && key->plan.unread >= key->plan.oldest)
