@@ -708,7 +708,7 @@ paths:
       description: >-
         A result is uncompressed JSON of at most 64 KiB, as in docs/guides/console.md. An event comes in parts if it
         spans pages, if its label is spelled with different escapes, or among hundreds of labels. Join the parts that
-        are at most `pause` apart. Needs cluster level 6.
+        are at most `pause` apart. By event time, late results count only if their lambda lagged. Needs cluster level 6.
       parameters:
         - {name: only, in: query, description: "Only the events of this label. Values without it are not parsed, so a rare one is found sooner.", schema: {type: string}}
         - {name: pause, in: query, description: The longest time between two results of one event., schema: {type: string, default: 30s}}
@@ -745,7 +745,6 @@ paths:
                         score: {description: "That score, to six digits.", type: [number, "null"]}
                   skipped_version: {description: "If some values are not results, one of them.", type: integer}
                   incomplete: {type: boolean}
-                  closed: {type: boolean}
                   at: {type: string, format: date-time}
                   at_ns: {type: string}
                   cursor: {type: string}

@@ -114,12 +114,15 @@ static uint64_t pause_of(const struct request *request)
     return duration_parse(text != NULL ? text : "30s", DURATION_NEEDS_UNIT, &pause_ns) ? MIN(pause_ns, INT64_MAX) : 0;
 }
 
+/* It is never closed, because a detector that lags can still add results. */
 static void reply_detections(void *arg, const struct sluice_answer *answer)
 {
     struct request *request = arg;
     struct emit json = {0};
-    if (!succeeded(request, answer))
+    if (answer->status != SLUICE_OK) {
+        reply__answer_problem(request, answer);
         return;
+    }
     emit_char(&json, '{');
     detections__emit(&json, answer, pause_of(request), service_text(&request->call, "only"));
     finish_json(request, &json, answer);

@@ -31,7 +31,7 @@ struct scan {
     enum sluice_status status;
     uint64_t until_ns; /* monotonic */
     uint32_t left;     /* steps or rows */
-    uint32_t visited, work, page_work;
+    uint32_t visited, work, page_work, page_work_min;
     struct detections *detections; /* NULL: steps or columns */
     bool by_event_time;
     bool looks_back;  /* this slice searches for the number before the range */
@@ -262,7 +262,7 @@ static bool visit(void *arg, const struct version *version)
     }
     self->visited++;
     const uint32_t work = VERSION_WORK + (self->with_values ? version->value_size : 0);
-    if (version->owner == NULL && self->page_work < SEEK_WORK)
+    if (version->owner == NULL && self->page_work < self->page_work_min)
         self->page_work += work;
     else
         self->work += work;
@@ -362,6 +362,9 @@ static enum sluice_status run_detections(struct scan *self)
     struct detections detections = {
         .pause_ns = self->request.step_ns, .events = &self->slice->body, .wanted = self->request.member};
     self->detections = &detections;
+    self->request.flags |= SERIES_DELAYED; /* a detector can lag by more than its pool's lateness */
+    /* About a millisecond. Cameras always write, and the shortest slices would decompress each page twice. */
+    self->page_work_min = (detections.wanted[0] != '\0' ? 8 : 4) * SEEK_WORK;
     const enum sluice_status status = run(self);
     self->detections = NULL;
     detections_deinit(&detections);
@@ -401,6 +404,7 @@ enum sluice_status series__scan(struct replica *replica, const struct wire_query
     struct scan self = {.replica = replica,
                         .query = query,
                         .slice = out,
+                        .page_work_min = SEEK_WORK,
                         .tail.until_ns = UINT64_MAX,
                         .tail_size = query->after_size > sizeof(self.request) ? sizeof(self.tail) : 0,
                         .left = MIN(query->limit, WIRE_PAGE_BYTES / (uint32_t)series_step_size(true)),

@@ -7,6 +7,7 @@ import random
 import pytest
 import sluice
 from harness import BUILD
+from lambda_upload import install_lambda
 from mixed import Mixed
 
 T0, SECOND = 1_700_000_000 * 10**9, 10**9
@@ -65,6 +66,23 @@ def test_labels_are_text_and_other_values_are_reported(client, pool):
         assert [each["label"] for page in pages_of(client, pool, only=label) for each in page["events"]] == [label]
     with pytest.raises(sluice.Invalid, match="pause must be"):
         pages_of(client, pool, pause="5")
+
+
+def test_a_detector_that_lags_beyond_the_lateness_has_events(cluster, client, pool):
+    client.request("PUT", f"/v1/pools/{pool}", json={"shards": 1, "lateness": "300ms"})
+    install_lambda(cluster, pool, f"""
+import time
+from sluice_lambda import on_key
+
+@on_key("{pool}/camera")
+def detect(frame, context):
+    time.sleep(0.6)
+    context.put("{pool}/found", [dict(box=[1, 2, 3, 4], label="fox")], event_time=frame.object_time_ns)
+""", deadline_ms=30_000)
+    client.call(f"{pool}/camera", b"frame", result=f"{pool}/found")
+    assert [each.late for each in client.history(f"{pool}/found")] == [True]
+    [page] = pages_of(client, f"{pool}/found")
+    assert [each["label"] for each in page["events"]] == ["fox"] and "closed" not in page
 
 
 @pytest.mark.long
