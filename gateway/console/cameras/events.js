@@ -6,6 +6,7 @@ import { SECOND, compareTimes, max, min, timeOf } from '../time/time.js';
 
 const PAUSE = 30n * SECOND; // the longest within an event
 const FIRST_WINDOW = 3600n * SECOND;
+const RESTARTS_MAX = 3;
 const FOLLOWED_MAX = 1000; // after more new results, the day is read again
 
 const better = (a, b) => (a.score === b.score ? a.key === b.key && a.version < b.version : a.score > b.score);
@@ -41,11 +42,13 @@ export class DayEvents {
     return cameras.every(({ detectors }) => detectors.every(({ key }) => this.#read.has(key)));
   }
 
-  async #scan({ key, camera }, from, to, label, signal) {
+  async #scan({ key, camera }, from, to, label, signal, restarts = RESTARTS_MAX) {
     const found = [];
     let cursor;
     do {
       const page = await get(path`v1/detections/${key}`, { clock: 'object', from, to, only: label, pause: PAUSE, gaps: true, cursor }, signal).catch(orError);
+      // Retention has overtaken the cursor, but later results are still there.
+      if (page.error?.status === 410 && cursor && restarts > 0) return found.concat(await this.#scan({ key, camera }, from, to, label, signal, restarts - 1));
       if (page.error) this.problems.set(key, page.error.message);
       if (page.incomplete) this.problems.set(key, 'earlier results are no longer kept');
       if (page.skipped_version) this.problems.set(key, `some values, such as version ${page.skipped_version}, are not detections in uncompressed JSON of up to 64 KiB`);
@@ -65,7 +68,9 @@ export class DayEvents {
     const fresh = version > known && version - known <= FOLLOWED_MAX ? await history(key, { from: known + 1, to: version, limit: FOLLOWED_MAX }, signal) : [];
     const times = fresh.map((each) => timeOf(each, 'object'));
     const { from, to } = this.day;
-    return { key, camera, version, ...times.length > 0 ? { from: max(from, min(...times)), to: min(to, max(...times)) } : { from, to } };
+    if (fresh.length === 0) return { key, camera, version, from, to };
+    // A page can end before `version`. The next update reads the rest.
+    return { key, camera, version: fresh.at(-1).version, from: max(from, min(...times)), to: min(to, max(...times)) };
   }
 
   // Reads backward in growing windows, and calls `changed` after each, so that the newest events come first.

@@ -47,6 +47,15 @@ async function walk(root, signal) {
   return { versions: [...versions.values()], partial, now };
 }
 
+// The only one of `keys` in the deepest folder that they share with `key`. On a hub, several sites have a gate.
+function nearest(key, keys = []) {
+  const folders = key.split('/');
+  const depths = keys.map((each) => each.split('/').findIndex((name, index) => name !== folders[index]));
+  const deepest = Math.max(...depths);
+  const found = keys.filter((_, index) => depths[index] === deepest);
+  return found.length === 1 && found[0];
+}
+
 // {key, label, stream, camera} if the version is a result. `stream` has the frames that it was computed from.
 async function detectorOf(result, data, namesakes, signal) {
   // One unreadable value fails the whole snapshot, and only a get decompresses.
@@ -60,7 +69,7 @@ async function detectorOf(result, data, namesakes, signal) {
     return causes.get(result.key);
   };
   // Once retention has removed the latest result's frame, only the names tell its camera.
-  const stream = await keyInLabel(result, 'frame', signal) || await caused() || (namesakes?.length === 1 ? namesakes[0] : detections.length > 0 && result.key);
+  const stream = await keyInLabel(result, 'frame', signal) || await caused() || nearest(result.key, namesakes) || (detections.length > 0 && result.key);
   return stream && { key: result.key, label: result.labels?.frame, stream, camera: await keyInLabel(result, 'camera', signal) };
 }
 

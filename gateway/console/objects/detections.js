@@ -42,7 +42,9 @@ async function byLabel(result, signal) {
   const time = timeOf(result, 'object');
   const key = await keyInLabel(result, 'frame', signal);
   const [version] = await history(key, { clock: 'object', from: time, to: time, order: 'desc', limit: 1 }, signal);
-  return version && !version.deleted ? { version } : { why: `The frame is gone or not readable: ${visible(key)} has no version with this result's event time.` };
+  if (version && !version.deleted) return { version };
+  if (time === timeOf(result)) return { why: `This result has no event time. ${ADVICE}` };
+  return { why: `The frame is gone or not readable: ${visible(key)} has no version with this result's event time.` };
 }
 
 async function byCause(result, signal) {

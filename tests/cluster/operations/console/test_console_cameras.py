@@ -137,3 +137,30 @@ def test_events_outlive_the_frames_that_retention_removes(page, footage, tmp_pat
         page.click("dialog button", "Download")
         page.see("#toast", "Saved 24 frames")
         page.see("#toast", "no longer kept")
+
+
+@pytest.mark.long
+def test_a_hub_lists_the_events_of_sites_whose_cameras_have_one_name_and_are_volatile(page, lan):
+    with Empty(nodes=1) as edge:
+        http = edge.http()
+        call_json(http, "PUT", "/v1/pools/farm", {"kind": "volatile", "shards": 1, "retention": {"count": 30}})
+        for name in "north", "south":
+            call_json(http, "PUT", f"/v1/mirrors/{name}", {"prefix": "farm/", "into": f"hub/{name}/", "to": lan.url})
+            edge.wait_for(lambda name=name: http.call("GET", f"/v1/mirrors/{name}").json["state"] == "current", 60, "the mirror does not start")
+        for number, boxes in enumerate([[{"box": BOX, "label": "unlabeled"}], []]):
+            put(http, "farm/cams/gate", plain_picture((9, 0, 0)), "image/png", Sluice_Object_Time=str(time_of(number)))
+            put(http, "farm/motion/gate", json.dumps(boxes), "application/json", Sluice_Object_Time=str(time_of(number)))
+        put_result(http, "farm/people", "farm/cams/gate", time_of(1), "person")
+        page.open(edge.http_port)
+        page.see_exactly(".event:has(canvas) :is(.label, .key)", ["person", "farm/cams/gate"])
+        page.open(lan.http_port, "cameras?prefix=hub/", LAN_HOST)
+        expected = [[label, f"hub/{name}/cams/gate"] for label in ("person", "unlabeled") for name in ("north", "south")]
+        page.until(lambda: sorted(row[::2] for row in page.run(ROWS)), lambda rows: rows == expected)
+        page.see_exactly(".event:has(canvas) .label", ["person"] * 2)
+
+
+def test_a_result_without_an_event_time_is_listed_with_advice(page, lan):
+    put(lan.http(), "timeless/gate", plain_picture((9, 0, 0)), "image/png")
+    put(lan.http(), "timeless/found", json.dumps([{"box": BOX}]), "application/json", Sluice_Labels="frame=timeless/gate")
+    page.open(lan.http_port, "cameras?prefix=timeless/", LAN_HOST)
+    page.see(".thumbnail[title^='This result has no event time']", "No picture")
