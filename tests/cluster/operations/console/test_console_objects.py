@@ -182,6 +182,8 @@ def test_an_empty_store_shows_what_to_try(page):
         page.open(cluster.http_port)
         page.see("#welcome .commands", f"http://127.0.0.1:{cluster.http_port}/v1/objects/farm/cow1/temperature")
         page.click("button", "Record a sample")
+        for step in range(10, 60, 10):  # the page draws each step, so a busy machine needs longer than one wait for all
+            page.until(lambda step=step: any(int(each or 0) >= step for each in page.attributes(".tile", "data-version")))
         page.see("#toast", "The sample is recorded")
         page.until(lambda: page.attributes(".tile", "data-version") == ["60"] * 4)
         page.until(lambda: len(page.texts(".lane")) == 4)
