@@ -38,4 +38,6 @@ def track(frame: Object, context: Context) -> None:
             last[frame.key] = None
     before, last[frame.key] = last.get(frame.key), spot
     moved = math.dist(before, spot) if before and spot else 0
-    context.put("yard/tracks/" + frame.key.removeprefix("yard/cams/"), {"spot": spot, "moved": moved}, event_time=frame.event_time)
+    boxes = [{"box": [spot.x - 1, spot.y - 1, spot.x + 2, spot.y + 2], "label": "warm"}] if spot else []  # for the console
+    context.put("yard/tracks/" + frame.key.removeprefix("yard/cams/"), {"spot": spot, "moved": moved, "detections": boxes},
+                event_time=frame.event_time, labels={"frame": frame.key})

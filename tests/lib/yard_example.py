@@ -18,6 +18,8 @@ def check(client, run):
     for camera, moved in MOVED.items():
         frames, tracks, verdicts = ([*client.history(f"yard/{kind}/{camera}")] for kind in ("cams", "tracks", "verdicts"))
         assert [each.decode()["moved"] for each in tracks] == moved
+        events = client.request("GET", f"/v1/detections/yard/tracks/{camera}")["events"]
+        assert {each["label"] for each in events} == ({"warm"} if camera in ("north", "east") else set())
         for frame, pixels, verdict in zip(frames, moved, verdicts, strict=True):
             gate = ["unknown", *(each.decode() for each in readings if each.object_time_ns <= frame.object_time_ns)][-1]
             assert verdict.decode() == {"gate": gate, "alarm": pixels > 0 and gate != "open"}
