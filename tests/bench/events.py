@@ -3,7 +3,10 @@
 restarted. SQLite groups the same JSON by camera, label and half minute, in this process and without a browser."""
 
 import argparse
+import base64
 import datetime
+import functools
+import itertools
 import json
 import pathlib
 import random
@@ -12,6 +15,7 @@ import sqlite3
 import statistics
 import time
 import zoneinfo
+from concurrent.futures import ThreadPoolExecutor
 from site import addsitedir
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
@@ -32,6 +36,7 @@ SHAPES = {
     "crowded": (lambda second: ["person", "person", "car"], 3),
 }
 TARGET_S = 2
+DISTINCT = 10_007  # results, which repeat too far apart for compression to notice
 STOPWATCH = """
 window.times = {};
 new MutationObserver(() => {
@@ -49,36 +54,51 @@ def result_of(labels, chance):
                       separators=(",", ":"))
 
 
+@functools.cache
+def results_of(*labels):
+    """An endless supply of a result and its base64."""
+    chance = random.Random(1)
+    results = (result_of(labels, chance) for _ in range(DISTINCT))
+    return itertools.cycle((each, base64.b64encode(each.encode()).decode()) for each in results)
+
+
 def fill(cluster, database, labels_at, count):
-    chance, http = random.Random(1), cluster.http()
+    http = cluster.http()
     database.execute("create table results (camera, time, result, primary key (camera, time)) without rowid")
-    for first in range(0, count, 2500):
-        rows = [(camera, START + row * DAY_S * SECOND // count, result_of(labels_at(row * DAY_S // count) + ["fox"] * (row == 0), chance))
-                for row in range(first, min(first + 2500, count)) for camera in CAMERAS]
-        database.executemany("insert into results values (?, ?, ?)", rows)
-        lines = (f'{{"key":"found/{camera}","object_time":"{at}","labels":{{"frame":"cams/{camera}"}},"value":{result}}}\n' for camera, at, result in rows)
-        answer = http.call("POST", "/v1/bulk", "".join(lines), Content_Type="application/x-ndjson", Sluice_Timeout="60s")
-        assert answer.status == 200, answer.body
+    with ThreadPoolExecutor(1) as sender:
+        for first in range(0, count, 2500):
+            moments = [(START + row * DAY_S * SECOND // count, results_of(*labels_at(row * DAY_S // count), *["fox"] * (row == 0)))
+                       for row in range(first, min(first + 2500, count))]
+            rows = [(camera, at, *next(results)) for at, results in moments for camera in CAMERAS]
+            lines = "".join(f'{{"key":"found/{camera}","object_time":"{at}","labels":{{"frame":"cams/{camera}"}},'
+                            f'"content_type":"application/json","data":"{data}"}}\n' for camera, at, _, data in rows)
+            sent = sender.submit(http.call, "POST", "/v1/bulk", lines, Content_Type="application/x-ndjson", Sluice_Timeout="60s")
+            database.executemany("insert into results values (?, ?, ?)", (row[:3] for row in rows))
+            assert sent.result().status == 200, sent.result().body
     database.commit()
     video = encode(cluster.directory / "video.mp4", frames=25, size=(640, 360), group=25)
     for camera in CAMERAS:
         record(cluster, video, f"cams/{camera}", "--start", START)
 
 
-def measure(page, cluster, database, label, events):
+def measure_sqlite(database, label):
+    started = time.process_time()
+    assert database.execute(QUERY, [label]).fetchall()
+    return time.process_time() - started
+
+
+def measure(page, cluster, label, events):
     node = cluster.nodes[1]
     node.kill(signal.SIGTERM)
     node.start()
     cluster.wait_ready(120)
-    started = time.process_time()
-    assert database.execute(QUERY, [label]).fetchall()
-    peer, before = time.process_time() - started, cpu_seconds([node.child.pid])
+    before = cpu_seconds([node.child.pid])
     page.open(cluster.http_port, f"cameras?day=2025-05-01&label={label}")
     times = page.run("while (!times.all) await new Promise((resolve) => setTimeout(resolve, 100)); return times")
     used = cpu_seconds([node.child.pid]) - before
     assert page.texts("#found") == [f"{events * len(CAMERAS)} events"], page.texts("#events")
     page.leave()
-    return times["first"], times["all"], used, peer
+    return times["first"], times["all"], used
 
 
 def main():
@@ -96,8 +116,9 @@ def main():
                 database = sqlite3.connect(cluster.directory / "results.sqlite")
                 fill(cluster, database, labels_at, options.results // len(CAMERAS))
                 for label in ["", "fox"][:events]:
-                    rounds = [measure(page, cluster, database, label, 1 if label else events) for _ in range(options.rounds)]
-                    first, whole, used, peer = map(statistics.median, zip(*rounds, strict=True))
+                    rounds = [measure(page, cluster, label, 1 if label else events) for _ in range(options.rounds)]
+                    first, whole, used = map(statistics.median, zip(*rounds, strict=True))
+                    peer = measure_sqlite(database, label)
                     print(f"{shape}, {'a rare label' if label else 'all labels'}: first events {first:.2f} s (target {TARGET_S} s{', MISSED' * (first > TARGET_S)}), "
                           f"all {whole:.2f} s; processor time of the node {used:.2f} s, of SQLite {peer:.2f} s, ratio {used / peer:.2f}", flush=True)
                 database.close()
