@@ -78,7 +78,7 @@ from sluice_lambda import on_key
 def detect(frame, context):
     time.sleep(0.6)
     context.put("{pool}/found", [dict(box=[1, 2, 3, 4], label="fox")], event_time=frame.object_time_ns)
-""", deadline_ms=30_000)
+""", deadline_ms=30_000, load_timeout_ms=30_000)
     client.call(f"{pool}/camera", b"frame", result=f"{pool}/found")
     assert [each.late for each in client.history(f"{pool}/found")] == [True]
     [page] = pages_of(client, f"{pool}/found")
