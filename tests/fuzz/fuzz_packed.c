@@ -62,12 +62,18 @@ static void try_columns(const uint64_t *numbers, const struct slice *strings, si
         ASSERT(words[i].size == strings[i].size && same(words[i].data, strings[i].data, words[i].size));
 }
 
+static uint16_t format_of(uint64_t number, struct slice value)
+{
+    static const uint16_t outside[] = {1, COLD_RECORD_COPIED, COLD_RECORD_PENDING};
+    return number % 5 != 0 ? COLD_RECORD_INLINE : outside[value.size % 3];
+}
+
 static size_t try_page(const uint64_t *numbers, const struct slice *strings, size_t count)
 {
     struct page_row rows[PAGE_ROWS_MAX] = {0};
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
-        rows[i] = (struct page_row){{.format = numbers[i] % 5 == 0 ? 1 : COLD_RECORD_INLINE,
+        rows[i] = (struct page_row){{.format = format_of(numbers[i], strings[i]),
                                      .revision = i,
                                      .time = numbers[i],
                                      .object_time = numbers[i + 1],
@@ -78,6 +84,9 @@ static size_t try_page(const uint64_t *numbers, const struct slice *strings, siz
                                     strings[i / 8].data,
                                     numbers[i] % 5 == 0 ? NULL : strings[i].data};
     count = page_encode(name, rows, count, encoded, &size);
+    const uint32_t copied = (uint32_t)page_copied_bytes(rows, count);
+    if (copied > 0)
+        page_set_copy(name, encoded, size, (struct page_copy){copied, copied, 0});
     ASSERT(size <= COLD_TABLE_BYTES_MAX && page_decode(name, (struct slice){encoded, size}, &page) == SLUICE_OK);
     for (size_t i = 0; i < count; i++)
         ASSERT(page.count == count && same(&page.rows[i].record, &rows[i].record, sizeof(rows[i].record)) &&

@@ -8,7 +8,6 @@
 #include "core/versions/cold/nowait.h"
 #include "core/versions/cold/store__.h"
 
-#define BODY_BYTES_MIN  (96u << 10)
 #define SECTION_BYTES   (32u << 10) /* at most, unless it has one operation */
 #define DIRECTORY_PIECE 0x80000000u
 #define SECTIONS_MAX    (WIRE_OPERATIONS_MAX + 1u)
@@ -51,7 +50,7 @@ static enum sluice_status read_directory(const struct cold *cold, uint32_t group
 
 bool sections_put(struct store *store, uint32_t group, const struct entry *entry)
 {
-    const bool is_long = !entry->lost && entry->body != NULL && entry->body->size >= BODY_BYTES_MIN;
+    const bool is_long = !entry->lost && entry->body != NULL && entry->body->size > SECTION_BYTES;
     const struct wire_command *command = is_long && cold__trims(&store->cold) ? trim_command_of(entry) : NULL;
     if (command == NULL || command->operation_count < 2)
         return false;

@@ -116,7 +116,8 @@ uint16_t store__record_format(struct store *self, const struct store_item *item,
         return COLD_RECORD_INLINE;
     if (!cold__trims(&self->cold))
         return record.format;
-    return copy_format(made->version, &record, item->entry.body->data + record.value_offset, item->made_count > 1);
+    return copy_format(made->version, &record, item->entry.body->data + record.value_offset,
+                       (struct copy_source){item->made_count, item->values != NULL});
 }
 
 void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made)

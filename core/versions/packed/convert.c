@@ -1,7 +1,7 @@
 /* Gives copies (copy.h) to the pages that were written before the store had them. It goes through each shard's log
  * once, a stretch at a time:
  *
- * 1. Load the next entries that have JSON values, and list their keys.
+ * 1. Load the next entries whose values need copies, and list their keys.
  * 2. Repack each key's versions in that stretch. A batch is thus read once, however many keys it has.
  * 3. Record the position ('Y'), from which a restart goes on. */
 #include <stdlib.h>
@@ -17,6 +17,7 @@
 #define STEP_NS           (4 * NS_PER_MS)
 #define PAUSE             2u /* times the duration of a step */
 #define RETRY_NS          (30 * NS_PER_S)
+#define FREE_SHARE        10u /* of the disk */
 #define FINISHED          UINT32_MAX
 
 struct position {
@@ -58,17 +59,27 @@ void convert_forget(struct packer *self)
 
 /* ---- Loading ---- */
 
+static bool needs_copy(const struct wire_command *command, const struct wire_operation_view *view)
+{
+    const uint32_t head = command->kind == WIRE_COMMAND_RESTORE ? sizeof(struct wire_restored) : 0;
+    if (view->operation->value_size <= head)
+        return false;
+    const struct cold_record record = {.value_size = view->operation->value_size - head,
+                                       .flags =
+                                           (view->operation->flags & WIRE_OBJECT_TIME) != 0 ? VERSION_OBJECT_TIME : 0};
+    const struct copy_source source = {.operations = command->operation_count};
+    return copy_format(1, &record, (const uint8_t *)view->value + head, source) != record.format;
+}
+
 static enum sluice_status add_entry(struct conversion *self, const struct entry *entry)
 {
     const struct wire_command *command = trim_command_of(entry);
-    const size_t head = command != NULL && command->kind == WIRE_COMMAND_RESTORE ? sizeof(struct wire_restored) : 0;
     const size_t before = self->keys.size;
     struct wire_operation_view view;
     enum sluice_status status = SLUICE_OK;
     for (size_t offset = 0; status == SLUICE_OK && command != NULL && wire_operation_next(command, &offset, &view);) {
         const struct slice key = {view.key, view.operation->key_size};
-        const size_t size = view.operation->value_size;
-        if (size > head && copy_suits((struct slice){(const uint8_t *)view.value + head, size - head}))
+        if (needs_copy(command, &view))
             status = bytes_append(&self->keys, &key, sizeof(key));
     }
     if (status != SLUICE_OK || self->keys.size == before)
@@ -196,6 +207,14 @@ static struct conversion *resume(const struct cold *cold)
     return self;
 }
 
+/* Copies take space and raise the reserve, which must not make an upgraded node refuse writes. */
+static bool has_room(const struct store *store)
+{
+    uint64_t total = 0;
+    const uint64_t room = store__room(store, &total);
+    return store__has_upkeep_room(store) && room / 2 > atomic_load(&store->reserve_bytes) && room > total / FREE_SHARE;
+}
+
 uint64_t convert_due_ns(const struct store *store)
 {
     return cold__trims(&store->cold) && !atomic_load(&store->damaged) ? store->packer->convert_ns : UINT64_MAX;
@@ -210,7 +229,7 @@ bool convert_step(struct store *store)
     if (packer->conversion == NULL)
         packer->conversion = resume(&store->cold);
     const struct conversion *self = packer->conversion;
-    bool healthy = self != NULL && (self->position.group == FINISHED || store__has_upkeep_room(store));
+    bool healthy = self != NULL && (self->position.group == FINISHED || has_room(store));
     uint64_t now = began_ns;
     for (; healthy && self->position.group != FINISHED && now < began_ns + STEP_NS; now = clock_monotonic_ns())
         healthy = advance(store) == SLUICE_OK;
@@ -219,7 +238,7 @@ bool convert_step(struct store *store)
         return true;
     }
     if (healthy && self->changed) {
-        LOG_INFO("store", "finished reorganizing the JSON values of earlier releases for scans");
+        LOG_INFO("store", "finished reorganizing the readings of earlier releases for scans");
         packer->was_busy = true; /* has the replaced pages compacted */
     }
     packer->convert_ns = healthy ? UINT64_MAX : now + RETRY_NS;

@@ -6,9 +6,13 @@
 #include "core/base/crc.h"
 #include "core/versions/cold/nowait.h"
 #include "core/versions/packed/span.h"
+#include "core/versions/values/files.h"
 
 /* Parsing a longer value costs more than finding its entry. */
 #define ALONE_BYTES_MAX (8u << 10)
+#define CROWD_MIN       8u /* operations of an entry */
+#define OUTLINE_SHARE   8u /* a third of the stored bytes that an operation adds to its entry's outline */
+#define SAMPLE_BYTES    64u
 
 _Static_assert(PAGE_COPY_BYTES_MAX / COLD_TABLE_BYTES_MAX < UINT8_MAX, "a byte counts the parts");
 
@@ -29,9 +33,34 @@ bool copy_suits(struct slice value)
     return (*first == '{' && *last == '}') || (*first == '[' && *last == ']');
 }
 
-uint16_t copy_format(uint64_t number, const struct cold_record *record, const void *value, bool batched)
+static bool looks_like_csv(const uint8_t *value, size_t size)
 {
-    if ((record->flags & VERSION_DELTA) != 0 || !copy_suits((struct slice){value, record->value_size}))
+    size_t separators = 0;
+    for (const uint8_t *at = value; at < value + MIN(size, SAMPLE_BYTES); at++) {
+        if (*at < ' ' && *at != '\t')
+            return false;
+        separators += *at == ',' || *at == ';' || *at == '\t';
+    }
+    return separators >= 2;
+}
+
+/* Would a scan of the entries read many times the size of such values? */
+static bool is_buried(const struct cold_record *record, const void *value, struct copy_source source)
+{
+    const uint32_t size = record->value_size;
+    if (size < COPY_VALUE_BYTES_MIN || size > COPY_ANY_BYTES_MAX || page_inlines(record))
+        return false;
+    if (source.operations >= CROWD_MIN)
+        return !source.has_extents || size < VALUE_BUNDLED_BYTES_MIN || size <= source.operations * OUTLINE_SHARE;
+    /* Short entries share a block of the tables. Values that are unlikely to be readings are still written once. */
+    return size <= COLD_TABLE_BYTES_MAX && ((record->flags & VERSION_OBJECT_TIME) != 0 || looks_like_csv(value, size));
+}
+
+uint16_t copy_format(uint64_t number, const struct cold_record *record, const void *value, struct copy_source source)
+{
+    const bool batched = source.operations > 1;
+    if ((record->flags & VERSION_DELTA) != 0 ||
+        !(copy_suits((struct slice){value, record->value_size}) || is_buried(record, value, source)))
         return record->format;
     /* Many documents never get a second version. */
     if (batched && (number > 1 || (record->flags & VERSION_OBJECT_TIME) != 0))

@@ -13,11 +13,18 @@
 #define COPY_BYTES           (32u << 10) /* of values, unless there is only one; a get decompresses them all */
 #define COPY_VALUE_BYTES_MIN 24u         /* shorter values do not fill a page much sooner than their metadata does */
 #define COPY_ROWS_MIN        8u          /* fewer values are read as quickly from entries of their own */
+#define COPY_ANY_BYTES_MAX   4096u       /* longer values must be JSON, and compress */
 
 /* Does the value look like a JSON object or array that a scan can read? */
 bool copy_suits(struct slice value);
-/* The format for a version whose value no page has yet. `batched`: its entry has further values. */
-uint16_t copy_format(uint64_t number, const struct cold_record *record, const void *value, bool batched);
+
+/* The entry that has a value. */
+struct copy_source {
+    uint32_t operations;
+    bool has_extents;
+};
+/* The format for a version whose value no page has yet. */
+uint16_t copy_format(uint64_t number, const struct cold_record *record, const void *value, struct copy_source source);
 
 struct copy_name {
     cold_key bytes; /* the last one is the number of the part */

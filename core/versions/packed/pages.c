@@ -3,12 +3,14 @@
 #include <sys/param.h>
 #include <zstd.h>
 
+#include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "core/versions/cold/store__.h"
 
 #define INLINE_BYTES      384u /* of values, for which a short page has room */
 #define COMPRESSION_LEVEL 1
-#define DEAD_SHARE        4u /* of a long copy, from which on it is rewritten */
+#define DEAD_SHARE        4u                /* of a long copy, from which on it is rewritten */
+#define DEAD_NS           (3600 * NS_PER_S) /* expired values stay only beside one of the same hour */
 
 /* A page that is being written. */
 struct draft {
@@ -73,10 +75,10 @@ static bool needs_copy(const struct draft *self, bool many)
 {
     size_t bytes = 0;
     for (const struct page_row *row = self->rows; row < self->rows + self->count; row++) {
-        if (row->value == NULL || !copy_suits((struct slice){row->value, row->record.value_size}))
+        if (row->value == NULL)
             continue;
         if (page_inlines(&row->record))
-            bytes += row->record.value_size;
+            bytes += copy_suits((struct slice){row->value, row->record.value_size}) ? row->record.value_size : 0;
         else if (many || row->record.format == COLD_RECORD_COPIED)
             return true;
     }
@@ -116,11 +118,14 @@ static struct slice compress(struct packer *self, size_t size)
 }
 
 /* False: the values are long and do not shrink by half, as with encoded pictures, and are not worth their space. */
-static bool put_copy(const struct draft *self, struct page_copy *out)
+static bool put_copy(const struct draft *self, const struct page_row *given, struct page_copy *out)
 {
     struct packer *packer = self->store->packer;
     struct copy_name name;
-    size_t size = 0;
+    size_t size = 0, row_bytes_max = COLD_TABLE_BYTES_MAX;
+    for (size_t i = 0; i < self->count; i++)
+        if (given[i].record.format == COLD_RECORD_COPIED) /* a pending value may have an entry of its own */
+            row_bytes_max = COPY_ANY_BYTES_MAX;
     for (const struct page_row *row = self->rows; row < self->rows + self->count; row++)
         if (row->record.format == COLD_RECORD_COPIED) {
             ASSERT(row->value != NULL && size + row->record.value_size <= sizeof(packer->copy));
@@ -128,7 +133,7 @@ static bool put_copy(const struct draft *self, struct page_copy *out)
             size += row->record.value_size;
         }
     const struct slice stored = compress(packer, size);
-    if (stored.size > MAX(size / 2, self->count * COLD_TABLE_BYTES_MAX))
+    if (stored.size > MAX(size / 2, self->count * row_bytes_max))
         return false;
     *out = (struct page_copy){(uint32_t)size, (uint32_t)stored.size, crc32c(stored.data, stored.size)};
     copy_name_init(&name, self->group, self->key, self->first + self->count - 1);
@@ -150,7 +155,7 @@ size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t
             plan_copy(&draft);
             encode(&draft);
         }
-        if (!copies || !put_copy(&draft, &copy)) {
+        if (!copies || !put_copy(&draft, rows + done, &copy)) {
             plan_without_copy(&draft);
             encode(&draft);
         }
@@ -189,7 +194,8 @@ static bool trim_before_copy(struct store *store, const struct cursor *cursor, c
         if ((removed[i] && i > from) || (page->rows[i].record.flags & VERSION_TOMBSTONE) != 0)
             return false;
     const size_t count = page->count - from, dead = page->copy.size - page_copied_bytes(page->rows + from, count);
-    if (page->copy.size <= STORE_SMALL_BYTES || dead >= page->copy.size / DEAD_SHARE)
+    if (page->copy.size <= STORE_SMALL_BYTES || dead >= page->copy.size / DEAD_SHARE ||
+        page->rows[0].record.time / DEAD_NS != page->rows[from].record.time / DEAD_NS)
         return false;
     draft_init(&draft, store, cursor->group, cursor->key, page->first + from, page->rows + from, count);
     encode(&draft);

@@ -1,4 +1,4 @@
-/* Rewrites a key's short pages of JSON values as long ones with copies (copy.h). That reads entries and compresses, so
+/* Rewrites a key's short pages of readings as long ones with copies (copy.h). That reads entries and compresses, so
  * it is done a key at a time between the index thread's other work. A repack changes no version. */
 #include <stdlib.h>
 #include <string.h>
@@ -82,8 +82,8 @@ static void fetch(struct chain *self, uint64_t number, struct page_row *row, uin
         return;
     entry = entry != NULL ? entry : &read;
     if (cold__version_in(entry, task->key, record, &version)) {
-        const bool batched = trim_head_of(entry, &head) && head.command.operation_count > 1;
-        record->format = copy_format(number, record, version.value, batched);
+        const struct copy_source source = {.operations = trim_head_of(entry, &head) ? head.command.operation_count : 1};
+        record->format = copy_format(number, record, version.value, source);
         if (record->format >= COLD_RECORD_COPIED)
             row->value = memcpy(out, version.value, record->value_size);
         self->gains = self->gains || record->format == COLD_RECORD_COPIED;

@@ -10,7 +10,7 @@
 #include "core/versions/walk/walk__.h"
 
 #define VERSIONS_PER_CALL 256u
-#define VALUE_BYTES_MAX   1024u
+#define VALUE_BYTES_MAX   1024u /* while memory is short */
 
 void *walk__allocate(struct index_walk *self, size_t bytes)
 {
@@ -154,10 +154,17 @@ static bool is_wanted(const struct index_walk *self, const struct version *versi
     return options->wants == NULL || options->wants(options->arg, version);
 }
 
+/* A value that the walk leaves out costs its reader a section of a batch. */
+static uint32_t value_bytes_max(const struct index_walk *self)
+{
+    const struct walk_budget *budget = self->options.budget;
+    return budget->bytes < budget->bytes_max / 3 ? COPY_ANY_BYTES_MAX : VALUE_BYTES_MAX;
+}
+
 static enum sluice_status add_row(struct index_walk *self, struct walk_stream *stream, const struct version *version)
 {
     const bool with_value = self->options.values && version->value != NULL && (version->flags & VERSION_DELTA) == 0 &&
-                            version->value_size <= VALUE_BYTES_MAX;
+                            version->value_size <= value_bytes_max(self);
     const size_t value_size = with_value ? version->value_size : 0;
     const size_t bytes = sizeof(struct walk_row) + value_size + version->content_type_size;
     struct walk_row *row = walk__allocate(self, bytes);
@@ -205,7 +212,7 @@ static enum sluice_status take_stored(struct reading *self, struct cursor *curso
                               .operation = row->record.operation,
                               .time = row->record.time,
                               .object_time = row->record.object_time};
-    if (self->walk->options.values && row->value == NULL && version.value_size <= VALUE_BYTES_MAX &&
+    if (self->walk->options.values && row->value == NULL && version.value_size <= value_bytes_max(self->walk) &&
         is_wanted(self->walk, &version) && !cursor_load_row(cursor, row))
         return SLUICE_AGAIN;
     version.value = row->value;

@@ -1,7 +1,8 @@
-/* The copies that pages have of JSON values: what a scan reads, and when their bytes go. */
+/* The copies that pages have of values: what a scan reads, and when their bytes go. */
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/clock.h"
 #include "packed.h"
 
 #define SENSORS 4u
@@ -123,10 +124,61 @@ Test(copies, they_take_the_longest_value_that_a_scan_reads_but_no_binary_one)
     packed_put(0, 2, PAGE_COPY_BYTES_MAX);
     packed_put(0, 2, PAGE_COPY_BYTES_MAX + 1);
     packed.json = false;
-    packed_put(0, 3, 301);
+    packed_put(0, 3, 601);
     packed_tidy();
     cr_assert_eq(survey().uncopied, 2 + 3);
     packed_compare_reads(60);
+    packed_end();
+}
+
+static void check_binary_rows(uint32_t format)
+{
+    static const uint32_t sizes[] = {258, 510, 513, 2001, COPY_ANY_BYTES_MAX - 1};
+    packed_begin(format, 0);
+    report(300, false, 4);
+    for (size_t i = 0; i < 4 * sizeof(sizes) / sizeof(sizes[0]); i++)
+        packed_put(0, 20, sizes[i / 4]);
+    packed_tidy();
+    packed_use_format(COLD_FORMAT_TRIMMED);
+    packed_tidy();
+    cr_assert_eq(survey().uncopied, 0);
+    packed_put(0, 20, 2000); /* each has an extent, and the outline is short */
+    packed_tidy();
+    cr_assert_eq(survey().uncopied, 20);
+    packed_compare_reads(60);
+    packed_end();
+}
+
+Test(copies, binary_values_get_one_if_their_neighbors_would_cost_much_more)
+{
+    check_binary_rows(COLD_FORMAT_TRIMMED);
+}
+
+Test(copies, so_do_those_of_the_previous_format)
+{
+    check_binary_rows(COLD_FORMAT_PACKED);
+}
+
+static uint64_t nearly_full(const char *path, uint64_t *total)
+{
+    (void)path;
+    *total = UINT64_C(10) << 30;
+    return *total / 16;
+}
+
+Test(copies, an_upgrade_leaves_the_last_free_space_to_writes)
+{
+    begin(COLD_FORMAT_PACKED, 0);
+    report(300, true, ROUNDS);
+    packed.stored.free_bytes = nearly_full;
+    twin_settle(&packed.stored);
+    packed_use_format(COLD_FORMAT_TRIMMED);
+    packed_tidy();
+    cr_assert_eq(records_of('A'), 0);
+    packed.stored.free_bytes = NULL;
+    twin_settle(&packed.stored);
+    packed_tidy();
+    cr_assert_eq(survey().uncopied, 0);
     packed_end();
 }
 
@@ -159,6 +211,16 @@ Test(copies, purged_values_leave_at_once_and_expired_ones_from_a_quarter_on)
     packed_compare_entries();
     cr_assert_eq(survey().dead_bytes, (uint64_t)(SENSORS - 1) * 2 * 300);
     cr_assert_eq(dead_bytes_after_expiry(ROUNDS / 3), 0);
+    packed_end();
+}
+
+Test(copies, expired_values_of_a_slow_key_do_not_wait_for_later_ones)
+{
+    begin(COLD_FORMAT_TRIMMED, 0);
+    packed_put(0, SENSORS, 300);
+    packed.time += 3600 * NS_PER_S;
+    report(300, true, ROUNDS);
+    cr_assert_eq(dead_bytes_after_expiry(1), 0);
     packed_end();
 }
 

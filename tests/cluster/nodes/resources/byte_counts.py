@@ -8,7 +8,7 @@ import random
 import signal
 
 SEED = os.environ.get("SLUICE_SEED", "1")
-# Pages, bundled values, small entries, bundles, blocks, extents at levels 6 and 5, sections (for two values), and checksummed pieces.
+# Pages, bundled values, small entries, bundles, blocks, extents at levels 6 and 5, values beyond a section, and checksummed pieces.
 EDGES = (256, 512, 4500, 10 << 10, 16200, 16 << 10, 32 << 10, 48 << 10, 256 << 10)
 SIZES = [edge + side * random.Random(f"{SEED} {edge}").randint(1, 64) for edge in EDGES for side in (-1, 1)]
 
