@@ -28,6 +28,7 @@ struct exporter {
     struct sluice_labels filter;
     bool ranged;            /* it asks for a range with those times, also of a single key */
     json_t *gaps, *checked; /* the distinct gaps; by key, how many there were when it was last found intact */
+    size_t early_gaps;      /* of those, before the first version */
     enum table_format format;
     struct csv_style style;
     FILE *lines;
@@ -325,10 +326,27 @@ static bool follows(struct exporter *self, const struct version_line *version)
     return true;
 }
 
+/* With a filter, no later row may come to show the hole. */
+static bool ends_are_kept(struct exporter *self)
+{
+    const char *key = NULL;
+    const json_t *last = NULL;
+    if (!is_filtered(self) || json_object_size(self->gaps) == self->early_gaps)
+        return true;
+    json_object_foreach(self->numbers, key, last)
+    {
+        if (!is_still_kept(self, (struct json_text){key, strlen(key)}, llabs(json_integer_value(last))))
+            return overtaken(self);
+    }
+    return true;
+}
+
 static bool take_gap(struct exporter *self, struct json_text gap)
 {
     if (json_object_setn_new_nocheck(self->gaps, gap.data, gap.size, json_true()) != 0)
         cli_must_status(SLUICE_MEMORY);
+    if (self->versions == 0)
+        self->early_gaps = json_object_size(self->gaps);
     if (self->numbers == NULL && self->versions > 0)
         return overtaken(self);
     if (self->numbers == NULL)
@@ -462,7 +480,7 @@ static int write_lines(struct exporter *self, FILE *out)
     if (code != CLI_OK && self->versions > 0 && !self->stopped)
         cli_complain(&self->common, "the export is incomplete: the connection broke, or retention overtook it");
     http_answer_free(&answer);
-    return code;
+    return code == CLI_OK && !ends_are_kept(self) ? CLI_ERROR : code;
 }
 
 static bool copy_as_csv(struct exporter *self, FILE *out)

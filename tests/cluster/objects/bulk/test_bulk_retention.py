@@ -90,9 +90,10 @@ def test_a_repeated_import_does_not_replace_new_rows_with_removed_ones(cluster):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("trimmed", [False, True], ids=["first gap", "later gap"])
-def test_an_export_that_retention_overtakes_fails(cluster, trimmed):
-    pool, count = f"slow{trimmed:d}", 30_000
+@pytest.mark.parametrize(("trimmed", "bounds"), [(False, ()), (True, ()), pytest.param(True, ("--to", START + 29_000), marks=pytest.mark.long)],
+                         ids=["first gap", "later gap", "no row after the gap"])
+def test_an_export_that_retention_overtakes_fails(cluster, trimmed, bounds):
+    pool, count = f"slow{trimmed:d}{len(bounds)}", 30_000
     make_pool(cluster, pool, shards=1, **({"retention": {"count": count - 10}} if trimmed else {}))
     with sluice.Client(cluster.url, timeout=60) as client:
         client.put_many((f"{pool}/a", {"value": n, "text": "x" * 900}, START + n) for n in range(count))
@@ -100,7 +101,7 @@ def test_an_export_that_retention_overtakes_fails(cluster, trimmed):
         wait_until_gone(cluster, f"{pool}/a", 10)
         assert exported(cluster, f"{pool}/") == list(range(10, count))
     reader, terminal = os.openpty()  # only a terminal holds an export up
-    with start_cli("export", f"{pool}/", "--json", url=cluster.url, stdout=terminal, stderr=subprocess.PIPE) as export, open(reader, "rb") as screen:
+    with start_cli("export", f"{pool}/", "--json", *map(str, bounds), url=cluster.url, stdout=terminal, stderr=subprocess.PIPE) as export, open(reader, "rb") as screen:
         os.close(terminal)
         assert screen.readline()
         cluster.cli("pool", "put", pool, "--shards", 1, "--policy", '{"retention": {"count": 100}}')
