@@ -11,6 +11,7 @@
 #include "core/versions/packed/page.h"
 
 #define COPY_BYTES           (32u << 10) /* of values, unless there is only one; a get decompresses them all */
+#define COPY_STORED_BYTES    (8u << 10)  /* about; a get reads them all */
 #define COPY_VALUE_BYTES_MIN 24u         /* shorter values do not fill a page much sooner than their metadata does */
 #define COPY_ROWS_MIN        8u          /* fewer values are read as quickly from entries of their own */
 #define COPY_ANY_BYTES_MAX   4096u       /* longer values must be JSON, and compress */

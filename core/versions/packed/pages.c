@@ -86,7 +86,7 @@ static bool needs_copy(const struct draft *self, bool many)
 }
 
 /* Assigns the values to the copy, and leaves out the rows for which that has no room. */
-static void plan_copy(struct draft *self)
+static void plan_copy(struct draft *self, size_t bytes_max)
 {
     for (size_t i = 0, bytes = 0; i < self->count; i++) {
         struct cold_record *record = &self->rows[i].record;
@@ -94,7 +94,7 @@ static void plan_copy(struct draft *self)
             continue;
         record->format = COLD_RECORD_COPIED;
         bytes += record->value_size;
-        if (i > 0 && bytes > COPY_BYTES)
+        if (i > 0 && bytes > bytes_max)
             self->count = i;
     }
 }
@@ -117,15 +117,13 @@ static struct slice compress(struct packer *self, size_t size)
     return ZSTD_isError(got) ? (struct slice){self->copy, size} : (struct slice){self->compressed, got};
 }
 
-/* False: the values are long and do not shrink by half, as with encoded pictures, and are not worth their space. */
-static bool put_copy(const struct draft *self, const struct page_row *given, struct page_copy *out)
+/* Encodes the page with a copy of so many bytes, and returns that as it is stored. */
+static struct slice make_copy(struct draft *self, size_t bytes_max, struct page_copy *out)
 {
     struct packer *packer = self->store->packer;
-    struct copy_name name;
-    size_t size = 0, row_bytes_max = COLD_TABLE_BYTES_MAX;
-    for (size_t i = 0; i < self->count; i++)
-        if (given[i].record.format == COLD_RECORD_COPIED) /* a pending value may have an entry of its own */
-            row_bytes_max = COPY_ANY_BYTES_MAX;
+    size_t size = 0;
+    plan_copy(self, bytes_max);
+    encode(self);
     for (const struct page_row *row = self->rows; row < self->rows + self->count; row++)
         if (row->record.format == COLD_RECORD_COPIED) {
             ASSERT(row->value != NULL && size + row->record.value_size <= sizeof(packer->copy));
@@ -133,9 +131,28 @@ static bool put_copy(const struct draft *self, const struct page_row *given, str
             size += row->record.value_size;
         }
     const struct slice stored = compress(packer, size);
-    if (stored.size > MAX(size / 2, self->count * row_bytes_max))
-        return false;
     *out = (struct page_copy){(uint32_t)size, (uint32_t)stored.size, crc32c(stored.data, stored.size)};
+    return stored;
+}
+
+/* False: the values are long and do not shrink by half, as with encoded pictures, and are not worth their space.
+ * Lowers `*bytes_max` for values that compress poorly. */
+static bool put_copy(struct draft *self, size_t *bytes_max, struct page_copy *out)
+{
+    struct copy_name name;
+    struct page_copy copy;
+    size_t row_bytes_max = COLD_TABLE_BYTES_MAX;
+    for (size_t i = 0; i < self->count; i++)
+        if (self->rows[i].record.format == COLD_RECORD_COPIED) /* a pending value may have an entry of its own */
+            row_bytes_max = COPY_ANY_BYTES_MAX;
+    struct slice stored = make_copy(self, *bytes_max, &copy);
+    if (stored.size > MAX(copy.size / 2, self->count * row_bytes_max))
+        return false;
+    if (stored.size > COPY_STORED_BYTES + COPY_STORED_BYTES / 4 && self->count > 1) {
+        *bytes_max = (size_t)copy.size * COPY_STORED_BYTES / stored.size;
+        stored = make_copy(self, *bytes_max, &copy);
+    }
+    *out = copy;
     copy_name_init(&name, self->group, self->key, self->first + self->count - 1);
     for (size_t at = 0; at < stored.size; at += COLD_TABLE_BYTES_MAX, name.bytes[name.size - 1]++)
         rocksdb_writebatch_put(self->store->batch, (const char *)name.bytes, name.size, (const char *)stored.data + at,
@@ -146,16 +163,11 @@ static bool put_copy(const struct draft *self, const struct page_row *given, str
 size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
                  size_t count, bool more)
 {
-    size_t done = 0;
+    size_t done = 0, copy_bytes_max = COPY_BYTES;
     for (struct draft draft; count - done > (more ? PAGE_ROWS_MAX : 0); done += draft.count) {
         struct page_copy copy = {0};
         draft_init(&draft, store, group, key, first + done, rows + done, count - done);
-        const bool copies = needs_copy(&draft, count >= COPY_ROWS_MIN);
-        if (copies) {
-            plan_copy(&draft);
-            encode(&draft);
-        }
-        if (!copies || !put_copy(&draft, rows + done, &copy)) {
+        if (!needs_copy(&draft, count >= COPY_ROWS_MIN) || !put_copy(&draft, &copy_bytes_max, &copy)) {
             plan_without_copy(&draft);
             encode(&draft);
         }

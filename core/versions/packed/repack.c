@@ -125,7 +125,8 @@ static void add_page(struct chain *self, struct cursor *cursor)
 
 static bool is_worthwhile(const struct repack *task, const struct page *page)
 {
-    bool worthwhile = !page->full && page->count < LONG_ROWS && page->copy.size < COPY_BYTES / 2;
+    bool worthwhile = !page->full && page->count < LONG_ROWS && page->copy.size < COPY_BYTES / 2 &&
+                      page->copy.stored_size < COPY_STORED_BYTES / 2;
     for (size_t i = 0; i < page->count && !worthwhile; i++)
         worthwhile = wants_copy(task, &page->rows[i].record);
     return worthwhile && page->packed;

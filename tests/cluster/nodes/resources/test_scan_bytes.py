@@ -4,6 +4,7 @@ import base64
 import itertools
 import json
 import random
+import time
 
 import pytest
 import sluice
@@ -47,6 +48,8 @@ def write(cluster: Mixed, way: str, rounds: list[dict[str, bytes]]) -> None:
     wait_for(lambda: [each.version for each in client.list("field/")] == [ROUNDS] * SENSORS, 120, "rows are missing")
     if way == "lambda":
         client.delete_lambda("split")
+    if way != "batch":
+        time.sleep(3)  # a restart would put off the repack until the 128th version
 
 
 def shapes() -> list[object]:
