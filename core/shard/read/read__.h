@@ -125,6 +125,8 @@ bool watch__wants(const struct host__reader *reader, const char *key, size_t siz
 /* For a version of a key that the feed wants. */
 bool watch__accepts(const struct host__reader *feed, const struct version *version);
 bool watch__needs_value(const struct host__reader *reader, const struct version *version);
+/* Not for a feed. */
+bool watch__passes_filter(const struct host__reader *reader, const struct version *version);
 void watch__cancel(struct host *self, void *link, uint64_t request_id);
 void watch__link_down(struct host *self, void *link);
 void watch__writable(struct host *self, void *link);

@@ -17,10 +17,10 @@ static bool wants_key(void *arg, struct slice key)
     return watch__wants(arg, key.data, key.size);
 }
 
-static bool was_written_here(void *arg, const struct version *version)
+static bool wants_version(void *arg, const struct version *version)
 {
-    (void)arg;
-    return (version->flags & VERSION_RESTORED) == 0;
+    const struct host__reader *reader = arg;
+    return (version->flags & VERSION_RESTORED) == 0 && (reader->is_feed || watch__passes_filter(reader, version));
 }
 
 static const struct pattern *pattern_of(const struct host__reader *reader, size_t number)
@@ -42,7 +42,7 @@ static void start(struct host__reader *reader, uint64_t time)
                                          .values = reader->values,
                                          .budget = &reader->replica->host->walk_budget,
                                          .wants_key = wants_key,
-                                         .wants = was_written_here,
+                                         .wants = wants_version,
                                          .arg = reader};
     replay__stop(reader);
     reader->walk = index_walk_create(reader->replica->versions, &options);

@@ -118,7 +118,7 @@ static bool labels_wanted(const struct sluice_filter *filter, const struct versi
     return sluice_labels_match(filter->labels, filter->labels_size, parts.labels, parts.labels_size);
 }
 
-static bool passes_filter(const struct host__reader *reader, const struct version *version)
+bool watch__passes_filter(const struct host__reader *reader, const struct version *version)
 {
     uint64_t size = large_value_size(version->content_type, version->content_type_size, version->value_size);
     return sluice_filter_wants(&reader->filter, (version->flags & VERSION_TOMBSTONE) != 0, size, version->content_type,
@@ -130,7 +130,7 @@ bool watch__needs_value(const struct host__reader *reader, const struct version 
 {
     if (reader->is_feed)
         return wire_key_internal(version->key, version->key_size) || watch__accepts(reader, version);
-    return reader->values && version->value_size <= READER_VALUE_BYTES_MAX && passes_filter(reader, version);
+    return reader->values && version->value_size <= READER_VALUE_BYTES_MAX && watch__passes_filter(reader, version);
 }
 
 /* See WIRE_FLAG_CALL_RESULTS. */
@@ -165,7 +165,7 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
         const struct run_origin origin = run_origin_of(command, &place);
         return offer(reader, version, &origin);
     }
-    if (!passes_filter(reader, version))
+    if (!watch__passes_filter(reader, version))
         return true;
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
     const enum sluice_status status = (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0
