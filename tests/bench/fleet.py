@@ -44,8 +44,9 @@ class Query:
     targets: Mapping[int, float]  # against SQLite, by the numbers in a row
 
 
-def queries(rows: pandas.DataFrame) -> list[Query]:
-    member, since = rows.columns[-1], rows["time"].max() + PERIOD - 600
+def queries(rows: pandas.DataFrame, turn: int) -> list[Query]:
+    """Each turn selects the same rows with another bound, because a node would reuse the index walk of an equal query."""
+    member, since = rows.columns[-1], rows["time"].max() + PERIOD - 600 - turn % PERIOD
     return [
         Query("Hourly means", ["aggregate", "--prefix", "field/", "--member", member, "--step", "1h", "--clock", "object", "--json"],
               lambda text: pandas.read_json(text, lines=True, precise_float=True)["mean"],
@@ -159,8 +160,9 @@ def measure(options: argparse.Namespace, width: int) -> None:
         systems: list[System] = [Sluice(file, stack), SQLite(file, rows.columns[2:])]
         if importlib.util.find_spec("duckdb"):
             systems.append(DuckDB(file))
-        for query in queries(rows):
-            ours, sqlite, *duckdb = zip(*([checked_seconds(system, query) for system in systems] for _ in range(options.rounds)), strict=True)
+        for turns in zip(*(queries(rows, turn) for turn in range(options.rounds)), strict=True):
+            query = turns[0]
+            ours, sqlite, *duckdb = zip(*([checked_seconds(system, each) for system in systems] for each in turns), strict=True)
             target = query.targets.get(width)
             print(f"| {query.title} | {width} | {statistics.median(ours):.2f} s | {ratio(ours, sqlite, target)} | "
                   f"{ratio(ours, duckdb[0]) if duckdb else 'not installed'} | {target or ''} |", flush=True)
