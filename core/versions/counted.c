@@ -94,7 +94,9 @@ static bool counts(const struct version *version)
 
 static bool first_counts(const struct window *self)
 {
-    return isset(self->counts, self->first % (2 * self->keep)) != 0;
+    const uint64_t bits = 2 * self->keep;
+    ASSERT(bits > 0);
+    return isset(self->counts, self->first % bits) != 0;
 }
 
 static void drop_first(struct window *self)
