@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 
@@ -290,11 +291,11 @@ bool conversion__is_partial(const struct conversion *self)
     return self->table.row_end != ROW_ENDED && self->last_line == LAST_LINE_PARTIAL;
 }
 
-/* A file counts as finished a day after its last change. For a pipe, the row's own time stands in for that. */
+/* A logger may still be writing only if both the file and its last row are less than a day old. */
 static bool accept_last_line(const struct conversion *self, uint64_t time_ns)
 {
     const struct table *table = &self->table;
-    const uint64_t changed_ns = table->activity.modified_ns != 0 ? table->activity.modified_ns : time_ns;
+    const uint64_t changed_ns = table->activity.modified_ns != 0 ? MIN(table->activity.modified_ns, time_ns) : time_ns;
     if (self->last_line == LAST_LINE_AMBIGUOUS && changed_ns + DATE_DAY_NS > self->dates.now_ns)
         return table_complain(table, table->line,
                               "the last line has no line ending, and may be half written; give --last-line skip if the "

@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from sluice_cli import run_cli
 
+RECENT = int(datetime.now(UTC).timestamp()) - 600
 MORNING = 1710393000  # 2024-03-14 06:10 in Berlin
 AUTUMN = 1729983600  # 2024-10-27 01:00 there, an hour before the one that occurs twice
 
@@ -179,7 +180,7 @@ def test_a_file_cut_anywhere_in_its_last_line_gives_no_fragment(header, line):
 
 @pytest.mark.parametrize("cells", ["998 7 1013", "998 999 1000", "21 9.25 -21.75", "5 0.5 0.5", "on open open"])
 def test_a_recent_file_never_gives_a_plausible_fragment(tmp_path, cells):
-    path, content = tmp_path / "log.csv", column(cells.split()).replace('"', "")
+    path, content = tmp_path / "log.csv", "t,v\n" + "".join(f"{RECENT + n},{cell}\n" for n, cell in enumerate(cells.split()))
     complete = rows(content)
     path.write_text(content[:-1])
     assert rows("", path=path) == complete
@@ -190,9 +191,11 @@ def test_a_recent_file_never_gives_a_plausible_fragment(tmp_path, cells):
         assert len(done.stdout.splitlines()) == (0 if done.returncode else 2)
 
 
-def test_a_short_last_value_counts_once_its_file_is_old(tmp_path):
+def test_a_short_last_value_counts_once_its_file_or_its_row_is_old(tmp_path):
     path, content = tmp_path / "log.csv", f"t,v\n{MORNING},7\n{MORNING},1013\n{MORNING},101"
     path.write_text(content)
+    assert len(rows("", path=path)) == 3
+    path.write_text(content.replace(str(MORNING), str(RECENT)))
     assert "--last-line skip" in dry_run("", status=1, path=path).stderr
     os.utime(path, (0, MORNING))
     assert len(rows("", path=path)) == len(rows(content)) == 3
