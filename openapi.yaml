@@ -891,7 +891,6 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/TriggerPool"}
-        "409": {$ref: "#/components/responses/Conflict"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
@@ -3074,6 +3073,7 @@ components:
         lag_seconds: {description: This cluster's time minus `closed`., type: number}
         versions: {description: Versions sent., type: integer, minimum: 0}
         bytes: {description: Bytes sent., type: integer, minimum: 0}
+        warning: {description: At a source whose target could not apply corrections., type: string}
         gap_count: {type: integer, minimum: 0}
         gaps:
           description: Spans of source time whose versions may be missing. Beyond 16, the oldest are merged.

@@ -140,6 +140,7 @@ typedef int (*sluice_visit)(void *arg, const struct sluice_lambda_object *object
 #define SLUICE_QUERY_VALUES     8u  /* otherwise `value` is NULL */
 #define SLUICE_QUERY_KEEP       16u /* objects stay valid until the callback returns; at most 64 MiB in one run */
 #define SLUICE_QUERY_LABELS     32u /* `content_type` continues with a newline and the labels, as an event has them */
+#define SLUICE_QUERY_KNOWN      64u /* RANGE by event time: ignores writes and corrections committed after time_ns */
 #define SLUICE_LAMBDA_MORE      1   /* a result of host->query with a position */
 
 /* How far a query has come. All zero at first. */

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/backdated.h"
+
 #define RANGE_TEXT_BYTES 48U
 
 bool labels_have(const char *labels, size_t size, const char *name)
@@ -18,12 +20,13 @@ bool labels_add_name(struct sluice_labels *self, const char *name)
     return sluice_labels_add(self, &(struct sluice_label){name, strlen(name), "", 0}) == NULL;
 }
 
-bool labels_add_withdrawal(struct sluice_labels *self, struct withdrawn_range range)
+void labels_of_withdrawal(struct withdrawn_range range, struct sluice_labels *out)
 {
     char text[RANGE_TEXT_BYTES];
     const size_t size = (size_t)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64, range.from, range.to);
-    return sluice_labels_add(self, &(struct sluice_label){WITHDRAWS_LABEL, strlen(WITHDRAWS_LABEL), text, size}) ==
-           NULL;
+    out->size = 0;
+    (void)labels_add_name(out, BACKDATED_LABEL);
+    (void)sluice_labels_add(out, &(struct sluice_label){WITHDRAWS_LABEL, strlen(WITHDRAWS_LABEL), text, size});
 }
 
 bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out)

@@ -28,7 +28,8 @@ static inline bool withdrawn_range_has(struct withdrawn_range self, uint64_t tim
 bool labels_have(const char *labels, size_t size, const char *name);
 /* Adds a label without a value. False: it does not fit. */
 bool labels_add_name(struct sluice_labels *self, const char *name);
-bool labels_add_withdrawal(struct sluice_labels *self, struct withdrawn_range range);
+
+void labels_of_withdrawal(struct withdrawn_range range, struct sluice_labels *out);
 /* False: they have no valid WITHDRAWS_LABEL. */
 bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out);
 

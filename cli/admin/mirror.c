@@ -283,7 +283,8 @@ static void add_gap(struct cli_table *table, const json_t *gap)
 
 static void show_one(const json_t *mirror)
 {
-    static const char *const members[] = {"name", "role", "prefix", "into", "url", "state", "error", "closed"};
+    static const char *const members[] = {"name",  "role",  "prefix",  "into",  "url",
+                                          "state", "error", "warning", "closed"};
     struct cli_table table = {.columns = 2};
     char scratch[CLI_NUMBER_BYTES];
     json_t *options = json_object_get(mirror, "options"), *gaps = json_object_get(mirror, "gaps");

@@ -1,15 +1,17 @@
 /* Withdraws a range of readings, in these steps:
  *
  * 1. Count them.
- * 2. Store the withdrawal as a backdated version. It copies the current value, so that it passes the same filters of
- *    mirrors.
- * 3. Restate the current value. If that is withdrawn, reinstate the newest remaining reading, or delete the key. */
+ * 2. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows.
+ * 3. Restate the current value. If that is withdrawn, reinstate the newest remaining reading, or delete the key.
+ *    The leader does the same, so the key is right even if this client dies. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "api/sluice_series.h"
 #include "client/bulk/bulk__.h"
+
+#define UNCOPYABLE_TEXT "the key's current value must have at most 64 MiB, and 30 labels with 900 bytes"
 
 struct withdrawal {
     struct task task;
@@ -24,9 +26,9 @@ struct withdrawal {
 static void fail(struct withdrawal *self, enum sluice_status status, const char *why)
 {
     char detail[CLIENT_DETAIL_BYTES];
-    (void)snprintf(detail, sizeof(detail), "%s%s",
-                   self->number != 0 ? "the readings are withdrawn, but repeat that to update the current value: " : "",
-                   why);
+    (void)snprintf(
+        detail, sizeof(detail), "%s%s",
+        self->number != 0 ? "the readings are withdrawn, but the current value may not be updated yet: " : "", why);
     task__answer(&self->task, &(struct sluice_answer){.status = status, .detail = detail});
 }
 
@@ -70,10 +72,8 @@ static void put_copy(struct withdrawal *self, const struct sluice_object *source
 {
     struct sluice_labels labels;
     const uint64_t value = strcmp(mark, RESTATED_LABEL) == 0 ? source->object_time_ns : 0;
-    if (source->large != NULL || !labels_mark(source->labels, source->labels_size, mark, value, &labels) ||
-        (!condition.restates && !labels_add_withdrawal(&labels, self->range)))
-        fail(self, SLUICE_UNPROCESSABLE,
-             "the key's current value must have at most 64 MiB, and 30 labels with 900 bytes");
+    if (source->large != NULL || !labels_mark(source->labels, source->labels_size, mark, value, &labels))
+        fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (!bulk__put_copy(&self->task, source, &labels, condition, done, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
 }
@@ -149,6 +149,43 @@ static void on_latest(void *arg, const struct sluice_answer *answer)
 
 /* --- The withdrawal --- */
 
+static void store(void *arg, const struct sluice_answer *answer);
+
+static void on_tombstone(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    if (answer->status == BULK_NOT_CURRENT && clock_monotonic_ns() < self->task.deadline_ns)
+        read_current(self, store);
+    else if (answer->status == BULK_NOT_CURRENT)
+        fail(self, SLUICE_BUSY, answer->detail);
+    else if (passed(self, answer))
+        succeed(self);
+}
+
+/* The refused put has passed the checks of lateness and of the number of withdrawals. The range spares the deletion,
+ * or reads by event time would find a value again. */
+static void store_tombstone(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    struct withdrawn_range range = self->range;
+    struct sluice_labels labels;
+    if (!passed(self, answer))
+        return;
+    if (answer->object_count > 0 && answer->objects->deleted && range.to >= answer->objects->object_time_ns)
+        range.to = answer->objects->object_time_ns - 1;
+    labels_of_withdrawal(range, &labels);
+    const struct sluice_operation delete = {.kind = SLUICE_DELETE,
+                                            .key = self->key,
+                                            .key_size = self->key_size,
+                                            .if_version = bulk_condition_pack((struct bulk_condition){.guarded = true}),
+                                            .has_object_time = true,
+                                            .object_time_ns = WITHDRAWAL_TIME,
+                                            .labels = labels.text,
+                                            .labels_size = labels.size};
+    const struct sluice_write write = {.call = self->task.call, .operations = &delete, .operation_count = 1};
+    sluice_write(self->task.client, &write, on_tombstone, self);
+}
+
 static void on_withdrawn(void *arg, const struct sluice_answer *answer)
 {
     struct withdrawal *self = arg;
@@ -159,7 +196,7 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
     } else if (answer->status == BULK_TIME_TAKEN) {
         fail(self, SLUICE_UNPROCESSABLE, "the key's history has reached its limit of 1024 withdrawals");
     } else if (answer->status == BULK_NOT_CURRENT) {
-        fail(self, SLUICE_CONFLICT, "the key has just been deleted");
+        read_last(self, true, store_tombstone);
     } else if (passed(self, answer)) {
         self->number = self->latest = answer->objects->version;
         task__renew(&self->task);
@@ -171,17 +208,22 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
 static void store(void *arg, const struct sluice_answer *answer)
 {
     struct withdrawal *self = arg;
-    if (answer->status == SLUICE_DELETED && self->count == 0) {
-        succeed(self);
-    } else if (answer->status == SLUICE_DELETED) {
-        fail(self, SLUICE_CONFLICT, "the key is deleted; purge it, or write a value first");
-    } else if (passed(self, answer)) {
-        const struct bulk_condition condition = {
-            .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = BULK_ROOM_ANY};
-        struct sluice_object copy = *answer->objects;
-        copy.object_time_ns = WITHDRAWAL_TIME;
-        put_copy(self, &copy, BACKDATED_LABEL, condition, on_withdrawn);
-    }
+    const struct bulk_condition condition = {
+        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = BULK_ROOM_ANY};
+    const struct sluice_object empty = {.key = self->key,
+                                        .key_size = self->key_size,
+                                        .content_type = "",
+                                        .data = "",
+                                        .object_time_ns = WITHDRAWAL_TIME};
+    struct sluice_labels labels;
+    if (answer->status != SLUICE_DELETED && !passed(self, answer))
+        return;
+    const char *why = answer->status == SLUICE_OK ? bulk__restated_labels(answer->objects, &labels) : NULL;
+    labels_of_withdrawal(self->range, &labels);
+    if (why != NULL)
+        fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
+    else if (!bulk__put_copy(&self->task, &empty, &labels, condition, on_withdrawn, self))
+        fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
 }
 
 static void on_counted(void *arg, const struct sluice_answer *answer);

@@ -9,10 +9,17 @@
 #include "protocol/bulk.h"
 #include "protocol/stored_type.h"
 
+/* Only a bulk write, a mirror and a backfill may set the labels of protocol/backdated.h. */
+static bool keeps_marks(const struct sluice_operation *operation)
+{
+    const struct wire_operation head = {.if_version = operation->if_version};
+    return operation->mirrored || (!operation->if_match && bulk_condition_of(&head).guarded);
+}
+
 static const char *labels_error(const struct sluice_operation *operation)
 {
     struct sluice_labels labels;
-    if (operation->kind == SLUICE_DELETE && !operation->mirrored)
+    if (operation->kind == SLUICE_DELETE && !keeps_marks(operation))
         return "a delete carries no labels";
     return sluice_labels_read(operation->labels, operation->labels_size, &labels);
 }
@@ -51,13 +58,6 @@ const char *write__operation_error(const struct sluice_operation *operation, boo
 static size_t value_bytes(const struct sluice_operation *operation)
 {
     return operation->data_size + (operation->kind == SLUICE_PATCH ? sizeof(struct wire_delta) : 0);
-}
-
-/* Only a bulk write, a mirror and a backfill may set the labels of protocol/backdated.h. */
-static bool keeps_marks(const struct sluice_operation *operation)
-{
-    const struct wire_operation head = {.if_version = operation->if_version};
-    return operation->mirrored || (!operation->if_match && bulk_condition_of(&head).guarded);
 }
 
 static struct stored_type type_of(const struct sluice_operation *operation, const struct sluice_trace *trace,

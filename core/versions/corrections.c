@@ -1,5 +1,5 @@
 /* A key's withdrawals are read at once. Its replacements are found through the event-time index, in a window that moves
- * ahead of the reader and grows as long as the reader uses it. */
+ * ahead of the reader and grows as long as the reader uses it. Where replaced.c rules them out, nothing is read. */
 #include "core/versions/corrections.h"
 
 #include <stdlib.h>
@@ -8,9 +8,13 @@
 
 #include "core/versions/backdated.h"
 #include "core/versions/memory.h"
+#include "core/versions/replaced.h"
+#include "core/versions/step.h"
 
 #define WINDOW_TIMES_MAX 512U
 #define WINDOW_GROWTH    16U
+#define SPANS_PACE       16U /* versions that replaced.c may read for each time of a window */
+#define REMAINING_STEPS  1024U
 
 struct withdrawal {
     struct withdrawn_range range;
@@ -32,7 +36,10 @@ struct window {
 struct corrections {
     struct versions *versions;
     struct slice key;
-    uint64_t known;
+    uint64_t known, latest;
+    bool has_spans;
+    struct replaced_spans spans;
+    struct replaced_span gap;  /* around a recent lookup: it has no replacement and no withdrawal */
     enum sluice_status status; /* of add_withdrawal */
     struct bytes withdrawals;
     struct window window;
@@ -53,6 +60,11 @@ static bool is_marked(const struct version *version, const char *name)
 {
     return (version->flags & VERSION_CORRECTED) != 0 &&
            type_has(version->content_type, version->content_type_size, name);
+}
+
+bool version_is_replacement(const struct version *version)
+{
+    return is_marked(version, REPLACES_LABEL);
 }
 
 bool type_corrects(const char *field, size_t size)
@@ -86,7 +98,7 @@ struct version version_marked_superseded(const struct version *version, char fie
 
 /* --- Withdrawals --- */
 
-/* A tombstone at this time ends a withdrawal that has left no reading, and hides only itself. */
+/* A tombstone without a range ends a withdrawal that has left no reading, and hides only itself. */
 static bool add_withdrawal(void *arg, const struct version *version)
 {
     struct corrections *self = arg;
@@ -94,8 +106,8 @@ static bool add_withdrawal(void *arg, const struct version *version)
     if ((version->flags & VERSION_CORRECTED) == 0)
         return false;
     if (version->time <= self->known &&
-        ((version->flags & VERSION_TOMBSTONE) != 0 ||
-         type_withdraws(version->content_type, version->content_type_size, &withdrawal.range)))
+        (type_withdraws(version->content_type, version->content_type_size, &withdrawal.range) ||
+         (version->flags & VERSION_TOMBSTONE) != 0))
         self->status = bytes_append(&self->withdrawals, &withdrawal, sizeof(withdrawal));
     return self->status == SLUICE_OK;
 }
@@ -121,7 +133,7 @@ static bool add_replacement(void *arg, const struct version *version)
         return false;
     }
     window->reached = time;
-    if (version->time > self->known || !is_marked(version, REPLACES_LABEL))
+    if (version->time > self->known || !version_is_replacement(version))
         return true;
     if (window->count == 0 || self->replacements[window->count - 1].time != time)
         self->replacements[window->count++] = (struct replacement){.time = time};
@@ -163,6 +175,50 @@ static uint64_t replacement_at(const struct corrections *self, uint64_t time)
     return 0;
 }
 
+static void remember_gap(struct corrections *self, struct replaced_span gap, uint64_t time)
+{
+    const struct withdrawal *all = (const void *)self->withdrawals.data;
+    gap.from = MAX(gap.from, WITHDRAWAL_TIME + 1);
+    for (size_t i = 0; i < self->withdrawals.size / sizeof(*all); i++) {
+        if (all[i].range.to < time)
+            gap.from = MAX(gap.from, all[i].range.to + 1);
+        else if (all[i].range.from > time)
+            gap.to = MIN(gap.to, all[i].range.from - 1);
+        else
+            return;
+    }
+    self->gap = gap;
+}
+
+/* A read of a single time does not pay for the spans. */
+static bool is_in_gap(struct corrections *self, uint64_t time)
+{
+    struct replaced_span gap;
+    if (!self->has_spans && self->window.width > 0 && (time < self->window.low || time > self->window.high))
+        self->has_spans = replaced__find(self->versions, self->key, self->latest,
+                                         SPANS_PACE * MAX(self->window.width, WINDOW_GROWTH), &self->spans);
+    if (!self->has_spans || !replaced__gap(&self->spans, time, &gap))
+        return false;
+    remember_gap(self, gap, time);
+    return true;
+}
+
+static enum sluice_status is_replaced(struct corrections *self, const struct version *version, bool *out)
+{
+    const uint64_t time = version->object_time;
+    *out = false;
+    if ((version->flags & VERSION_LATE) == 0 && is_in_gap(self, time))
+        return SLUICE_OK;
+    if (time < self->window.low || time > self->window.high) {
+        const enum sluice_status status = move_window(self, time);
+        if (status != SLUICE_OK)
+            return status;
+    }
+    self->window.uses++;
+    *out = version->version < replacement_at(self, time);
+    return SLUICE_OK;
+}
+
 static bool note_found(void *arg, const struct version *version)
 {
     (void)version;
@@ -197,7 +253,8 @@ enum sluice_status corrections_create(struct versions *versions, struct slice ke
     struct corrections *self = memory__allocate(sizeof(*self) + WINDOW_TIMES_MAX * sizeof(struct replacement));
     if (self == NULL)
         return SLUICE_MEMORY;
-    *self = (struct corrections){.versions = versions, .key = key, .known = known, .replacements = (void *)(self + 1)};
+    *self = (struct corrections){
+        .versions = versions, .key = key, .known = known, .latest = latest.version, .replacements = (void *)(self + 1)};
     const struct versions_timeline span = {.to = WITHDRAWAL_TIME, .descending = true};
     status = versions_object_history(versions, key, &span, add_withdrawal, self);
     status = status != SLUICE_OK ? status : self->status;
@@ -218,26 +275,68 @@ void corrections_destroy(struct corrections *self)
 enum sluice_status corrections_hide(struct corrections *self, const struct version *version, bool *out)
 {
     const uint64_t time = version->object_time;
-    *out = self != NULL &&
-           (corrections__withdrawal(self, time, version->version) != NULL || version_is_withdrawal(version));
-    if (self == NULL || *out)
+    enum sluice_status status = SLUICE_OK;
+    *out = false;
+    if (self == NULL)
         return SLUICE_OK;
-    if (time < self->window.low || time > self->window.high) {
-        const enum sluice_status status = move_window(self, time);
-        if (status != SLUICE_OK)
-            return status;
+    if (time < self->gap.from || time > self->gap.to || (version->flags & VERSION_LATE) != 0) {
+        *out = corrections__withdrawal(self, time, version->version) != NULL || version_is_withdrawal(version);
+        status = *out ? SLUICE_OK : is_replaced(self, version, out);
     }
-    self->window.uses++;
-    *out = version->version < replacement_at(self, time);
-    return !*out && is_marked(version, REINSTATED_LABEL) ? has_original(self, version, out) : SLUICE_OK;
+    return status == SLUICE_OK && !*out && is_marked(version, REINSTATED_LABEL) ? has_original(self, version, out)
+                                                                                : status;
 }
 
-enum sluice_status versions_withdrawn(struct versions *self, const struct version *current, bool *out)
+/* --- The current value --- */
+
+enum sluice_status versions_superseded(struct versions *self, const struct version *current, bool *out)
 {
     struct corrections *corrections = NULL;
-    const enum sluice_status status =
+    enum sluice_status status =
         corrections_create(self, (struct slice){current->key, current->key_size}, UINT64_MAX, &corrections);
     *out = corrections != NULL && corrections__withdrawal(corrections, current->object_time, current->version) != NULL;
+    if (corrections != NULL && !*out)
+        status = is_replaced(corrections, current, out);
     corrections_destroy(corrections);
     return status;
+}
+
+struct remaining {
+    struct corrections *corrections;
+    struct remaining_search at;
+    uint64_t found;
+    uint32_t steps;
+};
+
+/* Walking backward, a replacement comes before the versions that it supersedes. */
+static bool pass_withdrawn(void *arg, const struct version *version)
+{
+    struct remaining *self = arg;
+    if (corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL) {
+        self->found = (version->flags & VERSION_TOMBSTONE) == 0 ? version->version : 0;
+        return false;
+    }
+    self->at.time = version->object_time;
+    self->at.behind = version->version;
+    return ++self->steps < REMAINING_STEPS;
+}
+
+enum sluice_status versions_remaining(struct versions *self, struct slice key, struct remaining_search *search,
+                                      uint64_t *out)
+{
+    struct remaining walk = {.at = *search};
+    enum sluice_status status = corrections_create(self, key, UINT64_MAX, &walk.corrections);
+    if (walk.corrections == NULL)
+        return status == SLUICE_OK ? SLUICE_NOT_FOUND : status;
+    if (walk.at.latest != walk.corrections->latest)
+        walk.at = (struct remaining_search){.latest = walk.corrections->latest, .time = UINT64_MAX};
+    const struct versions_timeline span = {
+        .to = walk.at.time, .behind = walk.at.behind, .descending = true, .retained = true};
+    status = versions_object_history(self, key, &span, pass_withdrawn, &walk);
+    corrections_destroy(walk.corrections);
+    if (status != SLUICE_OK || versions_deferred(self))
+        return status != SLUICE_OK ? status : SLUICE_AGAIN;
+    *search = walk.at;
+    *out = walk.found;
+    return walk.steps == REMAINING_STEPS ? SLUICE_AGAIN : SLUICE_OK;
 }

@@ -18,15 +18,25 @@ void corrections_destroy(struct corrections *self);
 /* Is the version superseded, or part of a withdrawal? It is fastest if event times rise or fall from call to call. */
 enum sluice_status corrections_hide(struct corrections *self, const struct version *version,
                                     bool *out) SLUICE_MUST_CHECK;
-/* Has the key's current value been withdrawn? Until another one is reinstated, it must not be restated. */
-enum sluice_status versions_withdrawn(struct versions *self, const struct version *current,
-                                      bool *out) SLUICE_MUST_CHECK;
+/* Has the key's current value been superseded? Until another one is reinstated, it must not be restated. */
+enum sluice_status versions_superseded(struct versions *self, const struct version *current,
+                                       bool *out) SLUICE_MUST_CHECK;
+/* How far the search for a key's newest remaining reading has come. All zero at first. */
+struct remaining_search {
+    uint64_t latest;       /* it starts again if the key has another latest version */
+    uint64_t time, behind; /* the last version that it has passed */
+};
+/* That reading's number, or 0 if there is none or a deletion follows it. AGAIN: call it again. */
+enum sluice_status versions_remaining(struct versions *self, struct slice key, struct remaining_search *search,
+                                      uint64_t *out) SLUICE_MUST_CHECK;
 /* The range that hides the version with this event time and number, or NULL. */
 const struct withdrawn_range *corrections__withdrawal(const struct corrections *self, uint64_t time, uint64_t number);
 
 /* These take a stored type. */
 bool type_corrects(const char *field, size_t size);
 bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out);
+
+bool version_is_replacement(const struct version *version);
 
 static inline bool version_is_withdrawal(const struct version *version)
 {

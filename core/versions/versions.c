@@ -82,6 +82,7 @@ void versions_destroy(struct versions *self)
     versions_scopes_clear(self);
     free(self->ties);
     free(self->currents);
+    free(self->replaced);
     free(self);
 }
 

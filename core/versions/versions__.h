@@ -76,6 +76,7 @@ struct versions {
     struct meter *meters;           /* see meter.h */
     struct ties_range *ties;        /* see ties.c; NULL: no bulk write has needed it */
     struct current_slot *currents;  /* see current.c; NULL: no long import has needed it */
+    struct replaced_slot *replaced; /* see replaced.c; NULL: no scan has needed it */
     struct versions_search *search; /* see versions_search_with; NULL: none */
     uint64_t cached;                /* what of it this shard is known to have */
     uint64_t epoch;

@@ -383,12 +383,17 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         emit_text(&text, "}\n");
         stream__push_text(&self->stream, &text);
     }
+    size_t omitted = 0;
     for (size_t i = 0; i < count && self->left > 0; i++) {
         struct emit text = {0};
         struct sluice_object version = answer->objects[i];
         if (self->renumbers && !old_export__renumber(&self->renumbered, &version)) {
             stream__push(&self->stream, NULL);
             return;
+        }
+        if (self->renumbers && old_export__omits(&version)) {
+            omitted++;
+            continue;
         }
         emit_version(&text, &version, self, answer->at_ns);
         stream__push_text(&self->stream, &text);
@@ -402,7 +407,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         return;
     }
     if (self->left > 0 && (paged || sample_advance(&self->sample, answer))) {
-        if (count == 0 || (sample_active(&self->sample) && stream__has_room(&self->stream)))
+        if (count == omitted || (sample_active(&self->sample) && stream__has_room(&self->stream)))
             ask_page(self);
         return;
     }
@@ -468,7 +473,7 @@ static void stream_history(struct request *request, enum format format, const st
     self->request = request;
     self->format = format;
     self->many = sample == NULL;
-    self->renumbers = self->many && old_export__sent(request);
+    self->renumbers = format != FORMAT_MULTIPART && old_export__sent(request);
     if (sample != NULL) {
         self->history = *history;
         self->sample = *sample;

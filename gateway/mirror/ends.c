@@ -100,6 +100,7 @@ bool ends__close(struct local_store *store, const struct map_mirror *end)
         return false;
     (void)local__save(store, end->id, "state", NULL, RECORD_ANY_VERSION);
     (void)local__save(store, end->id, "lease", NULL, RECORD_ANY_VERSION);
+    (void)local__save(store, end->id, UNCORRECTED_KIND, NULL, RECORD_ANY_VERSION);
     return true;
 }
 

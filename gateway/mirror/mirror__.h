@@ -6,6 +6,7 @@
 
 #include "gateway/mirror/local__.h"
 #include "gateway/mirror/page.h"
+#include "protocol/corrections.h"
 
 #define STEP_TIMEOUT_S     30u /* for reading or storing one page */
 #define HOLD_NS_DEFAULT    (NS_PER_S * 86400 * 7)
@@ -29,10 +30,28 @@ struct settings {
 bool settings__read(struct local_store *store, json_t *options, struct settings *out);
 void settings__free(struct settings *self);
 bool settings__has_key(const struct settings *self, const struct sluice_object *object);
-/* Do the filters let this version through? `every_ns` is left to the caller. */
+/* Do the filters let this version through, apart from sampling? */
+bool settings__accept(const struct settings *self, const struct sluice_object *object);
+/* The same with `one_in`. `every_ns` is left to the caller. */
 bool settings__select(const struct settings *self, const struct sluice_object *object);
 /* Reads a folder as people type it, and ends it with a slash. */
 bool settings__prefix(struct local_store *store, const json_t *object, const char *name, char out[PREFIX_BYTES]);
+
+/* --- corrections.c --- */
+
+/* A source's record of the last key that had a correction while its target was below level 6. */
+#define UNCORRECTED_KIND "uncorrected"
+
+enum choice { SKIP, NAME_ONLY, SEND, WITHDRAW };
+/* Revises the filters' choices for consecutive versions, and sets the range of each WITHDRAW. */
+bool corrections__choose(struct local_store *store, const struct settings *settings,
+                         const struct sluice_object *objects, size_t count, enum choice *choices,
+                         struct withdrawn_range *ranges);
+/* Instead of that, for a target below level 6: skips what it would take for readings, and updates the record. */
+void corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
+                           const struct sluice_object *objects, size_t count, enum choice *choices);
+void corrections__add_withdrawal(struct emit *records, const struct sluice_object *object, struct withdrawn_range range,
+                                 size_t prefix_size);
 
 /* --- source.c --- */
 

@@ -132,15 +132,20 @@ bool settings__has_key(const struct settings *self, const struct sluice_object *
     return self->glob == NULL || pattern_match(self->glob, object->key, object->key_size);
 }
 
-bool settings__select(const struct settings *self, const struct sluice_object *object)
+bool settings__accept(const struct settings *self, const struct sluice_object *object)
 {
     if (!settings__has_key(self, object) || !sluice_filter_wants(&self->filter, object->deleted, object->size,
                                                                  object->content_type, object->content_type_size))
         return false;
     return object->deleted ||
-           (sluice_labels_match(self->labels.text, self->labels.size, object->labels, object->labels_size) &&
-            (self->one_in == 0 ||
-             (map_key_place(object->key, object->key_size) + object->version) % self->one_in == 0));
+           sluice_labels_match(self->labels.text, self->labels.size, object->labels, object->labels_size);
+}
+
+bool settings__select(const struct settings *self, const struct sluice_object *object)
+{
+    return settings__accept(self, object) &&
+           (object->deleted || self->one_in == 0 ||
+            (map_key_place(object->key, object->key_size) + object->version) % self->one_in == 0);
 }
 
 bool settings__prefix(struct local_store *store, const json_t *object, const char *name, char out[PREFIX_BYTES])

@@ -25,11 +25,10 @@ struct reader {
     struct emit *records;
     uint64_t now, until; /* the source's present, and the time at which the page ends at the latest */
     uint64_t budget, used, scanned, count;
+    struct withdrawn_range ranges[LOCAL_BATCH]; /* of the last scan's choices */
     bool full;
     bool vanished; /* a version that the last scan found was removed before its value was read */
 };
-
-enum choice { SKIP, NAME_ONLY, SEND };
 
 static bool read_range(struct reader *self, struct sluice_range range, struct sluice_answer **answer)
 {
@@ -211,6 +210,13 @@ static void pass_end(struct reader *self)
     *at = next;
 }
 
+/* A withdrawal that follows a delete does not stand for it at the target. */
+static bool lasts_until(const struct sluice_object *object, const struct sluice_object *last)
+{
+    return last->version == object->version ||
+           (object->deleted && last->deleted && last->object_time_ns == WITHDRAWAL_TIME);
+}
+
 /* Keeps only the versions that their keys still had at the end of their intervals. */
 static bool subsample(struct reader *self, const struct sluice_object *objects, size_t count, enum choice *choices)
 {
@@ -230,7 +236,7 @@ static bool subsample(struct reader *self, const struct sluice_object *objects, 
         if (answers[i]->status != SLUICE_DELETED && !is_removed(answers[i]->status) &&
             !local__await(self->store, &answers[i]))
             good = false;
-        else if (is_removed(answers[i]->status) || answers[i]->objects[0].version != objects[i].version)
+        else if (is_removed(answers[i]->status) || !lasts_until(&objects[i], answers[i]->objects))
             choices[i] = SKIP;
         sluice_answer_free(answers[i]);
     }
@@ -246,8 +252,7 @@ static bool was_sent(const struct reader *self, const struct sluice_object *befo
            (before->time_ns - 1) / every < (restated->time_ns - 1) / every;
 }
 
-/* An earlier release would count a restatement as another reading, so it gets one only in place of the original.
- * It would count a withdrawal too. */
+/* An earlier release would count a restatement as another reading, so it gets one only in place of the original. */
 static bool skip_repetitions(struct reader *self, const struct sluice_object *objects, size_t count,
                              enum choice *choices)
 {
@@ -255,8 +260,6 @@ static bool skip_repetitions(struct reader *self, const struct sluice_object *ob
     bool asked[LOCAL_BATCH], good = true;
     for (size_t i = 0; i < count; i++) {
         const struct sluice_object *object = &objects[i];
-        if (labels_have(object->labels, object->labels_size, WITHDRAWS_LABEL))
-            choices[i] = SKIP;
         asked[i] = choices[i] == SEND && labels_restated(object->labels, object->labels_size, object->object_time_ns);
         if (asked[i])
             local__get(self->store, object, (struct sluice_get){.at_ns = object->time_ns - 1, .head = true},
@@ -281,14 +284,20 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
     for (size_t i = 0; i < count; i++) {
         bool is_later = listing && objects[i].time_ns > self->at->cut;
         bool is_new = !listing || (!is_later && objects[i].time_ns > position_closed(self->at));
-        choices[i] = is_new && settings__select(self->settings, &objects[i]) ? SEND : SKIP;
+        bool is_value = objects[i].deleted || !labels_have(objects[i].labels, objects[i].labels_size, WITHDRAWS_LABEL);
+        choices[i] = is_new && is_value && settings__select(self->settings, &objects[i]) ? SEND : SKIP;
         if (choices[i] == SKIP && listing && (is_later || !objects[i].deleted) && !self->settings->filter.no_deletes &&
             settings__has_key(self->settings, &objects[i]))
             choices[i] = NAME_ONLY;
     }
-    if (!listing && !self->settings->hides_restated && !skip_repetitions(self, objects, count, choices))
-        return false;
-    return listing || self->settings->every_ns == 0 || subsample(self, objects, count, choices);
+    if (listing)
+        return true;
+    const bool corrects = self->settings->hides_restated;
+    if (!corrects)
+        corrections__withhold(self->store, self->end, self->settings, objects, count, choices);
+    return (corrects || skip_repetitions(self, objects, count, choices)) &&
+           (self->settings->every_ns == 0 || subsample(self, objects, count, choices)) &&
+           (!corrects || corrections__choose(self->store, self->settings, objects, count, choices, self->ranges));
 }
 
 /* How many of the objects the page has room for. A large one never fits. */
@@ -333,6 +342,8 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
         struct sluice_object object = objects[i];
         enum sluice_status status = SLUICE_OK;
         object.data = "";
+        if (object.deleted && self->at->cut != 0) /* in a listing, a withdrawal only tells that the key is deleted */
+            object.labels_size = 0;
         if (choices[i] == SEND && object.size > 0) {
             sluice_await(self->store->client, &answers[i]);
             status = answers[i]->status;
@@ -347,6 +358,8 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
             good = local__await(self->store, &answers[i]);
         if (i < *count && choices[i] == SEND && status == SLUICE_OK)
             page_add_record(self->records, &object, strlen(self->end->prefix));
+        else if (i < *count && choices[i] == WITHDRAW)
+            corrections__add_withdrawal(self->records, &object, self->ranges[i], strlen(self->end->prefix));
         else if (i < *count && choices[i] != SKIP)
             add_name(self, &object);
         sluice_answer_free(answers[i]);

@@ -133,6 +133,12 @@ static json_t *describe(const struct local_store *store, const struct sluice_ans
     bool good = view.closed == 0 || set_time(json, "closed", "closed_ns", view.closed);
     if (good && !view.paused && strcmp(state_name(&view), "current") != 0)
         good = json_object_set_new(json, "activity", activity_json(&view, end)) == 0;
+    json_auto_t *uncorrected = status__record(records, end->id, UNCORRECTED_KIND, NULL);
+    if (good && uncorrected != NULL)
+        good = json_object_set_new(json, "warning",
+                                   json_sprintf("the target was below cluster level 6 and could not apply corrections, "
+                                                "most recently of %s; it keeps the superseded readings",
+                                                member_text(uncorrected, "key"))) == 0;
     const json_t *gaps = json_object_get(view.state, "gaps");
     for (size_t i = 0; good && i < json_array_size(gaps); i++) {
         json_t *gap = json_object();

@@ -1,6 +1,7 @@
 /* Writes mirrored versions. The shards skip repeated ones and refuse those that come too early: see WIRE_MIRRORED. */
 #include "api/sluice_large.h"
 #include "gateway/mirror/mirror__.h"
+#include "protocol/bulk.h"
 
 #define BUSY_PAUSE_MS 20u
 
@@ -75,16 +76,21 @@ static bool settle(struct local_store *store, const char *prefix, const struct s
                    struct sluice_answer **answer)
 {
     static const bool never;
+    struct sluice_object attempt = *version;
     while (!local__finish(store, answer)) {
         enum sluice_status status = store->status;
         if (status == SLUICE_CONDITION_FAILED ||
             (version->deleted && (status == SLUICE_NOT_FOUND || status == SLUICE_DELETED)))
             return true;
-        if ((status != SLUICE_UNPROCESSABLE && status != SLUICE_BUSY) || !local__has_time(store))
+        /* A withdrawal must be a delete if the key is deleted here. */
+        const bool other_kind =
+            status == BULK_NOT_CURRENT && labels_have(version->labels, version->labels_size, WITHDRAWS_LABEL);
+        attempt.deleted ^= other_kind;
+        if ((!other_kind && status != SLUICE_UNPROCESSABLE && status != SLUICE_BUSY) || !local__has_time(store))
             return name_key(store, prefix, version);
         if (status == SLUICE_BUSY)
             (void)sluice_wait(store->client, &never, BUSY_PAUSE_MS);
-        start(store, prefix, version, 0, answer);
+        start(store, prefix, &attempt, 0, answer);
     }
     return true;
 }

@@ -387,8 +387,8 @@ static enum sluice_status query_page(struct reading *self, const struct lambda_q
     if (query->kind == LAMBDA_QUERY_SERIES) {
         read.kind = LAMBDA_READ_SERIES;
         read.series = &position->series;
-        read.at = query->time;
     }
+    read.at = query->time;
     read.skips_lost = true;
     read.from = query->from;
     read.to = query->to;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/objects/series.h"
 #include "protocol/corrections.h"
@@ -124,6 +125,10 @@ static void start_versions(struct sluice_client *client, struct fetching *self, 
                                                .descending = read->descending,
                                                .values = read->values,
                                                .by_object_time = read->by_object_time};
+        if (read->at != 0) {
+            self->cut.time = MIN(self->cut.time, read->at);
+            self->cut.until = MIN(self->cut.until, read->at);
+        }
         sluice__history_in(client, &history, &self->cut, fetched, self);
         return;
     }

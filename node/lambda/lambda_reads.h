@@ -26,7 +26,7 @@ struct lambda_read {
     size_t key_count;
     uint64_t version;
     const struct lambda_series *series;
-    uint64_t at;        /* of a series: an earlier cut; 0: none */
+    uint64_t at;        /* of a series or a history: an earlier cut; 0: none */
     uint64_t from, to;  /* inclusive; 0: open */
     uint64_t limit;     /* of this page; 0: the default */
     const char *cursor; /* NULL or empty: the first page */

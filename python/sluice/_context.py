@@ -29,8 +29,9 @@ class ContextSource(Source):
 
     remote = False
 
-    def __init__(self, context: Any) -> None:
+    def __init__(self, context: Any, known: int = 0) -> None:
         self.origin = self._context = context
+        self._known = known
 
     def __reduce__(self) -> tuple[Any, ...]:
         raise TypeError("a lambda's tensors and queries are valid only during its run, so they cannot be pickled")
@@ -42,8 +43,14 @@ class ContextSource(Source):
         """With wait_for, the node shows reads by event time some versions that came after the event."""
         return LATEST if clock == "event" and cut == self.now("") else cut
 
+    def as_known(self, cut: int) -> ContextSource:
+        """A node of an earlier release has no corrections."""
+        return ContextSource(self._context, cut) if cut < self.now("") and hasattr(self._context, "_known_versions") else self
+
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None) -> Iterator[Object]:
+        if clock == "event" and self._known and end != 0:
+            return map(_metadata, self._context._known_versions(key, self._known, start or 0, end or 0, descending, limit or 0))
         if clock == "commit":  # the context takes earlier times for a wrong unit
             start = start and max(start, COMMIT_MIN)
             end = None if end == LATEST else end and max(end, COMMIT_MIN)

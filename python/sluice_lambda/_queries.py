@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 # As in api/sluice_lambda.h.
 AT, NEAREST, RANGE, LOST_POOLS, SERIES, TIME_UNIT = 1, 2, 3, 4, 5, 6
-EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS = 1, 2, 4, 8, 32
+EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS, KNOWN = 1, 2, 4, 8, 32, 64
 
 
 class Objects(list["Any"]):
@@ -137,6 +137,11 @@ def series(context: Any, scan: Any) -> Iterator[bytes]:
     return (bytes(page.value) for page in pages)
 
 
+def known_versions(context: Any, key: str, known: int, start: int, end: int, descending: bool, limit: int) -> Iterator[Any]:
+    """A key's metadata by event time, as it was at an earlier commit timestamp."""
+    return _objects(context, "range", RANGE, EVENT_TIME | KNOWN | LABELS | DESCENDING * descending, key, known, 0, start, end, limit)
+
+
 def tensor(context: Any, key: str, **options: Any) -> Any:
     """The key's history as an array whose first axis is time. The options are those of sluice.Client.tensor."""
     from sluice import _context
@@ -166,5 +171,5 @@ def clip(context: Any, key: str, start: Any = None, end: Any = None) -> bytes:
 
 
 METHODS = {"tensor": tensor, "query": query, "nearest": nearest, "range": versions, "lost_pools": lost_pools,
-           "picture": picture, "clip": clip, "_series": series, "_get": get, "_list": listing, "_snapshot": snapshot,
+           "picture": picture, "clip": clip, "_series": series, "_known_versions": known_versions, "_get": get, "_list": listing, "_snapshot": snapshot,
            "_time_unit": time_unit, "_has_relative_clock": has_relative_clock}

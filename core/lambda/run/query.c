@@ -42,6 +42,8 @@ static bool flags_good(const struct sluice_query *query)
     case SLUICE_QUERY_NEAREST:
         return flags == SLUICE_QUERY_EVENT_TIME && query->time_ns != 0;
     case SLUICE_QUERY_RANGE:
+        if ((flags & SLUICE_QUERY_EVENT_TIME) != 0)
+            flags &= ~SLUICE_QUERY_KNOWN;
         return flags == SLUICE_QUERY_PREFIX || (flags & ~(SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_DESCENDING)) == 0;
     case SLUICE_QUERY_SERIES:
         return (flags & ~SLUICE_QUERY_EVENT_TIME) == 0 && query->limit == 0;
@@ -58,12 +60,13 @@ static bool key_good(const struct sluice_query *query)
 
 static struct lambda_query for_env(const struct sluice_query *query)
 {
+    const bool has_time = query->kind != SLUICE_QUERY_RANGE || (query->flags & SLUICE_QUERY_KNOWN) != 0;
     return (struct lambda_query){.kind = query->kind == SLUICE_QUERY_AT        ? LAMBDA_QUERY_AT
                                          : query->kind == SLUICE_QUERY_NEAREST ? LAMBDA_QUERY_NEAREST
                                          : query->kind == SLUICE_QUERY_SERIES  ? LAMBDA_QUERY_SERIES
                                                                                : LAMBDA_QUERY_RANGE,
                                  .key = query->key,
-                                 .time = query->time_ns,
+                                 .time = has_time ? query->time_ns : 0,
                                  .tolerance = query->tolerance_ns,
                                  .from = query->from_ns,
                                  .to = query->to_ns,

@@ -132,7 +132,9 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         struct machine_outcome unheard,
             *verdict = (operation->flags & WIRE_EXPIRED) && operation->kind == WIRE_DELETE ? &unheard : outcome;
         bool holds = (!mirrored || follows_in_mirror(&view, &latest, outcome)) &&
-                     condition_holds(operation, &latest, current, number, verdict) &&
+                     (self->imports > IMPORTS_BACKDATED && machine__withdraws(self, operation)
+                          ? machine__withdrawal_holds(operation, &latest, outcome)
+                          : condition_holds(operation, &latest, current, number, verdict)) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
                                       latest.version == 0 ? machine__first_number(self, key) : latest.version + 1);

@@ -30,17 +30,45 @@ static bool is_withdrawal(const struct machine *self, const struct wire_operatio
            type_withdraws((const char *)(put + 1) + put->key_size, put->content_type_size, out);
 }
 
+bool machine__withdraws(const struct machine *self, const struct wire_operation *operation)
+{
+    return is_withdrawal(self, operation, &(struct withdrawn_range){0});
+}
+
+bool machine__withdrawal_holds(const struct wire_operation *operation, const struct version *latest,
+                               struct machine_outcome *outcome)
+{
+    if (latest->version != 0 && (operation->kind == WIRE_DELETE) == ((latest->flags & VERSION_TOMBSTONE) != 0))
+        return true;
+    outcome->status = latest->version == 0 ? SLUICE_CONDITION_FAILED : BULK_NOT_CURRENT;
+    outcome->detail = "the key was deleted or created during the withdrawal";
+    return false;
+}
+
+/* Does it come after all of its key's readings? Late ones would not show in the order. */
+static bool appends(const struct machine *self, const struct version *latest, const struct version *next)
+{
+    const bool is_newest = version_is_in_order(latest->flags) || version_is_reimported(latest->flags);
+    return self->lateness.since == 0 && next->object_time > latest->object_time &&
+           next->object_time != WITHDRAWAL_TIME &&
+           (latest->version == 0 || (next->version == latest->version + 1 && is_newest));
+}
+
+/* A correction has passed the lateness before it comes from a mirror, or as a delete. */
 uint64_t machine__affected_time(const struct machine *self, const struct wire_operation *operation)
 {
     struct withdrawn_range range;
+    if (machine_has_corrections(self) && ((operation->flags & WIRE_MIRRORED) != 0 || operation->kind == WIRE_DELETE) &&
+        type_corrects((const char *)(operation + 1) + operation->key_size, operation->content_type_size))
+        return UINT64_MAX;
     return is_withdrawal(self, operation, &range) ? range.from : operation->object_time;
 }
 
 uint32_t machine__import_flags(const struct machine *self, const struct version *latest, const struct version *next)
 {
-    const bool corrected =
-        (latest->flags & VERSION_CORRECTED) != 0 ||
-        (machine_has_corrections(self) && type_corrects(next->content_type, next->content_type_size));
+    const bool corrected = (latest->flags & VERSION_CORRECTED) != 0 ||
+                           (machine_has_corrections(self) &&
+                            type_corrects(next->content_type, next->content_type_size) && !appends(self, latest, next));
     const bool imported = corrected || (latest->flags & VERSION_IMPORTED) != 0 ||
                           (self->imports >= IMPORTS_BACKDATED && version_is_backdated(next));
     return (corrected ? VERSION_CORRECTED : 0) | (imported ? VERSION_IMPORTED : 0);
@@ -57,8 +85,7 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
     if ((put->flags & WIRE_OBJECT_TIME) != 0)
         status = versions_count_ties(self->versions, key, put->object_time, allowed + 1, &ties);
     /* Withdrawals are no readings, and this condition limits their number. */
-    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded &&
-        !is_withdrawal(self, put, &(struct withdrawn_range){0}))
+    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded && !machine__withdraws(self, put))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
     return status;
@@ -102,8 +129,8 @@ static enum sluice_status check_current(const struct machine *self, const struct
     if (status != SLUICE_OK)
         return status;
     bool withdrawn = false;
-    if (condition.restates && machine_has_corrections(self))
-        status = versions_withdrawn(self->versions, &current, &withdrawn);
+    if (condition.restates && machine_has_corrections(self) && (current.flags & VERSION_TOMBSTONE) == 0)
+        status = versions_superseded(self->versions, &current, &withdrawn);
     if (withdrawn) /* only a reinstatement names the latest version */
         *holds = condition.follows == latest;
     else if (condition.restates)
@@ -122,7 +149,7 @@ static enum sluice_status check_spares_current(const struct machine *self, const
     const struct wire_operation *put = view->operation;
     bool hits = false;
     if (!machine_has_corrections(self) || !type_corrects(view->content_type, put->content_type_size) ||
-        !machine_is_backdated(view) || is_withdrawal(self, put, &(struct withdrawn_range){0}))
+        !machine_is_backdated(view) || machine__withdraws(self, put))
         return SLUICE_OK;
     const enum sluice_status status =
         versions_current_is_at(self->versions, (struct slice){view->key, put->key_size}, put->object_time, &hits);

@@ -14,7 +14,11 @@ enum machine_imports machine_imports(const struct machine *self);
 bool machine_has_corrections(const struct machine *self);
 /* VERSION_CORRECTED and VERSION_IMPORTED, for a version that follows `latest`. */
 uint32_t machine__import_flags(const struct machine *self, const struct version *latest, const struct version *next);
-/* The earliest event time at which the operation changes what reads return. */
+bool machine__withdraws(const struct machine *self, const struct wire_operation *operation);
+/* A withdrawal is a put if the key has a value, and a delete if it is deleted. The other kind gets BULK_NOT_CURRENT. */
+bool machine__withdrawal_holds(const struct wire_operation *operation, const struct version *latest,
+                               struct machine_outcome *outcome);
+/* The event time to which the pool's lateness applies. */
 uint64_t machine__affected_time(const struct machine *self, const struct wire_operation *operation);
 bool machine_is_backdated(const struct wire_operation_view *view);
 

@@ -3,7 +3,9 @@
  * 1. notes the keys of backdated puts, and scans for those of its predecessors;
  * 2. holds the cutoff before the oldest of those puts;
  * 3. restates a value itself if retention waits for it, with the same conditional put as the client;
- * 4. forgets a key once it has applied an ordinary version of it. */
+ * 4. forgets a key once it has applied an ordinary version of it.
+ *
+ * If a correction has superseded the current value, the leader reinstates the newest remaining reading instead. */
 #include "core/shard/retention/restate.h"
 
 #include <inttypes.h>
@@ -23,6 +25,7 @@
 
 #define PATIENCE_NS  (5 * NS_PER_S)   /* for the importer while retention waits, and between two attempts */
 #define ABANDONED_NS (600 * NS_PER_S) /* for the importer otherwise */
+#define MIRROR_NS    NS_PER_S         /* for the reinstatement of a mirror's source */
 #define STEP_NS      (2 * NS_PER_MS)
 #define IDLE_NS      NS_PER_S
 #define STEP_KEYS    256U
@@ -32,6 +35,8 @@ struct restate_key {
     UT_hash_handle hh;
     uint64_t since;              /* the commit timestamp of its first backdated put; 0: unknown */
     uint64_t noted_ns, retry_ns; /* monotonic */
+    uint64_t check_ns;           /* when to check whether its current value is superseded; 0: never */
+    struct remaining_search search;
     size_t proposed_bytes;
     bool backfilled; /* by a lambda, which restates nothing itself */
     char name[];
@@ -68,11 +73,29 @@ static void note(struct restate *self, struct slice name, uint64_t since, uint64
     self->inherited += since == 0;
 }
 
+static void set_check(struct restate *self, struct restate_key *key, uint64_t check_ns)
+{
+    self->corrected -= key->check_ns != 0;
+    self->corrected += check_ns != 0;
+    key->check_ns = check_ns;
+}
+
+static void note_corrected(struct restate *self, struct slice name, uint64_t check_ns)
+{
+    struct restate_key *key = find(self, name);
+    if (key == NULL)
+        return;
+    key->retry_ns = 0;
+    set_check(self, key, key->check_ns != 0 ? key->check_ns : check_ns);
+    self->due_ns = MIN(self->due_ns, check_ns);
+}
+
 static void forget(struct restate *self, struct restate_key *key)
 {
     ASSERT(self->keys != NULL && (key->since != 0 || self->inherited > 0));
     ASSERT((key == self->keys) == (key->hh.prev == NULL));
     self->inherited -= key->since == 0;
+    set_check(self, key, 0);
     HASH_DEL(self->keys, key);
     free(key);
 }
@@ -139,6 +162,10 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
         const bool backfilled = wire_command_in_background(command);
         if ((imports || backfilled) && machine_is_backdated(&view)) {
             note(self, name, entry->time, host__turn(replica->host), backfilled);
+            const bool mirrored = (view.operation->flags & WIRE_MIRRORED) != 0;
+            if (mirrored ? type_corrects(view.content_type, view.operation->content_type_size)
+                         : machine__withdraws(replica->machine, view.operation))
+                note_corrected(self, name, host__turn(replica->host) + (mirrored ? MIRROR_NS : 0));
             continue;
         }
         struct restate_key *key = find(self, name);
@@ -185,6 +212,8 @@ static bool visit_key(void *arg, const struct version *latest)
     const struct slice name = {latest->key, latest->key_size};
     if (needs_restatement(latest))
         note(self->restate, name, 0, self->now, false);
+    if ((latest->flags & VERSION_CORRECTED) != 0)
+        note_corrected(self->restate, name, self->now);
     return pass_key(self, name);
 }
 
@@ -202,19 +231,17 @@ static enum sluice_status scan_keys(struct restate *self, struct replica *replic
 
 /* --- Restating --- */
 
-static enum sluice_status propose_put(struct replica *replica, const struct version *current, struct stored_type type,
-                                      struct bulk_condition condition)
+/* `put` has its kind, flags and condition. */
+static enum sluice_status propose_write(struct replica *replica, const struct version *current, struct stored_type type,
+                                        struct wire_operation put)
 {
     const size_t type_size = stored_type_size(&type);
-    const struct wire_operation put = {
-        .kind = WIRE_PUT,
-        .flags = WIRE_BULK | WIRE_OBJECT_TIME,
-        .key_size = (uint16_t)current->key_size,
-        .content_type_size = (uint16_t)type_size,
-        .value_size = current->value_size,
-        .size = (uint32_t)wire_operation_bytes(current->key_size, type_size, current->value_size),
-        .if_version = bulk_condition_pack(condition),
-        .object_time = current->object_time};
+    put.flags |= WIRE_OBJECT_TIME;
+    put.key_size = (uint16_t)current->key_size;
+    put.content_type_size = (uint16_t)type_size;
+    put.value_size = current->value_size;
+    put.size = (uint32_t)wire_operation_bytes(current->key_size, type_size, current->value_size);
+    put.object_time = current->object_time;
     const struct wire_command head = {
         .version = 1, .kind = WIRE_COMMAND_WRITE, .operation_count = 1, .size = (uint32_t)sizeof(head) + put.size};
     uint8_t *command = calloc(1, head.size);
@@ -233,6 +260,14 @@ static enum sluice_status propose_put(struct replica *replica, const struct vers
     return queued ? SLUICE_OK : SLUICE_MEMORY;
 }
 
+static enum sluice_status propose_put(struct replica *replica, const struct version *current, struct stored_type type,
+                                      struct bulk_condition condition)
+{
+    const struct wire_operation put = {
+        .kind = WIRE_PUT, .flags = WIRE_BULK, .if_version = bulk_condition_pack(condition)};
+    return propose_write(replica, current, type, put);
+}
+
 static bool set_source_time(struct sluice_labels *labels, uint64_t time)
 {
     const struct sluice_labels old = *labels;
@@ -246,13 +281,30 @@ static bool set_source_time(struct sluice_labels *labels, uint64_t time)
     return true;
 }
 
-/* UNPROCESSABLE: a live writer has stored a value that cannot be restated. */
-static enum sluice_status propose(struct replica *replica, const struct version *current, uint64_t source_time)
+static enum sluice_status propose_delete(struct replica *replica, struct slice name, struct backdated latest)
 {
+    const struct version tombstone = {
+        .key = name.data, .key_size = (uint32_t)name.size, .object_time = WITHDRAWAL_TIME};
+    const struct wire_operation delete = {.kind = WIRE_DELETE, .flags = WIRE_IF_VERSION, .if_version = latest.number};
+    struct sluice_labels labels = {0};
+    struct stored_type type = stored_type_read("", 0);
+    if (latest.source_time != 0 && set_source_time(&labels, latest.source_time)) {
+        type.labels = labels.text;
+        type.labels_size = labels.size;
+    }
+    return propose_write(replica, &tombstone, type, delete);
+}
+
+/* UNPROCESSABLE: a live writer has stored a value that cannot be restated. */
+static enum sluice_status propose(struct replica *replica, const struct version *current, struct backdated latest,
+                                  bool reinstates)
+{
+    const uint64_t source_time = latest.source_time;
     struct sluice_labels labels;
     struct stored_type type = stored_type_read(current->content_type, current->content_type_size);
     if (type.large != NULL ||
-        !labels_mark(type.labels, type.labels_size, RESTATED_LABEL, current->object_time, &labels) ||
+        !labels_mark(type.labels, type.labels_size, reinstates ? REINSTATED_LABEL : RESTATED_LABEL,
+                     reinstates ? 0 : current->object_time, &labels) ||
         (source_time != 0 && !set_source_time(&labels, source_time)))
         return SLUICE_UNPROCESSABLE;
     type.labels = labels.text;
@@ -261,7 +313,7 @@ static enum sluice_status propose(struct replica *replica, const struct version 
                        (struct bulk_condition){.guarded = true,
                                                .restates = true,
                                                .mirrored = source_time != 0,
-                                               .follows = current->version,
+                                               .follows = reinstates ? latest.number : current->version,
                                                .backfill = (current->flags & VERSION_LATE) == 0});
 }
 
@@ -290,8 +342,9 @@ void restate__announce(struct replica *replica, const struct wire_command *comma
     }
 }
 
-/* NOT_FOUND: the key needs no restatement, or can never get one. */
-static enum sluice_status restate_key(struct replica *replica, struct restate_key *key)
+/* NOT_FOUND: the key needs no restatement, or can never get one. Unless it is `due`, only a superseded value gets a
+ * successor. */
+static enum sluice_status restate_key(struct restate *self, struct replica *replica, struct restate_key *key, bool due)
 {
     const struct slice name = {key->name, key->hh.keylen};
     struct version current;
@@ -301,18 +354,27 @@ static enum sluice_status restate_key(struct replica *replica, struct restate_ke
         status = versions_current(replica->versions, name, latest.number, false, &current);
     if (status != SLUICE_OK)
         return status;
-    const uint64_t number = current.version, revision = current.revision;
-    key->proposed_bytes = current.value_size;
-    bool withdrawn = false;
-    status = versions_withdrawn(replica->versions, &current, &withdrawn);
+    const uint64_t revision = current.revision;
+    uint64_t number = current.version;
+    bool superseded = false;
+    status = versions_superseded(replica->versions, &current, &superseded);
     version_release(&current);
-    if (status != SLUICE_OK)
-        return status;
-    status = number == latest.number || withdrawn
+    if (status == SLUICE_OK && superseded)
+        status = versions_remaining(replica->versions, name, &key->search, &number);
+    if (status != SLUICE_OK || versions_deferred(replica->versions))
+        return status != SLUICE_OK ? status : SLUICE_AGAIN;
+    if (!superseded && !due) {
+        set_check(self, key, 0);
+        return SLUICE_OK;
+    }
+    if (number == 0)
+        return propose_delete(replica, name, latest);
+    status = number == latest.number && !superseded
                  ? SLUICE_NOT_FOUND
                  : versions_by_version(replica->versions, name, number, true, &current);
     if (status == SLUICE_OK) {
-        status = propose(replica, &current, latest.source_time);
+        key->proposed_bytes = current.value_size;
+        status = propose(replica, &current, latest, superseded);
         version_release(&current);
     }
     const uint64_t corrupt = status == SLUICE_CORRUPT ? versions_damaged(replica->versions) : 0;
@@ -335,18 +397,23 @@ static enum sluice_status restate_due(struct restate *self, struct replica *repl
 {
     const uint64_t until_ns = host__now(replica->host) + HOST__PAGE_NS;
     size_t count = 0, bytes = 0;
-    for (struct restate_key *key = self->keys, *next = NULL; key != NULL && is_due(self, key, now); key = next) {
+    for (struct restate_key *key = self->keys, *next = NULL; key != NULL; key = next) {
+        const bool due = is_due(self, key, now);
+        next = key->hh.next;
+        if (!due && self->corrected == 0)
+            break;
+        if (!due && (key->check_ns == 0 || now < key->check_ns))
+            continue;
         if (count++ == STEP_KEYS || bytes >= STEP_BYTES || !replica__takes_writes(replica))
             break;
-        next = key->hh.next;
         const bool in_flight = now < key->retry_ns;
-        const enum sluice_status status = in_flight ? SLUICE_OK : restate_key(replica, key);
+        const enum sluice_status status = in_flight ? SLUICE_OK : restate_key(self, replica, key, due);
         bytes += key->proposed_bytes;
         if (status == SLUICE_NOT_FOUND)
             forget(self, key);
         else if (status != SLUICE_OK)
             return status;
-        else if (!in_flight)
+        else if (!in_flight && (due || key->check_ns != 0))
             key->retry_ns = now + PATIENCE_NS;
         if (host__now(replica->host) >= until_ns)
             break;

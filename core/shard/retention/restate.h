@@ -11,6 +11,7 @@ struct restate {
     uint64_t ballot;          /* under which the rest is valid */
     struct restate_key *keys; /* whose latest versions may be backdated, in the order of their discovery */
     size_t inherited;         /* those of them that the scan has found */
+    size_t corrected;         /* those whose current values may be superseded */
     bool scanning;
     char after[WIRE_KEY_BYTES_MAX]; /* the scan's position */
     size_t after_size;

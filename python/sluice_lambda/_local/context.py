@@ -162,6 +162,8 @@ class Context:
         if kind == _queries.NEAREST:
             found, self._final = cut.nearest(key, time, tolerance)
             return [found]
+        if flags & _queries.KNOWN:
+            cut, time = cut.earlier(min(time, cut.until)), 0
         self._final = cut.is_final(key, time or end, is_prefix=is_prefix)
         if kind == _queries.AT:
             return [*cut.listing(key, time)] if is_prefix else [cut.get(key, time)]

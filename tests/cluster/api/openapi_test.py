@@ -252,6 +252,7 @@ def sensors(port):
     query = f"/v1/objects/cams/gate?at={early}&clock=object"
     _, headers, _ = call(port, "GET", query, 200)
     wants((headers["sluice-version"], headers["sluice-closed"]) == ("3", "false"), f"at first came {headers}")
+    call(port, "POST", "/v1/withdraw/cams/gate?to=2001-01-01T00:00Z", 422)
     time.sleep(1.1)
     for path in (query, query + "&consistency=linearizable"):
         _, headers, _ = call(port, "GET", path, 200)
@@ -470,6 +471,7 @@ def removal(port):
     call(port, "POST", "/v1/purge/old//a", 400)
     call(port, "PUT", "/v1/pools/old/bell", 200, b'{"kind":"trigger","shards":1}', JSON)
     call(port, "POST", "/v1/purge/old/bell/a", 405)
+    call(port, "POST", "/v1/withdraw/old/bell/a?to=2001-01-01T00:00Z", 405)
 
 
 def reservations(port):

@@ -2,6 +2,7 @@
 
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import numpy
@@ -9,6 +10,7 @@ import pytest
 import sluice
 from grpc_stubs import pb
 from harness import Cluster, Empty
+from lambda_upload import install_lambda
 
 PAST, MINUTE = 1_700_000_000 * 10**9, 60 * 10**9
 
@@ -82,6 +84,64 @@ def test_withdrawing_every_reading_undoes_an_import(cluster, client):
     assert (client.get("undo", event_time=time.time_ns()).value, readings(cluster, "undo")) == (b"8", [7, 8])
 
 
+def test_the_readings_of_a_deleted_key_are_withdrawn_and_it_stays_deleted(cluster, client):
+    client.put_many(rows("closed", range(4)))
+    client.delete("closed")
+    assert [client.withdraw("closed", minute(2)) for _ in range(2)] == [2, 0]
+    assert readings(cluster, "closed") == exported(cluster, "closed") == [0, 1]
+    assert [cluster.http().get("closed", query).status for query in ("", f"?clock=object&at={time.time_ns()}")] == [404, 404]
+    client.put("closed", 9)
+    assert readings(cluster, "closed") == [0, 1, 9]
+
+
+def test_scans_find_scattered_replacements_that_came_after_an_earlier_scan(cluster, client):
+    values = list(range(1500))
+    client.put_many(rows("scattered", values), replace=True)
+    for places in [1499], range(700, 1100), range(5, 1500, 37), [0, 300]:
+        for place in places:
+            values[place] += 10_000
+        client.put_many([("scattered", values[place], minute(place)) for place in places], replace=True)
+        assert readings(cluster, "scattered") == values
+        assert sorted(numpy.asarray(client.tensor("scattered")).tolist()) == sorted(values)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("first", "node_dies"), [(1, False), (0, True)])
+def test_the_leader_finishes_the_withdrawal_of_a_client_that_died(first, node_dies):
+    with Cluster(nodes=1) as store, sluice.Client(store.url, timeout=60) as client, ThreadPoolExecutor(1) as thread:
+        client.put_many(rows("a", range(20_000)))
+        http, deadline = store.http(), time.monotonic() + 60
+        thread.submit(store.http().call, "POST", f"/v1/withdraw/a?from={minute(first)}")
+        while http.get("a", "?version=20001").status != 200:
+            assert time.monotonic() < deadline
+        store.gateway.kill()
+        if node_dies:
+            store.nodes[1].kill()
+            store.nodes[1].start()
+        store.gateway.start()
+        store.wait_ready()
+        store.wait_for(lambda: store.http().get("a").body == b"0" if first else store.http().get("a").status == 404, 30, "the value stays")
+        assert readings(store, "a") == [0] * first
+
+
+@pytest.mark.deep
+def test_a_lambdas_tensor_shows_what_was_known_at_an_earlier_time(cluster, client):
+    install_lambda(cluster, "then", load_timeout_ms=60_000, deadline_ms=60_000, code="""import numpy
+from sluice_lambda import on_prefix
+@on_prefix("ask/")
+def then(event, context):
+    tensors = [context.tensor("arrays", clock="event", at=at) for at in (int(bytes(event.value)), None)]
+    context.put("then/a", {"values": [numpy.asarray(each).ravel().tolist() for each in tensors]})
+""")
+    client.put_many(rows("arrays", numpy.array([[1], [2], [3]])))
+    before = client.get("arrays").time_ns
+    client.put_many(rows("arrays", numpy.array([[11]])), replace=True)
+    client.withdraw("arrays", minute(2))
+    client.put("ask/a", before)
+    cluster.wait_for(lambda: cluster.http().get("then/a").status == 200, 60, "the lambda lags")
+    assert json.loads(client.get("then/a").value)["values"] == [[1, 2, 3], [11, 2]]
+
+
 def test_readings_without_event_times_and_on_relative_clocks(cluster, client):
     times = [client.put("plain", value).time_ns for value in range(5)]
     assert client.withdraw("plain", times[1], times[2]) == 2
@@ -120,8 +180,7 @@ def test_grpc_replaces_and_withdraws(cluster, client):
 
 def test_bad_corrections_are_refused(client):
     client.put_many(rows("bad", [1]))
-    client.delete("bad")
-    for bounds, why in ((), "needs the start"), ((minute(1), PAST), "later than"), ((PAST,), "deleted"):
+    for bounds, why in ((), "needs the start"), ((minute(1), PAST), "later than"):
         with pytest.raises(sluice.Error, match=why):
             client.withdraw("bad", *bounds)
     with pytest.raises(sluice.Error, match="event times"):
@@ -151,6 +210,17 @@ def test_a_full_key_can_be_corrected_and_a_hold_brings_nothing_back(cluster, cli
 
 
 @pytest.mark.deep
+def test_rows_that_replace_nothing_do_not_make_a_key_corrected(cluster, client):
+    cluster.cli("pool", "put", "fresh", "--policy", json.dumps({"retention": {"age": "1s"}}), "--shards", 1)
+    client.put_many(rows("fresh/a", range(3)), replace=True)
+    cluster.cli("hold", "put", "right")
+    client.put_many(rows("fresh/a", range(3), 3), replace=True)
+    cluster.wait_for(lambda: cluster.http().get("fresh/a", "?version=5").status == 410, 90, "nothing is removed")
+    assert [each.version for each in client.history(prefix="fresh/", values=False) if "sluice/superseded" not in each.labels] == [3, 6]
+    cluster.cli("hold", "rm", "right")
+
+
+@pytest.mark.deep
 def test_lambdas_mirrors_and_backups_follow_corrections(tmp_path):
     (tmp_path / "seen.py").write_text("""from sluice_lambda import on_prefix
 @on_prefix("farm/")
@@ -170,12 +240,16 @@ def seen(event, context):
         assert target.http().get("site/a", f"?clock=source&at={before}").body == b"3"
         source.wait_for(lambda: source.http().get("seen/a", "?version=5").status == 200, 90, "the lambda lags")
         assert [json.loads(each.value)["values"] for each in client.history("seen/a")] == [[1], [1, 2], [1, 2, 3], [1, 22, 3], [1, 22]]
+        client.put_many(rows("closed", [1, 2]))
+        client.delete("closed")
+        client.withdraw("closed", minute(1))
         source.cli("backup", "--history", tmp_path / "history")
         source.cli("backup", tmp_path / "state")
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "history", "--no-lambdas")
         assert readings(restored, "farm/a") == exported(restored, "farm/") == [1, 22]
         assert readings(restored, "farm/a", before) == [1, 2, 3]
+        assert (readings(restored, "closed"), restored.http().get("closed").status) == ([1], 404)
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "state", "--no-lambdas")
         assert exported(restored, "farm/a") == [22]

@@ -4,6 +4,7 @@ import gzip
 import json
 
 import pytest
+import sluice
 from console_tools import PLOTTED, call_json, encode, plain_picture, put, put_many, quote, see_cut, see_tiles, shown
 from harness import ROOT, Empty
 from PIL import Image
@@ -86,6 +87,19 @@ def test_a_numeric_history_is_a_plot_with_a_gap_for_a_delete(page, three_nodes):
     page.focus("#slider")
     page.press("ARROW_RIGHT")
     page.see("#value", "Deleted")
+
+
+@pytest.mark.deep
+def test_a_plot_leaves_out_superseded_readings(page, three_nodes):
+    times = [f"2024-03-01T0{hour}:00:00Z" for hour in range(4)]
+    with sluice.Client(three_nodes.url, timeout=60) as client:
+        client.put_many(("corrected/a", value, time) for value, time in enumerate(times))
+        client.put_many([("corrected/a", 11, times[1])], replace=True)
+        client.withdraw("corrected/a", times[3])
+    open_key(page, three_nodes, "corrected/a")
+    page.until(lambda: page.run(PLOTTED), lambda values: values == [0, 2, 11])
+    page.open(three_nodes.http_port, "objects?prefix=corrected/&key=corrected/a&clock=object")
+    page.until(lambda: page.run(PLOTTED), lambda values: values == [0, 11, 2])
 
 
 def test_an_image_history_is_a_film(page, three_nodes):

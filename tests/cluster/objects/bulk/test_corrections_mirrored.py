@@ -1,0 +1,136 @@
+"""Corrections reach a mirror's target through its filters, and earlier releases cope with them."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+
+import numpy
+import pytest
+import sluice
+from harness import Cluster
+from mixed import Mixed
+
+pytestmark = pytest.mark.deep
+
+PAST = 1_700_000_000 * 10**9
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1) as running:
+        yield running
+
+
+@pytest.fixture
+def client(cluster):
+    with sluice.Client(cluster.url, timeout=60) as opened:
+        yield opened
+
+
+def replace(client, key, values, **options):
+    client.put_many([sluice.Put(key, value, event_time=PAST + place, **options) for place, value in values.items()], replace=True)
+
+
+def exported(site, source, **options):
+    return [json.loads(line)["value"] for line in site.cli("export", source, "--json", **options).stdout.splitlines()]
+
+
+def mirror(cluster, name, *options):
+    cluster.cli("mirror", "add", name, "--prefix", f"{name}/", "--to", cluster.url, "--into", f"{name}-copy/", "--heartbeat", "100ms", *options)
+
+
+def copied(cluster, client, name):
+    """The target's readings of the key `a`, once the mirror has caught up."""
+    now = client.put("now", 0).time_ns
+    cluster.wait_for(lambda: cluster.http().get(f"{name}-copy/a", f"?clock=source&at={now}").status in (200, 404), 30, "the mirror lags")
+    return numpy.asarray(client.tensor(f"{name}-copy/a", clock="event")).tolist()
+
+
+def wait_for_value(cluster, key, value):
+    cluster.wait_for(lambda: cluster.http().get(key).body == value if value else cluster.http().get(key).status == 404, 30, f"{key} is not {value}")
+
+
+def test_a_label_filter_leaves_no_superseded_reading_and_leaks_no_value(cluster, client):
+    mirror(cluster, "labeled", "--label", "good")
+    replace(client, "labeled/a", {n: n for n in range(10)}, labels={"good": ""})
+    for key in "labeled/a", "labeled/private":
+        replace(client, key, {10: -1})
+        replace(client, key, dict.fromkeys([1, 2, 3, 5, 9], -1))
+        client.withdraw(key, PAST + 7, PAST + 7)
+    assert copied(cluster, client, "labeled") == [0, 4, 6, 8]
+    wait_for_value(cluster, "labeled-copy/a", b"8")
+    replace(client, "labeled/a", {8: 88}, labels={"good": ""})
+    wait_for_value(cluster, "labeled-copy/a", b"88")
+    assert copied(cluster, client, "labeled") == [0, 4, 6, 88]
+    client.withdraw("labeled/a", PAST, PAST + 9)
+    wait_for_value(cluster, "labeled-copy/a", None)
+    assert copied(cluster, client, "labeled") == []
+    assert all(each.key == "labeled-copy/a" and each.value != b"-1" for each in client.history(prefix="labeled-copy/"))
+
+
+@pytest.mark.parametrize(("name", "rate"), [("one-in", "3"), ("every", "1s")])
+def test_sampling_drops_no_correction(cluster, client, name, rate):
+    mirror(cluster, name, f"--{name}", rate)
+    replace(client, f"{name}/a", {n: n for n in range(30)})
+    assert 0 < len(copied(cluster, client, name)) < 30
+    for offset in 100, 200:
+        replace(client, f"{name}/a", {n: offset + n for n in range(30)})
+    client.withdraw(f"{name}/a", PAST + 20)
+    assert copied(cluster, client, name) == list(range(200, 220))
+    wait_for_value(cluster, f"{name}-copy/a", b"219")
+    client.delete(f"{name}/a")
+    client.withdraw(f"{name}/a", PAST + 1)
+    assert (copied(cluster, client, name), cluster.http().get(f"{name}-copy/a").status) == ([200], 404)
+
+
+def test_the_targets_lateness_and_a_deletion_stop_no_correction(cluster, client):
+    cluster.cli("pool", "put", "late-copy", "--shards", 1)
+    mirror(cluster, "late")
+    replace(client, "late/a", {n: n for n in range(4)})
+    assert copied(cluster, client, "late") == [0, 1, 2, 3]
+    cluster.cli("pool", "set", "late-copy", "--lateness", "1h")
+
+    def is_late():
+        client.put("late/probe", 0, event_time=PAST)
+        copied(cluster, client, "late")
+        return any(each.late for each in client.history("late-copy/probe"))
+
+    cluster.wait_for(is_late, 30, "the lateness does not apply")
+    replace(client, "late/a", {1: 11})
+    client.withdraw("late/a", PAST + 3)
+    client.delete("late/a")
+    client.withdraw("late/a", end=PAST)
+    assert copied(cluster, client, "late") == sorted(exported(cluster, "late-copy/a"), reverse=True) == [11, 2]
+    assert cluster.http().get("late-copy/a").status == 404
+
+
+def test_a_target_of_level_5_gets_no_withdrawal_and_the_status_says_so(cluster, client, released_5):
+    with Mixed(released_5, released_5, nodes=1) as target:
+        cluster.cli("mirror", "add", "push", "--prefix", "old/", "--to", target.url, "--into", "push/")
+        target.cli("mirror", "add", "pull", "--prefix", "old/", "--from", cluster.url, "--into", "pull/", build=released_5)
+        client.put_many(("old/a", n, PAST + n) for n in range(3))
+        wait_for_value(target, "push/a", b"2")
+        assert "warning" not in cluster.cli("mirror", "show", "push").stdout
+        replace(client, "old/a", {0: 10})
+        client.withdraw("old/a", PAST + 2)
+        client.put("old/a", 9, event_time=time.time_ns())
+        for name in "push", "pull":
+            wait_for_value(target, f"{name}/a", b"9")
+            assert exported(target, f"{name}/a", build=released_5) == [0, 1, 2, 10, 9]
+        assert "could not apply corrections" in cluster.cli("mirror", "show", "push").stdout
+        assert [each["prefix"] for each in client.request("GET", "/v1/mirrors")["mirrors"] if "warning" in each] == ["old/"] * 2
+
+
+def test_the_export_and_python_of_level_5_leave_out_superseded_readings(cluster, client, released_5):
+    replace(client, "read/a", {n: n for n in range(2500)})
+    replace(client, "read/a", {1: 11})
+    client.withdraw("read/a", PAST + 3)
+    assert exported(cluster, "read/a", build=released_5) == exported(cluster, "read/", build=released_5) == [0, 2, 11]
+    script = f"""import numpy, sluice
+client = sluice.Client({cluster.url!r}, timeout=60)
+assert not hasattr(client, "withdraw")
+print([numpy.asarray(client.tensor("read/a", clock=clock)).tolist() for clock in ("event", "commit")])"""
+    shown = subprocess.check_output([sys.executable, "-Bc", script], env={**os.environ, "PYTHONPATH": str(released_5.parent / "python")})
+    assert json.loads(shown) == [[0, 11, 2], [0, 2, 11]]
