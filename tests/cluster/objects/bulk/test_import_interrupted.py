@@ -53,7 +53,8 @@ def test_retention_keeps_the_current_value_of_an_abandoned_import(node_dies):
             wait_for_version(store, key, 1, 410)
             current = client.get(key)
             assert (current.value, current.object_time_ns, current.labels["unit"]) == (b"-1", NOW, "l")
-            wait_for_version(store, key, current.version - 6, 410)
+            # An export fails if retention overtakes it, so wait for the last version that goes.
+            wait_for_version(store, key, current.version - (1 if key in ("age/a", "memory/a") else 6), 410)
             assert exported(store, key).count(-1) == 1
 
 
