@@ -2,6 +2,9 @@
 #ifndef LAMBDA_CHILD_INTERNAL_H
 #define LAMBDA_CHILD_INTERNAL_H
 
+#include <stdint.h>
+#include <sys/types.h>
+
 #define CHILD_CHECK   "--lambda-check"   /* FILE CONFIG [jailed]: see check_child.c */
 #define CHILD_RUN     "--lambda-run"     /* FILE: see run_child.c */
 #define CHILD_COMPILE "--lambda-compile" /* COMPILER FOLDER: see compile_child.c */
@@ -18,6 +21,9 @@
 #define CHILD_STEP_LOAD       'l'
 #define CHILD_STEP_INITIALIZE 'i'
 #define CHILD_STEP_SHUTDOWN   's'
+
+/* In the node: how long the child's main thread has waited for a CPU; 0: unknown. */
+uint64_t child__starved_ns(pid_t pid);
 
 int child__check(int argc, char **argv);
 int child__run(int argc, char **argv);

@@ -20,9 +20,10 @@
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/permit__.h"
 
-#define LINES_MAX      1024u             /* of a run */
-#define TEXT_BYTES_MAX (2u << 20)        /* of as many keys as a snapshot may have */
-#define LOOK_NS        (10 * NS_PER_MS)  /* between looks whether it is alive */
+#define LINES_MAX      1024u            /* of a run */
+#define TEXT_BYTES_MAX (2u << 20)       /* of as many keys as a snapshot may have */
+#define LOOK_NS        (10 * NS_PER_MS) /* between looks whether it is alive */
+#define STARVED_NS_MAX (600 * NS_PER_S)
 #define LEAVE_NS       (200 * NS_PER_MS) /* for a run whose shard is led elsewhere by now */
 #define HALT_NS        (1 * NS_PER_S)    /* an idle process is halted then: not even threads of its own cost anything */
 #define FAREWELL_NS    (1 * NS_PER_S)    /* for shutdown */
@@ -257,12 +258,25 @@ fail:
 }
 
 /* Waits until a launched process has loaded the lambda. On failure it is freed. */
+/* Waits briefly. Time without a CPU does not count, or no sandbox might ever start on a busy host. */
+static bool is_loading_in_time(struct lambda__process *self)
+{
+    if (channel_wait(self->channel, CHANNEL_NODE, LOOK_NS) || dead(self) ||
+        atomic_load(&self->channel->turn) > CHANNEL_PROCESS)
+        return false;
+    const uint64_t now = clock_monotonic_ns();
+    return now < self->load_until_ns ||
+           (now - self->load_until_ns < STARVED_NS_MAX && now - self->load_until_ns < child__starved_ns(self->pid));
+}
+
 static enum sluice_status process_await(struct lambda__process *self, const atomic_bool *stopped,
                                         char error[LAMBDA__ERROR_BYTES])
 {
     char words[LAMBDA__ERROR_BYTES];
     struct channel_request said;
     enum sluice_status status = SLUICE_UNPROCESSABLE;
+    while ((stopped == NULL || !atomic_load(stopped)) && is_loading_in_time(self))
+        hear(self, NULL);
     /* The node may come late to a process that was in time. */
     uint64_t soon_ns = clock_monotonic_ns() + LOOK_NS;
     if (!await_turn(self, self->load_until_ns > soon_ns ? self->load_until_ns : soon_ns, NULL, stopped, &said, words)) {
@@ -291,8 +305,7 @@ enum sluice_status lambda__processes_resume(struct lambda *self, char error[LAMB
     struct lambda__process *first = self->loading;
     /* One thread loads all lambdas, and the others shall not wait for a slow one. */
     bool slow = self->limits.load_timeout_ms * NS_PER_MS > self->host->options.check_ns;
-    if (slow && !channel_wait(first->channel, CHANNEL_NODE, LOOK_NS) && !dead(first) &&
-        clock_monotonic_ns() < first->load_until_ns) {
+    if (slow && is_loading_in_time(first)) {
         error[0] = '\0';
         return SLUICE_AGAIN;
     }

@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -80,10 +81,31 @@ int lambda__spawn_reap(pid_t pid)
     return status;
 }
 
-/* Reads until the child closes its end, the time is up or it is `stopped`. False: it had to be killed. */
-static bool read_all(int fd, pid_t pid, uint64_t until, const atomic_bool *stopped, struct bytes *said)
+uint64_t child__starved_ns(pid_t pid)
 {
-    while (clock_monotonic_ns() < until && (stopped == NULL || !atomic_load(stopped)) && said->size <= SAID_BYTES_MAX) {
+    char path[48], line[80] = "";
+    (void)snprintf(path, sizeof(path), "/proc/%d/schedstat", (int)pid);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return 0;
+    const char *second = fgets(line, sizeof(line), file) != NULL ? strchr(line, ' ') : NULL;
+    (void)fclose(file);
+    return second == NULL ? 0 : strtoull(second, NULL, 10);
+}
+
+/* Time without a CPU does not count, but an upload waits for only twice the limit. */
+static bool has_time(pid_t pid, uint64_t began_ns, uint64_t limit_ns)
+{
+    const uint64_t spent_ns = clock_monotonic_ns() - began_ns;
+    return spent_ns < limit_ns || (spent_ns < 2 * limit_ns && spent_ns - limit_ns < child__starved_ns(pid));
+}
+
+/* Reads until the child closes its end, the time is up or it is `stopped`. False: it had to be killed. */
+static bool read_all(int fd, pid_t pid, uint64_t limit_ns, const atomic_bool *stopped, struct bytes *said)
+{
+    const uint64_t began_ns = clock_monotonic_ns();
+    while (has_time(pid, began_ns, limit_ns) && (stopped == NULL || !atomic_load(stopped)) &&
+           said->size <= SAID_BYTES_MAX) {
         struct pollfd ready = {.fd = fd, .events = POLLIN};
         if (poll(&ready, 1, 20) <= 0)
             continue;
@@ -116,7 +138,7 @@ enum sluice_status lambda__spawn_wait(const struct lambda_host *host,
     if (status == SLUICE_OK) {
         uint64_t limit_ns =
             sandbox == NULL ? host->options.check_ns : sandbox_limits(sandbox)->load_timeout_ms * NS_PER_MS;
-        out->in_time = read_all(pipes[0], pid, clock_monotonic_ns() + limit_ns, stopped, &out->said);
+        out->in_time = read_all(pipes[0], pid, limit_ns, stopped, &out->said);
         /* The pipe may be closed and the process go on. */
         siginfo_t ended = {0};
         for (int i = 0; i < 50 && out->in_time && ended.si_pid == 0; i++)

@@ -38,7 +38,7 @@ def test_sixteen_cores_run_sixteen_handlers_while_there_is_memory_for_them(prelo
     cluster.nodes[1].env = {"LD_PRELOAD": preload("large_host"), "LARGE_HOST_MEMINFO": str(tmp_path / "meminfo")}
     with cluster:
         client = sluice.Client(cluster.url)
-        install_lambda(cluster, "detect", SOURCE, isolation="process", load_timeout_ms=60_000)  # the real cores may be few
+        install_lambda(cluster, "detect", SOURCE, isolation="process")
         client.put_many((f"cams/{number % 32}", b"frame") for number in range(3200))
         cluster.wait_for(lambda: lambda_status(cluster, "detect")["effects"] >= 4, 60, "the lambda does not run")
         assert most_at_once(client) == workers() == 1
