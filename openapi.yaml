@@ -3567,7 +3567,7 @@ components:
         to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key. Needs cluster level 6.", type: [string, number]}
         pins: {$ref: "#/components/schemas/Pins"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
-        in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones. Otherwise a running lambda's new events wait only if their results depend on the order.", type: boolean, default: false}
+        in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones, which is the default. If false, a running lambda's new events wait only if their results depend on the order.", type: boolean}
         backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled.", type: object, additionalProperties: {type: string}}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
         signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}

@@ -171,6 +171,7 @@ int site_await_loaded(const struct site *self, const struct site_entry *entry, j
 static int apply_lambda(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL;
+    cli_lambda_allow_live_events(&site->common, entry->name, entry->fields);
     const int code = upload(site, entry, entry->fields, false, &response);
     return code == CLI_OK ? site_await_loaded(site, entry, response) : code;
 }

@@ -4,6 +4,7 @@
 
 #include "cli/common/http.h"
 #include "cli/lambda/lambda.h"
+#include "cli/lambda/upload.h"
 
 #define STATUS_TIMEOUT_MS 10000u
 #define POLL_US           200000u
@@ -71,6 +72,16 @@ static json_t *fetch_status(const struct cli_common *common, const char *name)
     http_answer_free(&answer);
     bytes_free(&path);
     return status;
+}
+
+void cli_lambda_allow_live_events(const struct cli_common *common, const char *name, json_t *manifest)
+{
+    if (json_object_get(manifest, "from") == NULL || json_object_get(manifest, "to") != NULL ||
+        json_object_get(manifest, "in_order") != NULL)
+        return;
+    json_auto_t *status = fetch_status(common, name);
+    if (json_object_get(status, "health") != NULL) /* earlier gateways know neither field */
+        json_object_set(manifest, "in_order", json_false());
 }
 
 void cli_lambda_suggest_end(const struct cli_common *common, const char *name)

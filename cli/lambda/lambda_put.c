@@ -377,6 +377,7 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
             (self->common.timeout_ms + (long)(lambda_options_upload_ns(&self->options) / 1000000) + TRIAL_TIMEOUT_MS) /
             1000;
     json_auto_t *json = NULL;
+    cli_lambda_allow_live_events(&self->common, name, manifest);
     const bool holds_up = may_hold_up(self, name);
     int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK && holds_up)
@@ -554,6 +555,7 @@ int cli_lambda_set(int argc, char **argv)
     int code = CLI_USAGE;
     cli_parse(&argp, argc, argv, &self);
     add_settings(&self, self.given);
+    cli_lambda_allow_live_events(&self.common, self.argument, self.given);
     if (json_object_size(self.given) > 0)
         code = send_update(&self, "PATCH", NULL, self.given);
     else

@@ -355,7 +355,7 @@ static void kept(void *arg, const struct sluice_answer *answer)
         json_object_set(document, "permissions", self->permissions != NULL ? self->permissions : json_null()) != 0 ||
         (self->from_ns != 0 &&
          json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
-        (self->from_ns != 0 && self->to_ns == 0 && !json_is_true(json_object_get(self->manifest, "in_order")) &&
+        (self->from_ns != 0 && self->to_ns == 0 && json_is_false(json_object_get(self->manifest, "in_order")) &&
          json_object_set_new(document, "may_split", json_true()) != 0) ||
         (self->to_ns != 0 &&
          json_object_set_new(document, "to", json_sprintf("%llu", (unsigned long long)self->to_ns)) != 0) ||
