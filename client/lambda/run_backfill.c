@@ -92,7 +92,10 @@ static void send_write(void *arg, const struct sluice_answer *answer)
     struct sluice_write request = self->request;
     struct write__identity as = self->as;
     struct sluice_labels labels;
-    if (self->precedence.verdict == PRECEDENCE_CURRENT) {
+    if (!run_origin_in_background(&self->write->origin)) {
+        if (self->precedence.verdict == PRECEDENCE_CURRENT) /* nothing keeps the old results out yet */
+            ((struct wire_run *)(void *)self->run)->flags |= WIRE_RUN_TOMBSTONE;
+    } else if (self->precedence.verdict == PRECEDENCE_CURRENT) {
         as.origin_time = self->precedence.guard;
     } else if (self->precedence.verdict != PRECEDENCE_BACKDATED ||
                !backdate(&operation, &self->write->origin, &labels)) {
@@ -146,7 +149,7 @@ static void query_start(struct job *job)
     }
     self->query->flags = WIRE_QUERY_AUTHOR;
     self->query->operation = PRECEDENCE_QUERY;
-    self->query->time_from = write->origin.time;
+    self->query->time_from = run_origin_in_background(&write->origin) ? write->origin.time : write->backfill_to;
     self->query->time_to = range_end(job->client->map, write);
     self->query->to = pool == NULL ? 0 : map_key_limits(pool, write->key, write->key_size).count;
     job__ask(job, &self->ask, WIRE_GET, query_replied);

@@ -7,10 +7,14 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/checkpoint.h"
 
+#define PRUNE_PAUSE_NS (250 * NS_PER_MS)
+
 static void past_clear(struct run_past *self)
 {
     free(self->targets);
     free(self->earlier);
+    bytes_free(&self->checkpoint);
+    bytes_free(&self->written);
     self->targets = NULL;
     self->earlier = NULL;
     self->target_count = self->earlier_count = 0;
@@ -92,9 +96,13 @@ enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const 
         return SLUICE_INTERNAL;
     memcpy(&head, body, sizeof(head));
     size_t targets_at = sizeof(head) + (size_t)head.commit_count * sizeof(struct wire_commit);
-    if (size != targets_at + (size_t)head.target_count * sizeof(uint32_t))
+    const size_t checkpoint_at = targets_at + (size_t)head.target_count * sizeof(uint32_t);
+    if (size < checkpoint_at)
         return SLUICE_INTERNAL;
-    for (size_t at = targets_at; at < size; at += sizeof(uint32_t)) {
+    if (size > checkpoint_at && self->checkpoint.size == 0 &&
+        bytes_append(&self->checkpoint, body + checkpoint_at, size - checkpoint_at) != SLUICE_OK)
+        return SLUICE_MEMORY;
+    for (size_t at = targets_at; at < checkpoint_at; at += sizeof(uint32_t)) {
         uint32_t other;
         memcpy(&other, body + at, sizeof(other));
         if (run_past__add_target(self, other, false) == NULL)
@@ -183,13 +191,17 @@ static size_t finished_bytes(const struct run_feed *feed)
     return feed->progress == NULL ? 0 : feed->progress->finished_count * sizeof(uint64_t);
 }
 
-/* Gives a fence or a cursor its list. Without memory, it stays valid with none. */
+/* Gives a fence or a cursor its list. NULL: no memory. */
 static struct wire_command *with_value(struct wire_command *bare, const void *value, size_t size)
 {
     const uint32_t padded = (uint32_t)wire_pad(size);
-    struct wire_command *command = bare == NULL || size == 0 ? NULL : realloc(bare, bare->size + padded);
-    if (command == NULL)
+    if (bare == NULL || size == 0)
         return bare;
+    struct wire_command *command = realloc(bare, bare->size + padded);
+    if (command == NULL) {
+        free(bare);
+        return NULL;
+    }
     struct wire_operation *operation = (void *)((uint8_t *)command + wire_command_head_size(command));
     memcpy(memset((uint8_t *)command + command->size, 0, padded), value, size);
     operation->value_size = (uint32_t)size;
@@ -224,20 +236,82 @@ static void release(struct sluice_client *client, const struct run_feed *feed, s
     }
 }
 
+void run_past__note_write(struct sluice_client *client, uint64_t feed, uint32_t shard, const struct lambda_write *write)
+{
+    struct run_past *past = past_find(client, feed);
+    if (past == NULL || past->ahead == 0)
+        return;
+    if (shard == 0) {
+        const struct route *route =
+            client->map == NULL || write->trigger ? NULL : route__of_key(client, write->key, write->key_size);
+        if (route == NULL)
+            return;
+        shard = route->id;
+    }
+    for (size_t at = 0; at < past->written.size; at += sizeof(shard))
+        if (memcmp(past->written.data + at, &shard, sizeof(shard)) == 0)
+            return;
+    (void)!bytes_append(&past->written, &shard, sizeof(shard)); /* otherwise the next write does it */
+}
+
+static struct wire_command *checkpoint_command(struct run_feed feed, uint32_t flags)
+{
+    char name[RUN_CHECKPOINT_NAME_BYTES];
+    run_checkpoint_name(feed.id, name);
+    feed.name = name;
+    return with_value(run_feed__command(&feed, WIRE_COMMAND_CURSOR, flags, feed.progress->checkpoint),
+                      feed.progress->lags, feed.progress->lag_count * sizeof(struct run_lag));
+}
+
+struct pruning {
+    struct sluice_client *client;
+    struct wire_command *command;
+};
+
+/* The targets get a checkpoint only once every later generation will find it in the feed's shard. */
+static void prune_targets(void *arg, const struct sluice_answer *answer)
+{
+    struct pruning *self = arg;
+    struct run_past *past = answer->status != SLUICE_OK || self->command == NULL
+                                ? NULL
+                                : past_find(self->client, wire_run_of(self->command)->feed);
+    while (past != NULL && past->written.size > 0) {
+        uint32_t shard;
+        past->written.size -= sizeof(shard);
+        memcpy(&shard, past->written.data + past->written.size, sizeof(shard));
+        struct wire_command *copy = malloc(self->command->size);
+        if (copy != NULL)
+            send_command(self->client, memcpy(copy, self->command, self->command->size), shard, job__nothing, NULL);
+    }
+    free(self->command);
+    free(self);
+}
+
+static void send_checkpoint(struct sluice_client *client, const struct run_feed *feed)
+{
+    struct run_past *past = NULL;
+    if (run_past__of(client, feed, &past) != SLUICE_OK)
+        return;
+    const uint64_t now = clock_monotonic_ns();
+    struct pruning *pruning = past->written.size > 0 && now >= past->prune_at_ns ? malloc(sizeof(*pruning)) : NULL;
+    past->ahead = feed->progress->checkpoint;
+    if (pruning != NULL) {
+        *pruning = (struct pruning){client, checkpoint_command(*feed, WIRE_RUN_PRUNES)};
+        past->prune_at_ns = now + PRUNE_PAUSE_NS;
+    }
+    send_command(client, checkpoint_command(*feed, 0), feed->shard, pruning != NULL ? prune_targets : job__nothing,
+                 pruning);
+}
+
 void sluice__run_cursor(struct sluice_client *client, const struct run_feed *feed, sluice_done done, void *arg)
 {
     struct run_past *past = past_find(client, feed->id);
     if (past != NULL && past->generation == feed->generation)
         release(client, feed, past);
-    if (feed->progress != NULL && run_checkpoint_revision(feed->progress->checkpoint) > feed->settled) {
-        char name[RUN_CHECKPOINT_NAME_BYTES];
-        struct run_feed ahead = *feed;
-        run_checkpoint_name(feed->id, name);
-        ahead.name = name;
-        struct wire_command *command = run_feed__command(&ahead, WIRE_COMMAND_CURSOR, 0, feed->progress->checkpoint);
-        command = with_value(command, feed->progress->lags, feed->progress->lag_count * sizeof(struct run_lag));
-        send_command(client, command, feed->shard, job__nothing, NULL);
-    }
+    if (feed->progress != NULL && feed->progress->checkpoint > feed->settled)
+        send_checkpoint(client, feed);
+    else if (past != NULL && past->ahead <= feed->settled)
+        past->ahead = 0;
     send_command(client, run_feed__command(feed, WIRE_COMMAND_CURSOR, 0, feed->settled), feed->shard, done, arg);
 }
 

@@ -2,9 +2,11 @@
  * as an outbox. Before that, a feed fences its own shard and records there each shard in which it commits. For an event
  * that an earlier generation may have run, it also fences all recorded shards and looks at what they hold. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/lambda/runs__.h"
 #include "client/objects/objects__.h"
+#include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/outbox.h"
 #include "protocol/stored_type.h"
 
@@ -57,7 +59,7 @@ static void write_one(struct sluice_client *client, const struct sluice_call *ca
     as->watermark = write->watermark;
     as->origin_time = write->origin.time;
     as->reference = write->reference.magic != 0 ? &write->reference : NULL;
-    if (as->run != NULL && run_origin_in_background(&write->origin))
+    if (as->run != NULL && (run_origin_in_background(&write->origin) || (write->remove && write->backfill_to != 0)))
         run_backfill__write(client, write, &request, as, done, arg);
     else
         write__as(client, &request, as, done, arg);
@@ -70,6 +72,7 @@ void sluice__run_write(struct sluice_client *client, const struct sluice_call *c
         (struct wire_run){.generation = write->generation, .origin = write->origin}, write->map_stamp, write->oldest);
     bool has_head = write->map_stamp != 0 || (client->map != NULL && client->map->level >= RUN_LEVEL);
     struct write__identity as = {.run = has_head ? &head.run : NULL};
+    run_past__note_write(client, write->client, 0, write);
     write_one(client, call, write, &as, done, arg);
 }
 
@@ -193,11 +196,15 @@ static bool looks_back(struct commit_job *self, const struct run_past *past)
     }
     uint64_t last = past->earlier_count == 0 ? 0 : past->earlier[past->earlier_count - 1].event;
     last = last > past->covered ? last : past->covered;
-    commit->fresh = last < run_event(past->cursor + 1, 0) ? run_event(past->cursor + 1, 0) : last + 1;
+    const struct run_checkpoint checkpoint = run_checkpoint_read(past->checkpoint.data, past->checkpoint.size);
+    const uint64_t revision = run_event_revision(commit->event);
+    const bool finished = revision <= past->cursor ||
+                          run_checkpoint_covers_tag(checkpoint, revision, run_stamp_tag(commit->feed.map_stamp));
+    commit->fresh = MAX(last + 1, run_event(MAX(past->cursor, checkpoint.revision) + 1, 0));
     /* Of all the runs up to the last batch, only that one can be unfinished. */
     commit->covered = commit->event <= past->covered ? past->covered : 0;
     const struct run_earlier *earlier = run_past__find(past, commit->covered != 0 ? commit->covered : commit->event);
-    if (earlier == NULL && commit->covered == 0 && run_event_revision(commit->event) > past->cursor)
+    if (earlier == NULL && commit->covered == 0 && !finished)
         return false;
     if (earlier == NULL || earlier->outbox == 0 || removed(self->job.client, earlier->shard)) {
         commit->preceded = true;
@@ -346,6 +353,7 @@ static void send_commit(struct commit_job *self, struct run_target *target, uint
     *self->waiter = (struct waiter){.job = self, .with_first = with_first};
     if (target != NULL && run->outbox_size > 0 && run_event_revision(commit->event) > target->held)
         target->held = run_event_revision(commit->event);
+    run_past__note_write(self->job.client, commit->feed.id, shard, NULL);
     struct write__identity as = {.run = run, .shard = shard};
     const struct sluice_call call = call_of(self);
     if (with_first)

@@ -29,6 +29,10 @@ struct run_past {
     size_t target_count;
     struct run_earlier *earlier; /* by event; those with an outbox first */
     size_t earlier_count;
+    struct bytes checkpoint; /* in the feed's shard, when that was fenced */
+    uint64_t ahead;          /* the revision of the last checkpoint, until the cursor reaches it; then 0 */
+    struct bytes written;    /* meanwhile: the shards (uint32_t) that have got effects since they got a checkpoint */
+    uint64_t prune_at_ns;
     UT_hash_handle hh;
 };
 
@@ -43,6 +47,10 @@ enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const 
                                    size_t size) SLUICE_MUST_CHECK;
 /* NULL: no earlier generation has committed a run of the event. */
 const struct run_earlier *run_past__find(const struct run_past *self, uint64_t event);
+
+/* An effect or a commit of the feed goes to this shard, or with 0, to that of the write's key. */
+void run_past__note_write(struct sluice_client *client, uint64_t feed, uint32_t shard,
+                          const struct lambda_write *write);
 
 /* A run header with room for its map stamp. `run.size` says whether that is part of it. */
 struct run_head {
@@ -61,8 +69,8 @@ static inline struct run_head run_head__make(struct wire_run run, uint64_t map_s
 struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
                                        uint64_t number);
 
-/* run_backfill.c: write__as for an effect whose origin has RUN_ORIGIN_BACKGROUND. Borrows `write`, and what that points
- * to, until `done`. */
+/* run_backfill.c: write__as for an effect whose origin has RUN_ORIGIN_BACKGROUND, or for a live delete beside a
+ * backfill, which has `backfill_to`. Borrows `write`, and what that points to, until `done`. */
 struct write__identity;
 void run_backfill__write(struct sluice_client *client, const struct lambda_write *write,
                          const struct sluice_write *request, const struct write__identity *as, sluice_done done,

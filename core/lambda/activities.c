@@ -8,7 +8,11 @@ static void sample_event(const struct lambda__event *event, struct activity_samp
     const struct lambda *lambda = event->lambda;
     const char *key = lambda__event_internal(event) ? (event->timer ? "a timer or window" : "a replay") : event->text;
     sample.position = lambda__event_number(event);
-    if (event->stalled_ns != 0) {
+    if (event->awaits_backfill) { /* if that is stuck, its own feed says so */
+        sample.part = ~sample.part;
+        sample.patience_ns = ACTIVITY_PATIENT;
+        activities_note(out, sample, "the backfill, because the result of %s depends on the order", key);
+    } else if (event->stalled_ns != 0) {
         activities_note(out, sample, "a retry: %s", event->item.feed->stall);
     } else if (event->state == LAMBDA__WAITING && event->gathering) {
         sample.patience_ns = lambda->options.batch_ms * NS_PER_MS;

@@ -9,9 +9,9 @@
 /* As host_feed_reread. */
 typedef bool (*lambda_reread)(void *arg, struct key_backlog *backlog, size_t *steps);
 
-/* Before lambda_feed_serve: the caller will call lambda_feed_refill after each env.room. `checkpoint` is the shard's
- * cursor of the name that run_checkpoint_name gives, and `lags` is its value. */
-void lambda_feed_allow_deferring(struct lambda_feed *feed, uint64_t checkpoint, struct slice lags);
+/* Before lambda_feed_serve: the caller will call lambda_feed_refill after each env.room. `checkpoint` is the one
+ * that the shard has stored, if any. */
+void lambda_feed_allow_deferring(struct lambda_feed *feed, struct slice checkpoint);
 /* Queues the deferred events that have room. Returns false if it must be called again in the next round. */
 bool lambda_feed_refill(struct lambda_feed *feed, lambda_reread reread, void *arg) SLUICE_MUST_CHECK;
 /* No deferred event is before this revision. 0: there is none. */

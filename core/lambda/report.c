@@ -232,7 +232,8 @@ static uint64_t stalled_of(const struct lambda__slot *slot, char error[LAMBDA__E
     for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next)
         for (const struct lambda__event *event = feed->slot == slot && !feed->stop_seen ? feed->oldest : NULL;
              event != NULL; event = event->newer)
-            if (event->stalled_ns != 0 && now > event->stalled_ns + LAMBDA__STALL_NS && count++ == 0)
+            if (event->stalled_ns != 0 && !event->awaits_backfill && now > event->stalled_ns + LAMBDA__STALL_NS &&
+                count++ == 0)
                 snprintf(error, LAMBDA__ERROR_BYTES, "stalled for %llu s on shard %u, and still trying: %s",
                          (unsigned long long)((now - event->stalled_ns) / NS_PER_S), feed->shard, feed->stall);
     return count;

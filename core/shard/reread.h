@@ -9,8 +9,8 @@
  * the steps that it took, and reports what retention has removed as missed. Returns false if it must be repeated in a
  * later round. */
 bool host_feed_reread(struct host_feed *feed, struct key_backlog *backlog, size_t *steps) SLUICE_MUST_CHECK;
-/* The value of a checkpoint's cursor (protocol/lambda/checkpoint.h), until the shard applies another entry. */
-struct slice host_cursor_value(const struct host *self, uint32_t group, const char *name);
+/* A feed's stored checkpoint (protocol/lambda/checkpoint.h), until the shard applies another entry. */
+struct slice host_checkpoint(const struct host *self, uint32_t group, uint64_t feed);
 /* Calls the feed's `behind` if retention has passed this revision, which the feed still needs. */
 void host_feed_check_behind(struct host_feed *feed, uint64_t revision);
 

@@ -8,12 +8,13 @@
 bool lambda_deferred__allow(struct node__feed *feed)
 {
     const struct node *node = feed->lambdas->node;
-    char name[RUN_CHECKPOINT_NAME_BYTES];
-    if (feed->defers || feed->triggers || node__map(node)->level < RUN_CHECKPOINT_LEVEL)
+    if (feed->defers || feed->triggers)
         return false;
-    run_checkpoint_name(author_feed(feed->cursor, feed->group, feed->epoch), name);
-    lambda_feed_allow_deferring(feed->sink, feed->everywhere ? 0 : host_cursor(node->host, feed->group, name),
-                                host_cursor_value(node->host, feed->group, name));
+    const struct slice checkpoint =
+        host_checkpoint(node->host, feed->group, author_feed(feed->cursor, feed->group, feed->epoch));
+    if (checkpoint.size == 0 && node__map(node)->level < RUN_CHECKPOINT_LEVEL) /* the map may be out of date */
+        return false;
+    lambda_feed_allow_deferring(feed->sink, feed->everywhere ? (struct slice){0} : checkpoint);
     feed->defers = true;
     return true;
 }

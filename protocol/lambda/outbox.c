@@ -1,5 +1,7 @@
 #include "protocol/lambda/outbox.h"
 
+#include "protocol/lambda/checkpoint.h"
+
 #define ITEM_REMOVE   1u
 #define ITEM_INTERNAL 2u
 #define ITEM_TRACED   4u /* the write carries the head's trace context */
@@ -22,7 +24,8 @@ struct item {
     uint8_t marks; /* ITEM_... */
     uint8_t flags, codec;
     uint8_t content_type_size_high; /* with labels, a content type can exceed 255 bytes */
-    uint8_t reserved[5];
+    uint8_t reserved[3];
+    uint16_t tag; /* of the map stamp */
 };
 _Static_assert(sizeof(struct item) == 56, "frozen layout");
 
@@ -50,6 +53,7 @@ static size_t item_write(const struct lambda_write *write, uint8_t *out)
         .flags = write->flags,
         .codec = write->codec,
         .content_type_size_high = (uint8_t)(write->content_type_size >> 8),
+        .tag = run_stamp_tag(write->map_stamp),
     };
     if (out != NULL) {
         out = append(out, &item, sizeof(item));
@@ -105,6 +109,7 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
     *out = (struct lambda_write){
         .client = item.client,
         .sequence = item.sequence,
+        .map_stamp = (uint64_t)item.tag << RUN_TAG_SHIFT,
         .origin = head.origin,
         .trace = (item.marks & ITEM_TRACED) != 0
                      ? (const struct sluice_trace *)(const void *)(bytes + offsetof(struct head, trace))

@@ -13,6 +13,10 @@
  * of the write's origin, `time_to` the end of the backfill's range, and `to` the key's count limit or 0. */
 #define PRECEDENCE_QUERY 1U
 
+/* In the run header of a live event's delete: it leaves a tombstone even if the key has no value, so that a backfill
+ * finds a newer result there. */
+#define WIRE_RUN_TOMBSTONE 64U
+
 enum precedence {
     PRECEDENCE_CURRENT,   /* the write may change the current value */
     PRECEDENCE_BACKDATED, /* it may only add to the history */

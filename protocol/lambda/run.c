@@ -1,6 +1,8 @@
 #include "protocol/lambda/run.h"
 
 #include "protocol/lambda/call.h"
+#include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/precedence.h"
 
 static const char *checks_error(const struct wire_run *run)
 {
@@ -27,7 +29,8 @@ const char *wire_run_error(const struct wire_command *command)
     if (left < sizeof(*run) || run->size < wire_run_head_size(run) || run->size > left || run->size % 8 != 0 ||
         wire_pad(run->outbox_size) > run->size - wire_run_head_size(run))
         return "the size of a run header does not fit its parts";
-    const uint32_t known = WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS | WIRE_RUN_LEDGER | WIRE_RUN_OLDEST;
+    const uint32_t known = WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS | WIRE_RUN_LEDGER | WIRE_RUN_OLDEST |
+                           WIRE_RUN_PRUNES | WIRE_RUN_TOMBSTONE;
     if ((run->flags & ~known) != 0 || run->check_count > RUN_CHECKS_MAX)
         return "a run header has an unknown flag, or too many checks";
     bool commits = (run->flags & WIRE_RUN_COMMITS) != 0;

@@ -15,7 +15,7 @@
 /* A JSON request to a shard's leader; it needs admin. By its member `ask`, the response has:
  *
  *   ledger   `marks` for what the ledgers and outboxes hold now, the shard's `epoch`, and its `next` revision.
- *   cursors  By cursor name: `cursor`, `checkpoint`, and whether it `watches` the pool.
+ *   cursors  By cursor name: `cursor`, `checkpoint` in hexadecimal, and whether it `watches` the pool.
  *   marks    `items`: the marks of the log from revision `from` of `epoch` to the time `to`. `next`: more follow.
  *            Also the backlog limits: an `age`, and the time `floor` before which the history is too large.
  *   events   Likewise the events of `lambda` that `checkpoint` does not cover, each with its `number` and `skips`.
@@ -23,8 +23,8 @@
  *            With `background`, the backup's time, they are those of its background backfill, which has its own cursor.
  *   outbox   The `outbox` of the revision `from`, unless it is gone, and the `key` of its first write.
  *
- * A mark is [client, sequence, flags, revision of an outbox, number of the run's effects]. With `waits`, a request that
- * needs the disk fails with AGAIN. Otherwise it returns no progress. */
+ * A mark is [client, sequence, flags, revision of an outbox, number of the run's effects, key tag]. With `waits`, a
+ * request that needs the disk fails with AGAIN. Otherwise it returns no progress. */
 #define WIRE_WAITING 44
 
 #define WAITING_APPLIED 1U

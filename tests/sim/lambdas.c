@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/lambda/runs.h"
+#include "protocol/lambda/checkpoint.h"
 #include "tests/sim/dispatch.h"
 #include "tests/sim/lambdas.h"
 
@@ -18,6 +19,7 @@
 struct item {
     uint64_t revision;
     uint32_t operation;
+    uint32_t key;       /* its number */
     uint64_t batch_end; /* the last event of the batch that it runs or finishes; 0: none */
     bool inherited;
     bool ran;     /* on the node that sim_dispatch chose */
@@ -84,8 +86,10 @@ static bool offer(void *arg, const struct version *version, const struct run_ori
         feed->refused = true;
         return false;
     }
-    feed->queue[feed->count++] = (struct item){
-        .revision = version->revision, .operation = version->operation, .inherited = version->time <= feed->inherited};
+    feed->queue[feed->count++] = (struct item){.revision = version->revision,
+                                               .operation = version->operation,
+                                               .key = (uint32_t)sim_key_number(version->key, version->key_size),
+                                               .inherited = version->time <= feed->inherited};
     feed->wanted = true;
     return true;
 }
@@ -120,10 +124,21 @@ static void again_later(struct sim_feed *feed, uint64_t delay)
     sim_after(delay, retry, NULL)->data = (void *)flight_of(feed, 0, 0);
 }
 
+/* The cursor then lags, and checkpoints prune the ledgers. A new feed runs their events again, as after a race. */
+static bool has_checkpoints(const struct sim_feed *feed)
+{
+    return feed->fence != 0 && !sim_runs_batches() && (sim.seed + feed->group) % 2 == 0;
+}
+
+static uint32_t hash_of(uint32_t key)
+{
+    return (key + 1) << 20;
+}
+
 /* Feeds with and without ledgers follow each other, as around an upgrade. */
 static bool has_ledgers(const struct sim_feed *feed)
 {
-    return (feed->generation + feed->group) % 4 != 0;
+    return has_checkpoints(feed) || (feed->generation + feed->group) % 4 != 0;
 }
 
 static struct run_feed feed_of(const struct sim_feed *feed, uint64_t settled)
@@ -279,6 +294,8 @@ static void describe(struct flight *flight, const struct item *item)
                                   .state_count = sim_runs_count(),
                                   .writes = flight->writes,
                                   .write_count = item->run.count};
+    if (has_checkpoints(feed))
+        commit->feed.map_stamp |= (uint64_t)run_key_tag(hash_of(item->key)) << RUN_TAG_SHIFT;
     commit->oldest = item == feed->queue;
     uint64_t *without_ledger = &feed->node->lambda->without_ledger[feed->group];
     if (commit->feed.map_stamp == 0 && run_event_revision(commit->event) > *without_ledger)
@@ -345,7 +362,16 @@ static void move_cursor(struct sim_feed *feed, struct sluice_client *client)
     if (feed->moving || feed->handled <= feed->durable || cursor <= feed->durable)
         return;
     feed->moving = true;
-    const struct run_feed moving = feed_of(feed, cursor);
+    struct run_lag lags[RUN_HANDLED_KEYS];
+    const struct run_progress progress = {.checkpoint = feed->passed, .lags = lags, .lag_count = RUN_HANDLED_KEYS};
+    for (uint32_t key = 0; key < RUN_HANDLED_KEYS; key++)
+        lags[key] = (struct run_lag){hash_of(key), feed->passed + 1};
+    for (uint32_t i = feed->count; i-- > 0;)
+        lags[feed->queue[i].key].revision = feed->queue[i].revision;
+    if (has_checkpoints(feed) && random_below(&sim.random, 8) != 0)
+        cursor = feed->durable;
+    struct run_feed moving = feed_of(feed, cursor);
+    moving.progress = has_checkpoints(feed) ? &progress : NULL;
     sluice__run_cursor(client, &moving, moved, flight_of(feed, cursor, 0));
 }
 

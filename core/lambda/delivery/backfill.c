@@ -51,18 +51,35 @@ static bool depends_on_order(const struct lambda__event *event)
     return event->outbox.states != NULL;
 }
 
-bool lambda__backfill_holds(const struct lambda__event *event)
+bool lambda__backfill_concerns(const struct lambda__event *event)
+{
+    if (event->awaits_backfill || atomic_load(&event->item.feed->beside_split))
+        return true;
+    if (event->lambda->background.started_ns == 0 || event->item.feed->background != 0)
+        return false;
+    const struct lambda__effect *effect = event->outbox.first;
+    while (effect != NULL && !effect->remove)
+        effect = effect->next;
+    return effect != NULL;
+}
+
+bool lambda__backfill_holds(struct lambda__event *event)
 {
     struct lambda_feed *live = event->item.feed;
     const struct lambda_feed *old = backfilling(live);
-    live->beside_split = old != NULL && old->background == backfill_split(0, live->registered_ns).started_ns &&
-                         lambda__feed_cursor(old, old->passed_seen) < BACKFILL_FINISHED;
-    if (!live->beside_split || event->outbox.committed || !depends_on_order(event))
-        return false;
-    (void)snprintf(live->stall, sizeof(live->stall),
-                   "new events wait for the backfill, because their results depend on the order; with --to now, they "
-                   "continue beside it");
-    return true;
+    const bool runs = old != NULL && old != live && lambda__feed_cursor(old, old->passed_seen) < BACKFILL_FINISHED;
+    const bool waited = event->awaits_backfill;
+    if (runs && event->origin.time > old->backfill_to && !run_origin_in_background(&event->origin))
+        event->outbox.backfill_to = old->backfill_to; /* for its deletes */
+    live->beside_split = runs && old->background == backfill_split(0, live->registered_ns).started_ns;
+    event->awaits_backfill = live->beside_split && !event->outbox.committed && depends_on_order(event);
+    if (waited && !event->awaits_backfill)
+        event->stalled_ns = 0;
+    else if (!waited && event->awaits_backfill && event == live->oldest)
+        lambda__print(live->slot,
+                      "%s waits for the backfill, because its result depends on the order; with --to now, it would not",
+                      lambda__event_label(event).text);
+    return event->awaits_backfill;
 }
 
 void lambda__backfill_show(const struct lambda_feed *feed, json_t *entry)

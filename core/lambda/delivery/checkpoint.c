@@ -1,5 +1,5 @@
-/* Progress beyond a cursor that a slow key holds back. Reporting it frees the other keys' outboxes, and spares a new
- * leader from running their events again. Exactly-once effects do not depend on it. */
+/* Progress beyond a cursor that a slow key holds back. Reporting it frees the other keys' outboxes and records, and
+ * spares a new leader from running their events again. Targets ignore the effects of events that it covers. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,15 +18,10 @@ static int by_hash(const void *left, const void *right)
 
 bool lambda__checkpoint_covers(const struct lambda_feed *feed, const struct version *version)
 {
-    const struct lambda__checkpoint *self = &feed->checkpoint;
-    if (version->revision > run_checkpoint_revision(self->inherited))
-        return false;
-    const struct run_lag key = {.hash = crc32c(version->key, version->key_size)};
-    const size_t count = self->inherited_lags.size / sizeof(key);
-    if (count == 0)
-        return run_checkpoint_covers(self->inherited, version->revision, key.hash);
-    const struct run_lag *lag = bsearch(&key, self->inherited_lags.data, count, sizeof(key), by_hash);
-    return lag == NULL || version->revision < lag->revision;
+    const struct run_checkpoint inherited =
+        run_checkpoint_read(feed->checkpoint.inherited.data, feed->checkpoint.inherited.size);
+    return version->revision <= inherited.revision &&
+           run_checkpoint_covers(inherited, version->revision, crc32c(version->key, version->key_size));
 }
 
 void lambda__checkpoint_note(const struct lambda__event *event)
@@ -38,8 +33,7 @@ void lambda__checkpoint_note(const struct lambda__event *event)
                        lambda__deferred_before(&feed->deferred, number);
     if (!ahead || feed->generation == 0 || atomic_load(&feed->stopped))
         return;
-    if (event->time > self->newest_time)
-        self->newest_time = event->time;
+    self->due = true;
     /* An outbox that is not listed stays until the cursor passes it. */
     if (event->outbox.committed && event->outbox.first == NULL && self->finished.size < FINISHED_BYTES_MAX)
         (void)!bytes_append(&self->finished, &number, sizeof(number));
@@ -48,29 +42,13 @@ void lambda__checkpoint_note(const struct lambda__event *event)
 void lambda__checkpoint_prepare(struct lambda_feed *feed, uint64_t now)
 {
     struct lambda__checkpoint *self = &feed->checkpoint;
-    if (self->newest_time == 0 || now < feed->report_at_ns || atomic_load(&feed->deferred.snapshot) == NULL)
+    if (!self->due || now < feed->report_at_ns || atomic_load(&feed->deferred.snapshot) == NULL)
         return;
     free(self->backlogs);
     self->backlogs = atomic_exchange(&feed->deferred.snapshot, NULL);
 }
 
-/* An unfinished event that lags adds its key to the filter. Any other ends the checkpoint. */
-static uint64_t checkpoint_of(const struct lambda_feed *feed, const struct lambda__backlogs *backlogs)
-{
-    uint64_t checkpoint = run_checkpoint(backlogs->passed, 0);
-    for (size_t i = 0; i < backlogs->count; i++)
-        checkpoint |= run_filter_of(backlogs->lags[i].hash);
-    for (const struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
-        if (!run_checkpoint_covers(checkpoint, event->revision, event->hash))
-            continue;
-        if (event->time + LAG_NS >= feed->checkpoint.newest_time)
-            return run_checkpoint(event->revision - 1, checkpoint);
-        checkpoint |= run_filter_of(event->hash);
-    }
-    return checkpoint;
-}
-
-/* Lists each unfinished key once, or none if they do not fit. */
+/* Lists each unfinished key once. If they do not fit, there is no checkpoint. */
 static void list_lags(const struct lambda_feed *feed, const struct lambda__backlogs *backlogs, struct run_progress *out)
 {
     size_t count = backlogs->count, kept = 0;
@@ -78,8 +56,8 @@ static void list_lags(const struct lambda_feed *feed, const struct lambda__backl
     if (lags == NULL)
         return;
     memcpy(lags, backlogs->lags, count * sizeof(*lags));
-    for (const struct lambda__event *event = feed->oldest;
-         event != NULL && event->revision <= run_checkpoint_revision(out->checkpoint); event = event->newer)
+    for (const struct lambda__event *event = feed->oldest; event != NULL && event->revision <= backlogs->passed;
+         event = event->newer)
         lags[count++] = (struct run_lag){event->hash, event->revision};
     qsort(lags, count, sizeof(*lags), by_hash);
     for (size_t i = 0; i < count; i++) {
@@ -88,7 +66,8 @@ static void list_lags(const struct lambda_feed *feed, const struct lambda__backl
         else if (lags[i].revision < lags[kept - 1].revision)
             lags[kept - 1] = lags[i];
     }
-    out->lag_count = kept <= RUN_LAGS_MAX ? kept : 0;
+    out->lag_count = kept;
+    out->checkpoint = kept <= RUN_LAGS_MAX ? backlogs->passed : 0;
 }
 
 static int ascending(const void *left, const void *right)
@@ -101,7 +80,7 @@ void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *repo
 {
     struct lambda__checkpoint *self = &feed->checkpoint;
     *report = (struct run_progress){0};
-    if (self->newest_time == 0)
+    if (!self->due)
         return;
     if (self->skips > 0) {
         self->skips--;
@@ -109,7 +88,6 @@ void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *repo
         const struct lambda__backlogs none = {.passed = feed->passed_seen};
         const struct lambda__backlogs *backlogs =
             self->backlogs != NULL && self->backlogs->passed > none.passed ? self->backlogs : &none;
-        report->checkpoint = checkpoint_of(feed, backlogs);
         list_lags(feed, backlogs, report);
         self->skips = (unsigned)(report->lag_count / LAGS_PER_REPORT);
     }
@@ -118,5 +96,5 @@ void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *repo
     if (report->finished_count > 1)
         qsort(report->finished, report->finished_count, sizeof(uint64_t), ascending);
     self->finished = (struct bytes){0};
-    self->newest_time = 0;
+    self->due = false;
 }

@@ -35,12 +35,11 @@ static bool has_key_order(const struct lambda *lambda)
     return lambda->order == LAMBDA__BY_KEY && !lambda->latest;
 }
 
-void lambda_feed_allow_deferring(struct lambda_feed *feed, uint64_t checkpoint, struct slice lags)
+void lambda_feed_allow_deferring(struct lambda_feed *feed, struct slice checkpoint)
 {
     feed->deferred.allowed = true;
-    feed->checkpoint.inherited = checkpoint;
-    if (lags.size > 0) /* without memory, the filter decides */
-        (void)!bytes_append(&feed->checkpoint.inherited_lags, lags.data, lags.size);
+    if (checkpoint.size > 0) /* without memory, finished events run again and are found to be preceded */
+        (void)!bytes_append(&feed->checkpoint.inherited, checkpoint.data, checkpoint.size);
 }
 
 bool lambda_feed_can_serve(const struct lambda_feed *feed, const struct lambda *lambda)
@@ -138,7 +137,7 @@ void lambda__deferred_free(struct lambda_feed *feed)
     drop_shares(&feed->deferred, true);
     free(atomic_load(&feed->deferred.snapshot));
     free(feed->checkpoint.backlogs);
-    bytes_free(&feed->checkpoint.inherited_lags);
+    bytes_free(&feed->checkpoint.inherited);
     bytes_free(&feed->checkpoint.finished);
 }
 

@@ -17,13 +17,13 @@ struct lambda__backlogs {
 /* All zero at first. */
 struct lambda__deferred {
     /* The reactor's. */
-    bool allowed;
     struct lambda__share *shares;    /* by key */
     struct lambda__share *backlogs;  /* those with deferred events, in the order of their turns */
     struct lambda__share *refilling; /* whose events are being offered again */
     unsigned backlog_count;
     uint64_t passed; /* all events up to this revision are finished, queued or deferred */
     /* Between the reactor and the workers. */
+    atomic_bool allowed;      /* the cluster has RUN_CHECKPOINT_LEVEL */
     atomic_bool enabled;      /* the serving version has the order "key" */
     atomic_bool used;         /* the feed has deferred an event at some time */
     atomic_bool wants_refill; /* a key is running out of queued events */
@@ -33,14 +33,13 @@ struct lambda__deferred {
     _Atomic(struct lambda__backlogs *) snapshot; /* the reactor makes another once the keeper has taken it */
 };
 
-/* All zero at first. Under host->lock, except for the first two, which are the reactor's. */
+/* All zero at first. Under host->lock, except for the first, which is the reactor's. */
 struct lambda__checkpoint {
-    uint64_t inherited;
-    struct bytes inherited_lags;
+    struct bytes inherited;
     struct lambda__backlogs *backlogs; /* taken before the intake was last drained; NULL: none */
     unsigned skips;                    /* reports until the next checkpoint */
-    uint64_t newest_time;  /* of the events that finished ahead of the cursor since the last report; 0: none did */
-    struct bytes finished; /* the numbers of those that may have left an outbox */
+    bool due;              /* since the last report, events have finished ahead of the cursor or found no room */
+    struct bytes finished; /* the numbers of finished events that may have left an outbox */
 };
 
 /* deferred.c */

@@ -75,7 +75,9 @@ void lambda__unsent_release(struct lambda_feed *feed);
 
 /* backfill.c */
 /* Must this result of a live event wait for a split backfill, because its effect depends on their order? */
-bool lambda__backfill_holds(const struct lambda__event *event);
+bool lambda__backfill_holds(struct lambda__event *event);
+/* Needs no lock. False: there is no need to ask that. */
+bool lambda__backfill_concerns(const struct lambda__event *event);
 /* Adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */
 void lambda__backfill_show(const struct lambda_feed *feed, struct json_t *entry);
 

@@ -200,7 +200,7 @@ static bool offer(struct lambda_feed *feed, const struct version *version, const
     struct lambda *lambda = timer ? fired.lambda : whose(feed, version, internal);
     if (lambda == NULL)
         return feed->upcoming == NULL || !subscribes(feed, feed->upcoming, version);
-    if (feed->checkpoint.inherited != 0 && !timer && !internal && lambda__checkpoint_covers(feed, version))
+    if (feed->checkpoint.inherited.size > 0 && !timer && !internal && lambda__checkpoint_covers(feed, version))
         return true;
     if (lambda->latest && feed->serving->latest && feed->backfill_to != 0)
         atomic_store(&feed->queued_bytes_max, queue_bytes_max(lambda, lambda_feed_skips(feed, origin)));

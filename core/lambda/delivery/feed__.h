@@ -101,27 +101,28 @@ struct lambda__event {
     uint32_t attempts;
     uint32_t conflicts;
     bool deleted;
-    bool late;        /* it belongs to no window */
-    bool superseded;  /* by a newer event of its key: it has no value, and does not run */
-    bool lost;        /* its value is corrupt on all replicas: it has none, and no handler gets it */
-    bool oldest;      /* all earlier events of its feed are finished; its worker may read this without the lock */
-    bool gathering;   /* WAITING for its batch to fill */
-    bool postponed;   /* by a join, so it has not superseded its predecessor yet */
-    bool throttled;   /* it has had its pause */
-    bool replays;     /* asks that a parked event be handled again; its value is the note */
-    bool timer;       /* a timer has fired: the key is the timer's, the version and the value are its record's */
-    bool parked;      /* now, or by a former leader */
-    bool stays;       /* another node has failed to run it, so this one does if it can */
-    bool moved;       /* the previous run of its key may have been on another node */
-    uint8_t refusals; /* in a row, by nodes that were too busy */
-    uint16_t bound;   /* READY in the queue for that node; 0: in its lambda's list */
-    uint16_t node;    /* is away there; 0: it is not */
-    uint64_t ticket;  /* by which the answer finds it */
-    bool sending;     /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
-    bool blocked;     /* its last attempt found no room in the store, see unsent.c */
-    bool overtaken;   /* READY behind its lambda's ready_live_last */
-    bool reread;      /* it was deferred */
-    bool pooled;      /* its memory goes back to the host's, see event.c */
+    bool late;            /* it belongs to no window */
+    bool superseded;      /* by a newer event of its key: it has no value, and does not run */
+    bool lost;            /* its value is corrupt on all replicas: it has none, and no handler gets it */
+    bool oldest;          /* all earlier events of its feed are finished; its worker may read this without the lock */
+    bool gathering;       /* WAITING for its batch to fill */
+    bool postponed;       /* by a join, so it has not superseded its predecessor yet */
+    bool throttled;       /* it has had its pause */
+    bool replays;         /* asks that a parked event be handled again; its value is the note */
+    bool timer;           /* a timer has fired: the key is the timer's, the version and the value are its record's */
+    bool parked;          /* now, or by a former leader */
+    bool stays;           /* another node has failed to run it, so this one does if it can */
+    bool moved;           /* the previous run of its key may have been on another node */
+    uint8_t refusals;     /* in a row, by nodes that were too busy */
+    uint16_t bound;       /* READY in the queue for that node; 0: in its lambda's list */
+    uint16_t node;        /* is away there; 0: it is not */
+    uint64_t ticket;      /* by which the answer finds it */
+    bool sending;         /* the callbacks have returned 0, or it is being parked; the outbox is what is left to do */
+    bool blocked;         /* its last attempt found no room in the store, see unsent.c */
+    bool awaits_backfill; /* its result does, which is no stall */
+    bool overtaken;       /* READY behind its lambda's ready_live_last */
+    bool reread;          /* it was deferred */
+    bool pooled;          /* its memory goes back to the host's, see event.c */
     enum lambda__event_state state;
     struct lambda__outbox outbox;
     uint32_t key_size, content_type_size;

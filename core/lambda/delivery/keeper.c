@@ -110,7 +110,7 @@ static void watch_slots(struct lambda_host *self, uint64_t now, uint64_t *until)
 static uint64_t reportable(const struct lambda_feed *feed)
 {
     uint64_t cursor = lambda__feed_cursor(feed, feed->passed_seen);
-    if (feed->checkpoint.newest_time != 0 && !feed->stop_seen)
+    if (feed->checkpoint.due && !feed->stop_seen)
         return cursor > feed->durable ? cursor : feed->durable;
     if (cursor <= feed->durable)
         return 0;

@@ -89,6 +89,9 @@ static void identify(struct lambda__event *event)
     event->outbox.map_stamp = lambda__map_stamp(feed);
     if (feed->triggers && atomic_load(&feed->host->map_stamp) != 0)
         event->outbox.map_stamp = RUN_TRIGGER_STAMP;
+    else if (event->outbox.map_stamp != 0 && atomic_load(&feed->deferred.allowed) && !lambda__event_internal(event) &&
+             number == lambda__event_number(event))
+        event->outbox.map_stamp |= (uint64_t)run_key_tag(event->hash) << RUN_TAG_SHIFT;
     if (is_backfilled(event)) {
         event->outbox.origin.cycle_hops |= RUN_ORIGIN_BACKGROUND;
         event->outbox.backfill_to = event->lambda->background.to_ns;

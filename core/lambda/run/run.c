@@ -417,6 +417,8 @@ static void settle(struct lambda_host *host, const struct lambda__run *run, enum
     host->held--;
     if (outcome != OUTCOME_DONE)
         lambda__unsent_note(event, outcome == OUTCOME_UNSENT, status);
+    if (status == SLUICE_BUSY && feed->generation != 0 && atomic_load(&feed->deferred.enabled))
+        feed->checkpoint.due = true; /* which makes room in the target's ledger */
     if (outcome != OUTCOME_UNSENT)
         event->stalled_ns = 0;
     else if (event->stalled_ns == 0)
@@ -585,10 +587,10 @@ static enum sluice_status status_of(const struct lambda *lambda, enum lambda__ou
                                        : SLUICE_BUSY;
 }
 
-/* Takes the lock unless the caller has it, or the feed's backfill is known to be over. */
+/* Takes the lock unless the caller has it, or no backfill concerns the event. */
 static bool waits_for_backfill(struct lambda_host *host, struct lambda__event *event, bool *locked)
 {
-    if (!atomic_load(&event->item.feed->beside_split))
+    if (!lambda__backfill_concerns(event))
         return false;
     if (!*locked)
         pthread_mutex_lock(&host->lock);

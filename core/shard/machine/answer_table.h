@@ -20,7 +20,7 @@ struct answer_fact {
     uint64_t version;
     uint64_t revision;
     uint64_t time;
-    uint64_t digest; /* of the request, or in an answer to a client: 0 or ANSWER_COMMITS */
+    uint64_t digest; /* of the request, or for a client: 0 or ANSWER_COMMITS, tagged like its map stamp */
 };
 _Static_assert(sizeof(struct answer_fact) == 40, "frozen layout");
 

@@ -8,6 +8,7 @@
 #include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_order.h"
 #include "protocol/close_prefix.h"
+#include "protocol/lambda/precedence.h"
 #include "protocol/stored_type.h"
 
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size)
@@ -21,6 +22,12 @@ bool machine_prefix_closed(const struct machine *self, const char *key, size_t s
 uint64_t machine_began(const struct machine *self)
 {
     return self->began;
+}
+
+static bool forces_tombstone(const struct wire_command *command, const struct wire_operation *operation)
+{
+    return operation->kind == WIRE_DELETE && (operation->flags & ~WIRE_OBJECT_TIME) == 0 &&
+           wire_run_of(command) != NULL && (wire_run_of(command)->flags & WIRE_RUN_TOMBSTONE) != 0;
 }
 
 /* A condition that fails leaves its reason in the outcome. */
@@ -134,7 +141,8 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         bool holds = (!mirrored || follows_in_mirror(&view, &latest, outcome)) &&
                      (self->imports > IMPORTS_BACKDATED && machine__withdraws(self, operation)
                           ? machine__withdrawal_holds(operation, &latest, outcome)
-                          : condition_holds(operation, &latest, current, number, verdict)) &&
+                          : forces_tombstone(command, operation) ||
+                                condition_holds(operation, &latest, current, number, verdict)) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
                                       latest.version == 0 ? machine__first_number(self, key) : latest.version + 1);

@@ -1,5 +1,7 @@
 #include "core/shard/machine/machine_cursors.h"
 
+#include <sys/param.h>
+
 #include "core/shard/machine/machine__.h"
 #include "protocol/lambda/checkpoint.h"
 
@@ -23,19 +25,28 @@ uint64_t machine_cursor(const struct machine *self, const char *lambda, size_t s
     return cursor == NULL ? 0 : cursor->revision;
 }
 
-static struct slice value_of(const void *fact, size_t size)
+struct slice machine_checkpoint(const struct machine *self, uint64_t feed)
 {
-    return (struct slice){(const uint8_t *)fact + sizeof(uint64_t), size - sizeof(uint64_t)};
+    char name[RUN_CHECKPOINT_NAME_BYTES];
+    run_checkpoint_name(feed, name);
+    const struct cursor *cursor = find(self, (struct slice){name, strlen(name)});
+    return cursor == NULL ? (struct slice){0} : (struct slice){cursor->fact.data, cursor->fact.size};
 }
 
-struct slice machine_cursor_value(const struct machine *self, const char *name)
+enum sluice_status cursors__merge(struct run_checkpoint older, struct run_checkpoint newer, struct bytes *out)
 {
-    const struct cursor *cursor = find(self, (struct slice){name, strlen(name)});
-    return cursor == NULL ? (struct slice){0} : value_of(cursor->fact.data, cursor->fact.size);
+    enum sluice_status status = bytes_append(out, &newer.revision, sizeof(newer.revision));
+    for (size_t i = 0; i < newer.lag_count && status == SLUICE_OK; i++) {
+        struct run_lag lag = newer.lags[i];
+        const uint64_t before = run_checkpoint_unfinished(older, lag.hash, lag.hash);
+        lag.revision = MAX(lag.revision, before);
+        status = bytes_append(out, &lag, sizeof(lag));
+    }
+    return status;
 }
 
 /* NULL: no memory. */
-static const struct cursor *move(struct machine *self, struct slice name, uint64_t revision, struct slice value)
+static const struct cursor *move(struct machine *self, struct slice name, struct run_checkpoint to)
 {
     struct cursor *cursor = find(self, name);
     if (cursor == NULL) {
@@ -45,13 +56,14 @@ static const struct cursor *move(struct machine *self, struct slice name, uint64
         memcpy(cursor->name, name.data, name.size);
         HASH_ADD_KEYPTR(hh, self->cursors, cursor->name, name.size, cursor);
     }
-    if (revision < cursor->revision)
+    if (to.revision < cursor->revision)
         return cursor;
-    cursor->revision = revision;
-    cursor->fact.size = 0;
-    enum sluice_status status = bytes_append(&cursor->fact, &revision, sizeof(revision));
-    if (status == SLUICE_OK && value.size > 0)
-        status = bytes_append(&cursor->fact, value.data, value.size);
+    struct bytes fact = {0};
+    const enum sluice_status status =
+        cursors__merge(run_checkpoint_read(cursor->fact.data, cursor->fact.size), to, &fact);
+    bytes_free(&cursor->fact);
+    cursor->fact = fact;
+    cursor->revision = to.revision;
     return status == SLUICE_OK ? cursor : NULL;
 }
 
@@ -68,9 +80,23 @@ enum sluice_status cursors__apply(struct machine *self, const struct wire_comman
         outcome->detail = "the name of a lambda must be at most 48 bytes long";
         return SLUICE_OK;
     }
-    const bool has_value = view.key[0] == '+' && operation->value_size <= RUN_LAGS_MAX * sizeof(struct run_lag);
-    const struct cursor *cursor = move(self, (struct slice){view.key, operation->key_size}, operation->if_version,
-                                       (struct slice){view.value, has_value ? operation->value_size : 0});
+    const struct wire_run *run = wire_run_of(command);
+    const bool is_checkpoint = run != NULL && view.key[0] == '+';
+    const struct run_checkpoint to = {operation->if_version, (const void *)view.value,
+                                      is_checkpoint ? operation->value_size / sizeof(struct run_lag) : 0};
+    if (to.lag_count > RUN_LAGS_MAX) {
+        outcome->status = SLUICE_INVALID;
+        outcome->detail = "a checkpoint lists at most 5000 keys";
+        return SLUICE_OK;
+    }
+    if (is_checkpoint && (run->flags & WIRE_RUN_PRUNES) != 0)
+        return ledger__prune(self, run, &to, &facts->runs);
+    if (is_checkpoint && to.revision < machine_cursor(self, view.key, operation->key_size)) {
+        outcome->status = SLUICE_CONFLICT;
+        outcome->detail = "the feed has a later checkpoint";
+        return SLUICE_OK;
+    }
+    const struct cursor *cursor = move(self, (struct slice){view.key, operation->key_size}, to);
     if (cursor == NULL || bytes_printf(&facts->text, "L%.*s", (int)operation->key_size, view.key) != SLUICE_OK)
         return SLUICE_MEMORY;
     facts->items[facts->count++] = (struct versions_fact){.name = {facts->text.data, facts->text.size},
@@ -80,9 +106,7 @@ enum sluice_status cursors__apply(struct machine *self, const struct wire_comman
 
 enum sluice_status cursors__load(struct machine *self, struct slice name, struct slice fact)
 {
-    uint64_t revision;
-    memcpy(&revision, fact.data, sizeof(revision));
-    return move(self, name, revision, value_of(fact.data, fact.size)) != NULL ? SLUICE_OK : SLUICE_MEMORY;
+    return move(self, name, run_checkpoint_read(fact.data, fact.size)) != NULL ? SLUICE_OK : SLUICE_MEMORY;
 }
 
 void cursors__deinit(struct machine *self)

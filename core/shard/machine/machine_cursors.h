@@ -3,10 +3,15 @@
 #define SHARD_MACHINE_CURSORS_H
 
 #include "core/shard/machine/machine.h"
+#include "protocol/lambda/checkpoint.h"
 
 struct facts;
 
-struct slice machine_cursor_value(const struct machine *self, const char *name);
+/* The stored form of the feed's checkpoint, or nothing. */
+struct slice machine_checkpoint(const struct machine *self, uint64_t feed);
+/* Appends the stored form of a checkpoint that covers whatever either does. `newer` must not have a lower revision. */
+enum sluice_status cursors__merge(struct run_checkpoint older, struct run_checkpoint newer,
+                                  struct bytes *out) SLUICE_MUST_CHECK;
 enum sluice_status cursors__apply(struct machine *self, const struct wire_command *command, struct facts *facts,
                                   struct machine_outcome *outcome) SLUICE_MUST_CHECK;
 /* Takes in a cursor's fact, which has at least 8 bytes. */

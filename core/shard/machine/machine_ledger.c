@@ -3,14 +3,17 @@
 #include <utlist.h>
 
 #include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_cursors.h"
+#include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/trigger_stamp.h"
 
-#define LEDGER_FACT 'j' /* followed by the client ID */
-#define RECORD_FACT 'e' /* followed by the client ID and the sequence number; the value is an answer_fact */
-#define DAY_NS      (UINT64_C(86400) * 1000000000)
+#define LEDGER_FACT     'j' /* followed by the client ID */
+#define RECORD_FACT     'e' /* followed by the client ID and the sequence number; the value is an answer_fact */
+#define CHECKPOINT_FACT 'p' /* followed by the client ID */
+#define DAY_NS          (UINT64_C(86400) * 1000000000)
 /* Records that one entry drops. */
-#define DROPS_BY_WRITE  32u
-#define DROPS_BY_FORGET 16384u
+#define DROPS_BY_WRITE 32u
+#define DROPS_BY_SWEEP 16384u
 
 /* The frozen value of a ledger's fact. */
 struct ledger_fact {
@@ -28,8 +31,14 @@ struct ledger {
     struct ledger_fact fact;
     struct answer *first, *last; /* in log order */
     uint32_t count;
+    struct bytes checkpoint; /* frozen: its sender's run_stamp_recovery, then its stored form; empty: none */
     UT_hash_handle hh;
 };
+
+static uint64_t map_stamp_of(const struct wire_run *run)
+{
+    return run_stamp_untagged(wire_run_map_stamp(run));
+}
 
 static struct ledger *find(const struct ledgers *self, uint64_t client)
 {
@@ -98,13 +107,13 @@ static enum sluice_status drop_finished(struct machine *self, struct ledger *led
 static bool recovered_since(const struct ledger *ledger, const struct wire_command *command)
 {
     const struct wire_run *run = wire_run_of(command);
-    return run != NULL && run_stamp_recovery(wire_run_map_stamp(run)) > run_stamp_recovery(ledger->fact.map_stamp);
+    return run != NULL && run_stamp_recovery(map_stamp_of(run)) > run_stamp_recovery(ledger->fact.map_stamp);
 }
 
 /* An effect is never older than its origin, so this record is of a lost event that had the same revision. */
 static bool is_obsolete(const struct answer *record, const struct wire_run *run)
 {
-    return run != NULL && run_stamp_recovery(wire_run_map_stamp(run)) != 0 && record->fact.time < run->origin.time;
+    return run != NULL && run_stamp_recovery(map_stamp_of(run)) != 0 && record->fact.time < run->origin.time;
 }
 
 static void record_remove(struct ledgers *self, struct answer *record)
@@ -120,6 +129,90 @@ static void record_remove(struct ledgers *self, struct answer *record)
     answer_table_remove(&self->records, record);
 }
 
+/* ---- Checkpoints ---- */
+
+static uint64_t checkpoint_recovery(const struct ledger *ledger)
+{
+    uint64_t recovery = 0;
+    if (ledger->checkpoint.size >= sizeof(recovery))
+        memcpy(&recovery, ledger->checkpoint.data, sizeof(recovery));
+    return recovery;
+}
+
+/* One from before a forced recovery says nothing about the events after it. */
+static struct run_checkpoint checkpoint_for(const struct ledger *ledger, const struct wire_run *run)
+{
+    if (ledger->checkpoint.size < sizeof(uint64_t) ||
+        run_stamp_recovery(map_stamp_of(run)) > checkpoint_recovery(ledger))
+        return (struct run_checkpoint){0};
+    return run_checkpoint_read(ledger->checkpoint.data + sizeof(uint64_t), ledger->checkpoint.size - sizeof(uint64_t));
+}
+
+static bool covers(struct run_checkpoint checkpoint, uint64_t sequence, uint64_t tagged)
+{
+    return run_checkpoint_covers_tag(checkpoint, run_event_revision(run_sequence_event(sequence)),
+                                     run_stamp_tag(tagged));
+}
+
+/* Takes the bytes. */
+static enum sluice_status set_checkpoint(struct ledger *ledger, struct bytes value, struct runs_facts *facts)
+{
+    bytes_free(&ledger->checkpoint);
+    ledger->checkpoint = value;
+    return runs__facts_add(facts, CHECKPOINT_FACT, (struct slice){&ledger->client, sizeof(ledger->client)},
+                           (struct slice){value.data, value.size}, false);
+}
+
+static enum sluice_status drop_covered(struct machine *self, struct ledger *ledger, struct run_checkpoint checkpoint,
+                                       struct runs_facts *facts)
+{
+    enum sluice_status status = SLUICE_OK;
+    struct answer **link = &ledger->first, *kept = NULL;
+    for (uint32_t drops = 0; *link != NULL && drops < DROPS_BY_SWEEP && status == SLUICE_OK;) {
+        struct answer *record = *link;
+        if (record->id[1] >= ledger->fact.watermark && !covers(checkpoint, record->id[1], record->fact.digest)) {
+            kept = record;
+            link = &record->next_of_client;
+            continue;
+        }
+        status = store_record(self, facts, record, false, false);
+        *link = record->next_of_client;
+        if (ledger->last == record)
+            ledger->last = kept;
+        ledger->count--;
+        drops++;
+        answer_table_remove(&self->ledgers.records, record);
+    }
+    return status;
+}
+
+static enum sluice_status prune(struct machine *self, uint64_t client, const struct wire_run *run,
+                                const struct run_checkpoint *checkpoint, struct runs_facts *facts)
+{
+    struct ledger *ledger = find(&self->ledgers, client);
+    const uint64_t recovery = run_stamp_recovery(map_stamp_of(run));
+    if (ledger == NULL || ledger->first == NULL || recovery < run_stamp_recovery(ledger->fact.map_stamp) ||
+        recovery < checkpoint_recovery(ledger) || checkpoint->revision < checkpoint_for(ledger, run).revision)
+        return SLUICE_OK;
+    struct bytes merged = {0};
+    if (bytes_append(&merged, &recovery, sizeof(recovery)) != SLUICE_OK ||
+        cursors__merge(checkpoint_for(ledger, run), *checkpoint, &merged) != SLUICE_OK) {
+        bytes_free(&merged);
+        return SLUICE_MEMORY;
+    }
+    const enum sluice_status status = set_checkpoint(ledger, merged, facts);
+    return status != SLUICE_OK ? status : drop_covered(self, ledger, checkpoint_for(ledger, run), facts);
+}
+
+enum sluice_status ledger__prune(struct machine *self, const struct wire_run *run,
+                                 const struct run_checkpoint *checkpoint, struct runs_facts *facts)
+{
+    const enum sluice_status status = prune(self, run->feed, run, checkpoint, facts);
+    return status != SLUICE_OK ? status : prune(self, run_own_client(run->feed), run, checkpoint, facts);
+}
+
+/* ---- Effects ---- */
+
 const struct answer_fact *ledger__find(const struct ledgers *self, const struct wire_command *command)
 {
     static const struct answer_fact finished = {.status = SLUICE_OK};
@@ -130,6 +223,10 @@ const struct answer_fact *ledger__find(const struct ledgers *self, const struct 
     const struct answer *record = answer_table_find(&self->records, RECORD_FACT, id);
     if (record != NULL && !is_obsolete(record, wire_run_of(command)))
         return &record->fact;
+    const struct wire_run *run = wire_run_of(command);
+    if (ledger->checkpoint.size > 0 && run != NULL &&
+        covers(checkpoint_for(ledger, run), command->sequence, wire_run_map_stamp(run)))
+        return &finished;
     return command->sequence < ledger->fact.watermark && !recovered_since(ledger, command) ? &finished : NULL;
 }
 
@@ -173,6 +270,7 @@ enum sluice_status ledger__keep(struct machine *self, const struct wire_command 
                              .revision = outcome->revision,
                              .time = outcome->time,
                              .digest = (wire_run_of(command)->flags & WIRE_RUN_COMMITS) != 0 ? ANSWER_COMMITS : 0};
+    record->fact.digest |= (uint64_t)run_stamp_tag(wire_run_map_stamp(wire_run_of(command))) << RUN_TAG_SHIFT;
     return store_record(self, facts, record, true, fresh);
 }
 
@@ -183,7 +281,7 @@ static enum sluice_status advance(struct machine *self, const struct wire_comman
     if (ledger == NULL)
         return SLUICE_MEMORY;
     const struct ledger_fact before = ledger->fact;
-    const uint64_t map_stamp = wire_run_map_stamp(wire_run_of(command));
+    const uint64_t map_stamp = map_stamp_of(wire_run_of(command));
     if (command->watermark > before.watermark || recovered_since(ledger, command))
         ledger->fact.watermark = command->watermark;
     if (wire_run_of(command)->generation > before.generation || recovered_since(ledger, command))
@@ -193,6 +291,11 @@ static enum sluice_status advance(struct machine *self, const struct wire_comman
     ledger->fact.closed = map_stamp == RUN_TRIGGER_STAMP ? time - time % DAY_NS + DAY_NS : 0;
     self->ledgers.opened += before.closed != ledger->fact.closed;
     enum sluice_status status = drop_finished(self, ledger, DROPS_BY_WRITE, facts);
+    if (status == SLUICE_OK && ledger->checkpoint.size > 0 &&
+        run_stamp_recovery(map_stamp) == checkpoint_recovery(ledger) &&
+        checkpoint_for(ledger, wire_run_of(command)).revision <
+            run_event_revision(run_sequence_event(ledger->fact.watermark)))
+        status = set_checkpoint(ledger, (struct bytes){0}, facts);
     if (status == SLUICE_OK && memcmp(&before, &ledger->fact, sizeof(before)) != 0)
         status = store_ledger(facts, ledger, true);
     return status;
@@ -243,7 +346,10 @@ enum sluice_status ledger__forget(struct machine *self, const struct entry *entr
     if (status != SLUICE_OK || ledger == NULL)
         return status;
     if (ledger->first == NULL && outlived(ledger, entry->time)) {
-        status = store_ledger(facts, ledger, false);
+        if (ledger->checkpoint.size > 0)
+            status = set_checkpoint(ledger, (struct bytes){0}, facts);
+        if (status == SLUICE_OK)
+            status = store_ledger(facts, ledger, false);
         HASH_DEL(self->ledgers.by_client, ledger);
         free(ledger);
         return status;
@@ -253,7 +359,7 @@ enum sluice_status ledger__forget(struct machine *self, const struct entry *entr
             ledger->fact.watermark = record->id[1] + 1;
     if (ledger->fact.map_stamp != RUN_TRIGGER_STAMP)
         ledger->fact.closed = entry->time;
-    status = drop_finished(self, ledger, DROPS_BY_FORGET, facts);
+    status = drop_finished(self, ledger, DROPS_BY_SWEEP, facts);
     return status != SLUICE_OK ? status : store_ledger(facts, ledger, true);
 }
 
@@ -306,6 +412,12 @@ bool ledger__load(struct ledgers *self, struct slice name, struct slice value, e
         *status = ledger == NULL ? SLUICE_MEMORY : load_value(&ledger->fact, sizeof(ledger->fact), value);
         return true;
     }
+    if (bytes[0] == CHECKPOINT_FACT && name.size == 1 + sizeof(id[0])) {
+        memcpy(id, bytes + 1, sizeof(id[0]));
+        struct ledger *ledger = find_or_add(self, id[0]);
+        *status = ledger == NULL ? SLUICE_MEMORY : bytes_append(&ledger->checkpoint, value.data, value.size);
+        return true;
+    }
     if (bytes[0] != RECORD_FACT || name.size != 1 + sizeof(id))
         return false;
     memcpy(id, bytes + 1, sizeof(id));
@@ -334,6 +446,7 @@ bool ledger__release(struct ledgers *self, int64_t *steps)
     HASH_CLEAR(hh, self->by_client);
     while (ledger != NULL) {
         struct ledger *next = ledger->hh.next;
+        bytes_free(&ledger->checkpoint);
         free(ledger);
         ledger = next;
     }

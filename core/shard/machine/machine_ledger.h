@@ -33,6 +33,10 @@ enum sluice_status ledger__keep(struct machine *self, const struct wire_command 
 /* Takes in its watermark and map stamp, whatever its outcome. */
 enum sluice_status ledger__advance(struct machine *self, const struct wire_command *command, uint64_t time,
                                    struct runs_facts *facts) SLUICE_MUST_CHECK;
+/* Applies a command with WIRE_RUN_PRUNES: the checkpoint takes the place of the records that it covers. */
+struct run_checkpoint;
+enum sluice_status ledger__prune(struct machine *self, const struct wire_run *run,
+                                 const struct run_checkpoint *checkpoint, struct runs_facts *facts) SLUICE_MUST_CHECK;
 /* Applies a WIRE_COMMAND_FORGET. */
 enum sluice_status ledger__forget(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                   struct runs_facts *facts) SLUICE_MUST_CHECK;

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 
 #include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_cursors.h"
+#include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/precedence.h"
 #include "protocol/lambda/waiting.h"
 
@@ -428,7 +430,7 @@ static enum sluice_status fence(struct runs *self, const struct wire_command *co
 static bool cover_is_obsolete(const struct runs *self, const struct wire_command *command)
 {
     const struct wire_run *run = wire_run_of(command);
-    if ((run->flags & WIRE_RUN_COMMITS) == 0 || run_stamp_recovery(wire_run_map_stamp(run)) == 0)
+    if ((run->flags & WIRE_RUN_COMMITS) == 0 || run_stamp_recovery(run_stamp_untagged(wire_run_map_stamp(run))) == 0)
         return false;
     const struct runs_feed *feed = feed_find(self, run->feed);
     return feed != NULL && feed->fact != NULL && run_sequence_event(command->sequence) < feed->fact->covered;
@@ -556,7 +558,7 @@ static enum sluice_status list_answers(const struct answer *answer, uint64_t set
     enum sluice_status status = SLUICE_OK;
     for (; answer != NULL && status == SLUICE_OK; answer = answer->next_of_client) {
         const struct wire_commit commit = {.event = run_sequence_event(answer->id[1])};
-        if (answer->fact.digest == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
+        if (run_stamp_untagged(answer->fact.digest) == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
             status = bytes_append(out, &commit, sizeof(commit));
     }
     return status;
@@ -592,7 +594,9 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
         return status;
     head.commit_count = (uint32_t)((out->size - sizeof(head)) / sizeof(struct wire_commit));
     memcpy(out->data, &head, sizeof(head));
-    return bytes_append(out, feed->fact->targets, feed->target_count * sizeof(uint32_t));
+    status = bytes_append(out, feed->fact->targets, feed->target_count * sizeof(uint32_t));
+    const struct slice checkpoint = machine_checkpoint(self, run->feed);
+    return status != SLUICE_OK || checkpoint.size == 0 ? status : bytes_append(out, checkpoint.data, checkpoint.size);
 }
 
 struct slice machine_outbox(const struct machine *self, uint64_t revision)
@@ -604,10 +608,11 @@ struct slice machine_outbox(const struct machine *self, uint64_t revision)
 void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg)
 {
     for (const struct answer *record = self->ledgers.records.oldest; record != NULL; record = record->newer)
-        visit(arg, &(struct machine_mark){.client = record->id[0],
-                                          .sequence = record->id[1],
-                                          .flags = WAITING_APPLIED |
-                                                   (record->fact.digest == ANSWER_COMMITS ? WAITING_COMMITS : 0)});
+        visit(arg, &(struct machine_mark){
+                       .client = record->id[0],
+                       .sequence = record->id[1],
+                       .flags = WAITING_APPLIED |
+                                (run_stamp_untagged(record->fact.digest) == ANSWER_COMMITS ? WAITING_COMMITS : 0)});
     for (const struct runs_feed *feed = self->runs.feeds; feed != NULL; feed = feed->hh.next) {
         const uint64_t client = run_own_client(feed->id);
         const uint32_t flags = WAITING_APPLIED | WAITING_COMMITS;

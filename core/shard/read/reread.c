@@ -124,9 +124,8 @@ bool host_feed_reread(struct host_feed *feed, struct key_backlog *backlog, size_
     return status == SLUICE_OK || status == SLUICE_BUSY;
 }
 
-struct slice host_cursor_value(const struct host *self, uint32_t group, const char *name)
+struct slice host_checkpoint(const struct host *self, uint32_t group, uint64_t feed)
 {
     const struct replica *replica = host__replica(self, group);
-    return replica == NULL || replica->machine == NULL ? (struct slice){0}
-                                                       : machine_cursor_value(replica->machine, name);
+    return replica == NULL || replica->machine == NULL ? (struct slice){0} : machine_checkpoint(replica->machine, feed);
 }

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "core/base/crc.h"
+#include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
@@ -35,6 +36,7 @@ struct inquiry {
     const struct map_lambda *lambda;
     struct pattern **patterns; /* by watch, first the lambda's and then its canary's; NULL where it is no pattern */
     size_t pattern_count;
+    struct run_checkpoint checkpoint; /* of the request */
     enum sluice_status status;
 };
 
@@ -59,13 +61,13 @@ static void add(struct inquiry *self, json_t *item)
 
 static void add_mark(void *arg, const struct machine_mark *mark)
 {
-    struct lambda_write write;
+    struct lambda_write write = {0};
     uint64_t effects = 0;
     for (size_t at = 0; mark->outbox.size > 0 && outbox_next(mark->outbox.data, mark->outbox.size, &at, &write) == 1;)
         if (!write.internal)
             effects = run_sequence_index(write.sequence) + 1;
-    add(arg, json_pack("[I, I, i, I, I]", (json_int_t)mark->client, (json_int_t)mark->sequence, (int)mark->flags,
-                       (json_int_t)mark->revision, (json_int_t)effects));
+    add(arg, json_pack("[I, I, i, I, I, i]", (json_int_t)mark->client, (json_int_t)mark->sequence, (int)mark->flags,
+                       (json_int_t)mark->revision, (json_int_t)effects, (int)run_stamp_tag(write.map_stamp)));
 }
 
 static void tell_ledger(struct inquiry *self)
@@ -128,28 +130,41 @@ static uint64_t finished_upto(const struct replica *replica, const char *name)
     return cursor_of(replica, name);
 }
 
+static json_t *hex_json(struct slice bytes)
+{
+    char *text = malloc(2 * bytes.size + 1);
+    if (text != NULL)
+        hex_write(bytes.data, bytes.size, text);
+    json_t *json = json_string_nocheck(text);
+    free(text);
+    return json;
+}
+
+static json_t *checkpoint_json(const struct replica *replica, const char *cursor)
+{
+    return hex_json(machine_checkpoint(replica->machine, author_feed(cursor, replica->group, replica->epoch)));
+}
+
 static void tell_cursors(struct inquiry *self)
 {
     const struct replica *replica = self->replica;
     for (size_t i = 0; i < self->map->lambda_count; i++) {
         const struct map_lambda *lambda = &self->map->lambdas[i];
-        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1], beside[sizeof(name)], checkpoint[RUN_CHECKPOINT_NAME_BYTES];
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1], beside[sizeof(name)];
         map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
         map_cursor_name(lambda->name, lambda->background.from_ns, lambda->background.started_ns, beside);
-        run_checkpoint_name(author_feed(name, replica->group, replica->epoch), checkpoint);
         const bool watches = select_lambda(self, lambda);
         const bool backfill = watches && lambda->background.started_ns != 0 && !lambda->background.cancelled &&
                               cursor_of(replica, beside) <= versions_applied(replica->versions, NULL);
         set(self, self->response, name,
-            json_pack("{s:I, s:I, s:b}", "cursor",
+            json_pack("{s:I, s:o, s:b}", "cursor",
                       (json_int_t)(watches ? finished_upto(replica, name) : cursor_of(replica, name)), "checkpoint",
-                      (json_int_t)cursor_of(replica, checkpoint), "watches", watches));
+                      checkpoint_json(replica, name), "watches", watches));
         if (!backfill)
             continue;
-        run_checkpoint_name(author_feed(beside, replica->group, replica->epoch), checkpoint);
         set(self, self->response, beside,
-            json_pack("{s:I, s:I}", "cursor", (json_int_t)cursor_of(replica, beside), "checkpoint",
-                      (json_int_t)cursor_of(replica, checkpoint)));
+            json_pack("{s:I, s:o}", "cursor", (json_int_t)cursor_of(replica, beside), "checkpoint",
+                      checkpoint_json(replica, beside)));
     }
 }
 
@@ -274,7 +289,7 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
                                     .latest = strcmp(map_lambda_order(self->lambda), "latest") == 0,
                                     .backfill_to = background != NULL ? background->to_ns : in_order_to};
     if (!version_is_event(version, rule) ||
-        run_checkpoint_covers(asked(self, "checkpoint"), version->revision, crc32c(version->key, version->key_size)))
+        run_checkpoint_covers(self->checkpoint, version->revision, crc32c(version->key, version->key_size)))
         return NULL;
     const struct run_place place = {self->replica->group, version->operation, version->time, version->object_time};
     const struct run_origin origin = run_origin_of(command, &place);
@@ -444,12 +459,8 @@ static void set_outbox(struct inquiry *self, struct slice outbox)
     while (write.internal) /* a restore queues events only under the keys of users */
         if (outbox_next(outbox.data, outbox.size, &offset, &write) != 1)
             return;
-    char *text = malloc(2 * outbox.size + 1);
-    if (text != NULL)
-        hex_write(outbox.data, outbox.size, text);
-    set(self, self->response, "outbox", json_string_nocheck(text));
+    set(self, self->response, "outbox", hex_json(outbox));
     set(self, self->response, "key", json_stringn(write.key, write.key_size));
-    free(text);
 }
 
 static void find_outbox(struct inquiry *self, const struct entry *entry, const struct wire_command *command)
@@ -501,7 +512,10 @@ void waiting__serve(struct replica *replica, void *link, const struct wire_heade
     const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
     struct inquiry self = {.replica = replica, .map = map, .request = request, .response = response, .found = found};
     const char *ask, *lambda = "";
-    if ((header->flags & WIRE_FLAG_ADMIN) == 0 ||
+    size_t size;
+    void *checkpoint = run_checkpoint_from_hex(json_string_value(json_object_get(request, "checkpoint")), &size);
+    self.checkpoint = run_checkpoint_read(checkpoint, size);
+    if (checkpoint == NULL || (header->flags & WIRE_FLAG_ADMIN) == 0 ||
         json_unpack(request, "{s:s, s?s}", "ask", &ask, "lambda", &lambda) != 0)
         self.status = SLUICE_INVALID;
     else if (map == NULL || map->epoch < header->map_epoch || map_shard_find(map, replica->group) == NULL ||
@@ -509,6 +523,7 @@ void waiting__serve(struct replica *replica, void *link, const struct wire_heade
         self.status = SLUICE_AGAIN; /* a deposed leader may lack entries */
     else
         tell(&self, ask, lambda);
+    free(checkpoint);
     release_patterns(&self);
     char *text = self.status == SLUICE_OK ? json_dumps(response, JSON_COMPACT) : NULL;
     if (text != NULL && strlen(text) > WIRE_VALUE_BYTES_MAX)

@@ -9,6 +9,7 @@
 #include "core/base/clock.h"
 #include "gateway/service/backup/archive_fan_in__.h"
 #include "protocol/lambda/author.h"
+#include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/permissions.h"
 
@@ -27,6 +28,7 @@ struct run {
     uint32_t shard;
     uint32_t sent, effects;
     uint32_t flags;
+    uint16_t tag; /* of the event's key, if it has an outbox */
     bool certain; /* the outbox is that of a commit which was applied */
 };
 
@@ -51,7 +53,8 @@ struct archive_waiting {
     uint64_t after;   /* the backup has no history for events up to this time */
     uint64_t pools;   /* that its lambda may read */
     bool placed, old; /* the shard has found the start; events were left out for their age */
-    uint64_t feed, checkpoint, covered;
+    uint64_t feed, covered;
+    const char *checkpoint_hex; /* in `shards` */
     bool ordered, deterministic;
     bool background; /* a backfill's feeds follow the live ones, and get what those leave of the limits */
     uint64_t backfill_to;
@@ -120,9 +123,9 @@ static struct run run_find(const struct archive_waiting *self, uint64_t client, 
 static void take_marks(struct archive_waiting *self, const json_t *marks)
 {
     for (size_t i = 0; i < json_array_size(marks); i++) {
-        json_int_t client = 0, sequence = 0, flags = 0, revision = 0, effects = 0;
-        self->broken |=
-            json_unpack(json_array_get(marks, i), "[IIIII]", &client, &sequence, &flags, &revision, &effects) != 0;
+        json_int_t client = 0, sequence = 0, flags = 0, revision = 0, effects = 0, tag = 0;
+        self->broken |= json_unpack(json_array_get(marks, i), "[IIIIII]", &client, &sequence, &flags, &revision,
+                                    &effects, &tag) != 0;
         const uint64_t event = run_sequence_event((uint64_t)sequence);
         const bool applied = (flags & WAITING_APPLIED) != 0;
         struct run run = run_find(self, (uint64_t)client, event);
@@ -133,6 +136,7 @@ static void take_marks(struct archive_waiting *self, const json_t *marks)
             run.outbox = (uint64_t)revision;
             run.shard = self->shard;
             run.effects = (uint32_t)effects;
+            run.tag = (uint16_t)tag;
             run.certain = applied;
         }
         set(self, member(self, self->runs, name_of((uint64_t)client).text, json_object), name_of(event).text,
@@ -154,6 +158,9 @@ static struct run run_of(const struct archive_waiting *self, uint64_t event)
 static void review_runs(struct archive_waiting *self, uint64_t client)
 {
     json_t *runs = json_object_get(self->runs, name_of(client).text);
+    size_t size;
+    void *checkpoint = run_checkpoint_from_hex(self->checkpoint_hex, &size);
+    self->broken |= checkpoint == NULL;
     for (void *at = json_object_iter(runs); at != NULL; at = json_object_iter_next(runs, at)) {
         const uint64_t event = strtoull(json_object_iter_key(at), NULL, 10);
         const struct run run = run_of(self, event);
@@ -161,9 +168,13 @@ static void review_runs(struct archive_waiting *self, uint64_t client)
             continue;
         if ((run.flags & WAITING_COVERS) != 0)
             self->covered = MAX(self->covered, event);
+        /* A finished run may have lost its records before its outbox. */
+        if (run_checkpoint_covers_tag(run_checkpoint_read(checkpoint, size), run_event_revision(event), run.tag))
+            continue;
         if (run.sent < run.effects) /* a timer's run gets no other description */
             set(self, self->unsent, json_object_iter_key(at), json_object());
     }
+    free(checkpoint);
 }
 
 /* --- Events --- */
@@ -326,7 +337,7 @@ static void begin_feed(struct archive_writer *writer)
         return;
     self->feed = author_feed(name, self->shard, number_of(shard_facts(self), "epoch"));
     self->from = number_of(cursor, "cursor") + 1;
-    self->checkpoint = number_of(cursor, "checkpoint");
+    self->checkpoint_hex = json_string_value(json_object_get(cursor, "checkpoint"));
     self->ordered = strcmp(map_lambda_order(lambda), "free") != 0;
     self->deterministic = lambda->options.deterministic != 0;
     self->covered = self->stalls = 0;
@@ -348,6 +359,7 @@ static void end_feed(struct archive_writer *writer)
     if (self->old)
         count(self, lambda_name(writer), "old");
     self->count = 0;
+    self->checkpoint_hex = NULL;
     self->placed = self->old = false;
 }
 
@@ -481,12 +493,11 @@ static void ask(struct archive_writer *writer, const char *what, uint32_t shard,
     const uint64_t to = self->background && self->from != 0 ? self->backfill_to : writer->plan.at;
     writer->asking = true;
     sluice__waiting_ask(writer->client, &writer->call, shard,
-                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:I, s:i, s:I, s:i, s:I}", "ask", what, "lambda",
+                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:s*, s:i, s:I, s:i, s:I}", "ask", what, "lambda",
                                   lambda_name(writer), "from", (json_int_t)from, "to", (json_int_t)to, "epoch",
-                                  (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint",
-                                  (json_int_t)self->checkpoint, "waits", self->stalls >= EAGER_REQUESTS, "after",
-                                  (json_int_t)self->after, "placed", self->placed, "background",
-                                  (json_int_t)(self->background ? writer->plan.at : 0)),
+                                  (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint", self->checkpoint_hex,
+                                  "waits", self->stalls >= EAGER_REQUESTS, "after", (json_int_t)self->after, "placed",
+                                  self->placed, "background", (json_int_t)(self->background ? writer->plan.at : 0)),
                         on_response, writer);
 }
 

@@ -4,6 +4,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/machine/machine_ledger.h"
+#include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/trigger_stamp.h"
 
 #define FEED   1000u
@@ -484,4 +485,90 @@ Test(runs, a_lost_batch_does_not_cover_revisions_that_a_forced_recovery_uses_aga
     asked.covers = true;
     cr_assert_not(repeats(asked));
     cr_assert_eq(fenced(1, commits).covered, run_event(45, 0));
+}
+
+#define SLOW 0x11110000U /* hashes of keys */
+#define FAST 0x22220000U
+
+static struct asked effect_of(uint32_t hash, uint64_t revision)
+{
+    return (struct asked){.kind = WIRE_COMMAND_WRITE,
+                          .generation = 6,
+                          .revision = revision,
+                          .stamp = 5 | (uint64_t)run_key_tag(hash) << RUN_TAG_SHIFT};
+}
+
+static enum sluice_status checkpoint(uint32_t flags, uint64_t revision, struct run_lag lag)
+{
+    const size_t head = sizeof(struct wire_command) + sizeof(struct wire_run) + sizeof(uint64_t);
+    const size_t size = wire_operation_bytes(RUN_CHECKPOINT_NAME_BYTES - 1, 0, sizeof(lag));
+    struct buf *bare = command_of((struct asked){.kind = WIRE_COMMAND_CURSOR, .generation = 6, .stamp = 5});
+    struct buf *body = buf_create((uint32_t)(head + size));
+    struct wire_command *command = memcpy(memset(body->data, 0, body->size), bare->data, head);
+    struct wire_operation *operation = (void *)(body->data + head);
+    buf_unref(bare);
+    command->size = body->size;
+    ((struct wire_run *)(void *)(command + 1))->flags |= flags;
+    *operation = (struct wire_operation){.kind = WIRE_PUT,
+                                         .key_size = RUN_CHECKPOINT_NAME_BYTES - 1,
+                                         .value_size = sizeof(lag),
+                                         .size = (uint32_t)size,
+                                         .if_version = revision};
+    run_checkpoint_name(FEED, (char *)(operation + 1));
+    memcpy(body->data + body->size - wire_pad(sizeof(lag)), &lag, sizeof(lag));
+    return apply_body(body).status;
+}
+
+static void count_mark(void *count, const struct machine_mark *mark)
+{
+    (void)mark;
+    ++*(size_t *)count;
+}
+
+Test(runs, a_checkpoint_takes_the_place_of_the_records_that_it_covers)
+{
+    size_t records = 0;
+    cr_assert_not(repeats(effect_of(SLOW, 2)));
+    cr_assert_not(repeats(effect_of(SLOW + 1, 4)));
+    for (uint64_t revision = 10; revision <= 100; revision++)
+        cr_assert_not(repeats(effect_of(FAST, revision)));
+    cr_assert_eq(checkpoint(WIRE_RUN_PRUNES, 100, (struct run_lag){SLOW, 3}), SLUICE_OK);
+    cr_assert_not(repeats(effect_of(FAST, 101)));
+    /* Late ones take nothing back. */
+    cr_assert_eq(checkpoint(WIRE_RUN_PRUNES, 50, (struct run_lag){SLOW, 3}), SLUICE_OK);
+    cr_assert_eq(checkpoint(WIRE_RUN_PRUNES, 100, (struct run_lag){SLOW, 1}), SLUICE_OK);
+    reload();
+    machine_each_mark(machine, count_mark, &records);
+    cr_assert_eq(records, 2, "the key that shares the slow key's tag, and the newest event");
+    for (uint64_t revision = 10; revision <= 101; revision++)
+        cr_assert(repeats(effect_of(FAST, revision)));
+    cr_assert(repeats(effect_of(SLOW, 2)) && repeats(effect_of(SLOW + 1, 4)));
+    cr_assert_not(repeats(effect_of(SLOW, 3)));
+    struct asked asked = effect_of(FAST, 60);
+    asked.generation = 5;
+    cr_assert_eq(apply(asked), SLUICE_EPOCH_LOST, "a deposed leader");
+    asked.generation = 0;
+    asked.plain = true;
+    cr_assert(repeats(asked), "another feed finishes the run");
+    cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_WRITE, .stamp = 5, .revision = 5}), "a timer has no tag");
+    asked.stamp |= run_map_stamp(1, 0);
+    cr_assert_not(repeats(asked), "a forced recovery uses the revision again");
+}
+
+Test(runs, a_fence_reports_the_last_checkpoint_that_an_earlier_generation_can_commit)
+{
+    const struct asked fence = {.kind = WIRE_COMMAND_FENCE, .generation = 7};
+    struct bytes reply = {0};
+    struct buf *body = command_of(fence);
+    cr_assert_eq(checkpoint(0, 100, (struct run_lag){SLOW, 3}), SLUICE_OK);
+    cr_assert_eq(checkpoint(0, 90, (struct run_lag){SLOW, 9}), SLUICE_CONFLICT);
+    cr_assert_eq(apply(fence), SLUICE_OK);
+    cr_assert_eq(checkpoint(0, 200, (struct run_lag){SLOW, 9}), SLUICE_EPOCH_LOST);
+    reload();
+    cr_assert_eq(machine_fenced(machine, (const void *)body->data, &reply), SLUICE_OK);
+    const struct run_checkpoint found =
+        run_checkpoint_read(reply.data + sizeof(struct wire_fenced), reply.size - sizeof(struct wire_fenced));
+    cr_assert(found.revision == 100 && found.lag_count == 1 && found.lags[0].revision == 3);
+    bytes_free(&reply);
+    buf_unref(body);
 }

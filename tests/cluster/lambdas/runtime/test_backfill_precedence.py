@@ -1,6 +1,7 @@
 """A backfill beside live events does not displace their results."""
 
 import json
+import time
 
 import pytest
 import sluice
@@ -8,9 +9,11 @@ from delivery_kit import kill_leader, pool, put, status, upload, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S
 
+STALL_S = 3
 # An event's value names its effect. Events that end in "!" fail, and so stand still, while the lambda is closed.
 SOURCE = """
 import json
+import time
 from sluice_lambda import config, on_prefix
 
 OPTIONS = config()
@@ -97,6 +100,30 @@ def test_old_results_go_below_a_live_one_in_every_stage(cluster, tmp_path):
     assert current(cluster, "out/a/quiet") == {"of": 2, "by": 2}
 
 
+def test_a_live_delete_keeps_old_results_out_of_a_key_without_a_value(cluster, tmp_path):
+    put(cluster, "out/e/deleted", b"{}")
+    sluice.Client(cluster.url).delete("out/e/deleted")
+    for key in "e/new", "e/deleted":
+        put(cluster, key, b"put!")
+    install(cluster, tmp_path, "e", "--from", "0", "--to", "now", closed=True)
+    for key in ("e/new", "e/deleted") * 2:
+        put(cluster, key, b"delete")
+    wait_status(cluster, "e", lambda now: (now["effects"], now["refused"]) == (2, 2))
+    install(cluster, tmp_path, "e")
+    finish(cluster, "e")
+    assert current(cluster, "out/e/new") == current(cluster, "out/e/deleted") == {}
+    assert [put(cluster, key, b"{}")["version"] for key in ("out/e/new", "out/e/deleted")] == [2, 4]
+
+
+@pytest.mark.deep
+def test_a_request_keeps_the_order_unless_it_says_otherwise(cluster, tmp_path):
+    install(cluster, tmp_path, "f")
+    for fields in {}, {"in_order": False}, {"in_order": True}:
+        body = json.dumps({"from": "0", **fields})
+        assert cluster.http().call("PATCH", "/v1/lambdas/f", body, Content_Type="application/json").status == 200
+        assert ("to" not in finish(cluster, "f")["backfill"]) == fields.get("in_order", True)
+
+
 @pytest.mark.deep
 def test_without_an_end_only_results_that_depend_on_the_order_wait(cluster, tmp_path):
     pool(cluster, "b")
@@ -108,7 +135,9 @@ def test_without_an_end_only_results_that_depend_on_the_order_wait(cluster, tmp_
     for key, action in ("state", b"count"), ("patched", b"patch"), ("gone", b"delete"), ("plain", b"put"):
         put(cluster, f"b/{key}", action)
     wait_for_result(cluster, "out/b/plain", 2)
-    assert status(cluster, "b")["queued"] >= 3
+    time.sleep(STALL_S + 1)
+    waiting = status(cluster, "b")
+    assert waiting["queued"] >= 3 and (waiting["state"], waiting["stalled"]) == ("active", 0)
     install(cluster, tmp_path, "b", edition=2)
     assert finish(cluster, "b")["refused"] == 0
     assert current(cluster, "out/b/plain") == current(cluster, "out/b/patched") == {"of": 2, "by": 2}

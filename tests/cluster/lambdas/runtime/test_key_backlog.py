@@ -21,6 +21,8 @@ def run(event, context):
     context.put("out/" + event.key, str(event.version))
     if event.key.endswith("large"):
         context.put("copies/" + event.key, bytes(1 << 20))
+    for _ in range(1000 if "wordy" in event.key else 0):
+        context.put("words/" + event.key, b"")
 """
 
 
@@ -89,6 +91,22 @@ def test_a_backlog_has_only_the_versions_that_match_the_label(cluster, tmp_path)
     wait_status(cluster, "sparse", lambda now: now["queued"] == 601 > now["events"])
     install(cluster, tmp_path, "sparse", "--label", "odd=1", is_open=True)
     assert handled(cluster, "sparse/busy", 1201) == upto(1201)[::2]
+
+
+@pytest.mark.long
+def test_other_keys_lead_by_more_writes_than_a_ledger_holds(cluster, tmp_path):
+    keys = [f"lead/wordy{number}" for number in range(15)]
+    pool(cluster, "lead")
+    pool(cluster, "words", kind="volatile")
+    install(cluster, tmp_path, "lead", is_open=False)
+    for version in upto(9):
+        put_all(cluster, ["lead/busy", *keys])
+        for key in keys:
+            handled(cluster, key, version)
+    wait_status(cluster, "lead", lambda now: now["queued"] == 9)
+    install(cluster, tmp_path, "lead", is_open=True)
+    assert handled(cluster, "lead/busy", 9) == upto(9)
+    assert {sluice.Client(cluster.url).get("words/" + key).version for key in keys} == {9000}
 
 
 @pytest.mark.deep

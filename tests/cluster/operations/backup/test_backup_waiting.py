@@ -196,6 +196,20 @@ def test_a_long_backlog_is_read_from_disk(store, target, tmp_path):
     assert values(target, "out/a") == [str(number) for number in range(1100)]
 
 
+@pytest.mark.long
+def test_events_that_have_passed_lagging_keys_do_not_wait(store, target, tmp_path):
+    store.put_pool("in", shards=1)
+    install(store, tmp_path, "copy", "--retry-ms", "3600000", extra='assert value != "bad"')
+    for number in range(40):
+        store.put(f"in/slow{number}", "bad")
+    for number in range(30):
+        store.put(f"in/fast{number}", "1")
+        await_value(store, f"out/fast{number}", "1")
+        time.sleep(0.1)  # checkpoints begin after a second
+    store.backup(tmp_path / "b")
+    assert "queued 40 waiting events" in restore(target, tmp_path / "b")
+
+
 FAN_IN = """
 from sluice_lambda import on_all
 
