@@ -55,7 +55,8 @@ void lambda__marks_open(struct lambda_host *host)
     char path[4096];
     snprintf(path, sizeof(path), "%s.running", host->directory);
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    void *memory = fd < 0 || ftruncate(fd, sizeof(struct marks)) != 0
+    /* On a full disk, a write to a mapped hole would raise SIGBUS. */
+    void *memory = fd < 0 || posix_fallocate(fd, 0, sizeof(struct marks)) != 0
                        ? MAP_FAILED
                        : mmap(NULL, sizeof(struct marks), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (fd >= 0)

@@ -222,3 +222,16 @@ def test_a_node_that_starts_without_any_space_waits_for_it(disk, tmp_path_factor
         wait_for(lambda: "No space left" in node.log.read_text(), 30, "the node does not say why it waits")
         (disk / "other").unlink()
         wait_for(lambda: cluster.http().get("kept").body == b"x", 60, "the node does not start")
+
+
+def test_a_node_survives_a_start_that_takes_the_last_blocks(disk, tmp_path_factory):
+    """A write to a mapped hole on a full disk raises SIGBUS."""
+    with cluster_on(disk, tmp_path_factory) as cluster:
+        node = cluster.nodes[1]
+        assert takes(cluster, "kept")
+        node.kill(signal.SIGTERM)
+        (disk / "other").write_bytes(bytes(shutil.disk_usage(disk).free - 16384))
+        node.start()
+        wait_for(lambda: "No space left" in node.log.read_text() or any(disk.rglob("*.running")), 30, "the node neither starts nor waits")
+        (disk / "other").unlink()
+        wait_for(lambda: cluster.http().get("kept").body == b"x", 30, "the node does not start")
