@@ -84,6 +84,7 @@ static void sweep_sizes(uint32_t format, bool batched, uint32_t window)
     packed_use_format(COLD_FORMAT_TRIMMED);
     twin_settle(&packed.stored);
     packed_tidy();
+    twin_settle(&packed.stored); /* a record that was cached before its conversion still leads to its entry */
     const struct survey found = survey();
     cr_assert_eq(found.uncopied, 0);
     cr_assert_leq(found.pages, pages);
