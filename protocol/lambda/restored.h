@@ -28,7 +28,7 @@ static inline uint64_t causes_digest(const char *key, size_t key_size, uint64_t 
     const uint64_t head[] = {time, origin};
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
     for (size_t i = 0; i < sizeof(head) + key_size; i++) {
-        hash ^= i < sizeof(head) ? (uint8_t)(head[i / 8] >> (i % 8 * 8)) : (uint8_t)key[i - sizeof(head)];
+        hash ^= i < sizeof(head) ? head[i / 8] >> (i % 8 * 8) & 0xff : (uint64_t)(uint8_t)key[i - sizeof(head)];
         hash *= UINT64_C(0x100000001b3);
     }
     return hash % CAUSES_DIGEST_MIN + CAUSES_DIGEST_MIN;
