@@ -275,7 +275,11 @@ uint64_t packed_answer(struct versions *versions, enum question question, struct
     const bool descending = random_below(&random, 2), values = random_below(&random, 2),
                all = random_below(&random, 4) == 0;
     const struct versions_span span = {0, UINT64_MAX, all ? 0 : from, to, descending, values};
-    const struct versions_timeline timeline = {all ? 0 : from, to, 0, random_below(&random, 2), descending, values};
+    const struct versions_timeline timeline = {.from = all ? 0 : from,
+                                               .to = to,
+                                               .delayed = random_below(&random, 2),
+                                               .descending = descending,
+                                               .values = values};
     struct version version;
     uint32_t digest = 0;
     enum sluice_status status;
