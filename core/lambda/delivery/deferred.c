@@ -293,7 +293,8 @@ bool lambda_feed_refill(struct lambda_feed *feed, lambda_reread reread, void *ar
 {
     size_t budget = REFILLS_PER_ROUND;
     bool complete = true;
-    for (unsigned turns = feed->deferred.backlog_count; turns > 0 && budget > 0 && complete; turns--)
+    for (unsigned turns = feed->deferred.backlog_count;
+         turns > 0 && feed->deferred.backlogs != NULL && budget > 0 && complete; turns--)
         complete = refill_next(feed, reread, arg, &budget);
     if (budget < REFILLS_PER_ROUND) {
         follow_oldest(feed);

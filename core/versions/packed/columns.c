@@ -94,13 +94,18 @@ static uint64_t common_divisor(uint64_t a, uint64_t b)
 }
 
 /* Divisions would take half of the time. Each of Newton's steps doubles the inverse's correct bits, from 3 on. */
+static uint64_t inverse_of(uint64_t odd)
+{
+    uint64_t inverse = odd;
+    while (inverse * odd != 1)
+        inverse *= 2 - inverse * odd;
+    return inverse;
+}
+
 static void set_scale(struct frame *frame, uint64_t scale)
 {
-    const uint64_t odd = scale >> __builtin_ctzll(scale);
     frame->scale = scale;
-    frame->inverse = odd;
-    while (frame->inverse * odd != 1)
-        frame->inverse *= 2 - frame->inverse * odd;
+    frame->inverse = inverse_of(scale >> __builtin_ctzll(scale));
 }
 
 /* Only right if the scale divides the term's distance from the base. */
