@@ -61,6 +61,21 @@ def test_a_row_is_stored_already_only_if_reads_give_its_value(cluster, tmp_path)
     assert load(10) == (2, None, False, [10] * 3)
 
 
+@pytest.mark.parametrize(("early", "late", "option"), [
+    (["007\n", "008\n"], ["007\n", "008\n", "-05\n"], "--number-column"),
+    (["9\n", "120\n", "11"], ["9\n", "120\n", "115\n"], "--last-line"),
+], ids=["padded", "fragment"])
+def test_a_file_whose_later_rows_change_its_meaning_names_the_remedy_each_time(cluster, tmp_path, early, late, option):
+    def load(cells, *options):
+        (tmp_path / "log.csv").write_text("time,v\n" + "".join(f"2024-03-01T0{hour}:00Z,{cell}" for hour, cell in enumerate(cells)))
+        return cluster.cli("import", tmp_path / "log.csv", "-q", "--key", f"log{option}", "--time-column", "time", "--value-column", "v", *options).stderr
+
+    assert option in load(early)
+    assert "--replace" in load(late)
+    load(late, "--replace")
+    assert readings(cluster, f"log{option}") == [int(cell) for cell in late]
+
+
 def test_the_commit_order_keeps_and_labels_what_is_superseded(cluster, client):
     client.put_many(rows("audit", range(10)))
     before = [each.time_ns for each in client.history("audit")]
