@@ -33,7 +33,7 @@ def tree(tmp_path):
     """A repository whose first commit is the baseline and has two faulty files."""
     for folder in ("scripts", "tests"):
         (tmp_path / folder).mkdir()
-    for name in ("scripts/lint", "scripts/files", ".clang-tidy", "ruff.toml", "biome.jsonc"):
+    for name in ("scripts/lint", "scripts/files", "scripts/mypy.ini", ".clang-tidy", "ruff.toml", "biome.jsonc"):
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "old.h").write_text(BAD_HEADER)
     (tmp_path / "old").write_text(BAD_SCRIPT)
