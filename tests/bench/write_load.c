@@ -1,6 +1,6 @@
 /* The same load of puts for Sluice, Redis and NATS JetStream: the same keys, values, pacing and clock.
  *
- * write_load [OPTION...] sluice|redis|redis-wait|nats ADDRESS...
+ * write_load [OPTION...] sluice|redis|redis-wait|redis-streams|nats ADDRESS...
  *
  *   --prefix TEXT     of the keys; --keys N of them (1,000), in turn; --scatter: in no order
  *   --bytes N         of a value (1,024). Values are random, and differ from one put to the next.
@@ -12,8 +12,9 @@
  *   --every S, --every-count N    also print a line for each such part of the run
  *
  * ADDRESS is a node's for Sluice, and a port of 127.0.0.1 otherwise. redis-wait ends each batch with WAIT 1, so that a
- * put counts once two of three copies have it. Prints a JSON object per line, the last for the whole run. Only
- * acknowledged puts count towards the rate and the percentiles.
+ * put counts once two of three copies have it. redis-streams appends to one stream per key, and keeps about 512 entries
+ * of each. Prints a JSON object per line, the last for the whole run. Only acknowledged puts count towards the rate and
+ * the percentiles.
  *
  * This file also builds in the released commit's tree: see scripts/released. */
 #include <arpa/inet.h>
@@ -42,7 +43,7 @@
 #define FINE_BITS       8u /* of a latency: percentiles are exact to 0.4% */
 #define BUCKETS         (64u << FINE_BITS)
 
-enum target { SLUICE, REDIS, REDIS_WAIT, NATS };
+enum target { SLUICE, REDIS, REDIS_WAIT, REDIS_STREAMS, NATS };
 
 struct put {
     struct put *next;
@@ -50,7 +51,7 @@ struct put {
     struct sluice_value *value;
     struct connection *connection;
     size_t head_size;
-    char head[KEY_BYTES + 64]; /* what precedes the value on the wire */
+    char head[KEY_BYTES + 96]; /* what precedes the value on the wire */
 };
 
 struct queue {
@@ -244,10 +245,16 @@ static void start(uint64_t due_ns)
         sluice_write(load.client, &request, sluice_answered, put);
         return;
     }
-    size = options.target == NATS
-               ? snprintf(put->head, sizeof(put->head), "PUB %s ack.%td %u\r\n", key, put - load.puts, options.bytes)
-               : snprintf(put->head, sizeof(put->head), "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%u\r\n", size, key,
-                          options.bytes);
+    if (options.target == NATS)
+        size = snprintf(put->head, sizeof(put->head), "PUB %s ack.%td %u\r\n", key, put - load.puts, options.bytes);
+    else if (options.target == REDIS_STREAMS)
+        size = snprintf(put->head, sizeof(put->head),
+                        "*8\r\n$4\r\nXADD\r\n$%d\r\n%s\r\n"
+                        "$6\r\nMAXLEN\r\n$1\r\n~\r\n$3\r\n512\r\n$1\r\n*\r\n$1\r\nv\r\n$%u\r\n",
+                        size, key, options.bytes);
+    else
+        size =
+            snprintf(put->head, sizeof(put->head), "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%u\r\n", size, key, options.bytes);
     put->head_size = (size_t)size;
     push(&load.unsent, put);
 }
@@ -326,9 +333,11 @@ static void send_unsent(struct connection *connection)
 
 static void redis_said(struct connection *connection, const char *line)
 {
-    if (line[0] != '+' && (line[0] != ':' || line[1] == '0'))
+    if (line[0] == '$') /* the size of a stream entry's ID, which is on the next line */
+        return;
+    if (line[0] == '-' || strcmp(line, ":0") == 0)
         errx(1, "Redis answered: %s", line);
-    if (options.target == REDIS) {
+    if (options.target != REDIS_WAIT) {
         connection->in_flight--;
         finish(pop(&connection->sent), DONE, "");
     } else if (line[0] == ':') {
@@ -486,7 +495,7 @@ static void run(void)
 
 static bool parse(int argc, char **argv)
 {
-    static const char *const targets[] = {"sluice", "redis", "redis-wait", "nats"};
+    static const char *const targets[] = {"sluice", "redis", "redis-wait", "redis-streams", "nats"};
     static const struct option known[] = {
         {"prefix", 1, NULL, 'p'},      {"keys", 1, NULL, 'k'},     {"scatter", 0, NULL, 'x'},
         {"bytes", 1, NULL, 'b'},       {"depth", 1, NULL, 'd'},    {"rate", 1, NULL, 'r'},
@@ -524,7 +533,8 @@ static bool parse(int argc, char **argv)
 int main(int argc, char **argv)
 {
     if (!parse(argc, argv))
-        errx(64, "usage: write_load [OPTION...] --seconds S|--count N sluice|redis|redis-wait|nats ADDRESS...\n"
+        errx(64, "usage: write_load [OPTION...] --seconds S|--count N sluice|redis|redis-wait|redis-streams|nats "
+                 "ADDRESS...\n"
                  "The options are described in tests/bench/write_load.c.");
     (void)prctl(PR_SET_TIMERSLACK, 1);
     prepare();

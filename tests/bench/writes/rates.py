@@ -125,11 +125,14 @@ def puts_with_retention(options: Options) -> Iterator[Line]:
 
 
 def volatile_puts(options: Options) -> Iterator[Line]:
-    with servers.sluice(options) as ours, servers.redis(options, False) as redis:
+    with servers.sluice(options) as ours, servers.redis(options, False) as redis, servers.redis(options, False) as streams:
+        streams.protocol = "redis-streams"
         ours.pool(PREFIX, kind="volatile")
-        ours.load(**SMALL.shape(), count=STEADY_BYTES // SMALL.size)
-        turns = replicated_turns(options, {"ours": ours, "Redis": redis}, 1.5 * options.seconds)
+        for each in (ours, streams):  # until both drop history
+            each.load(**SMALL.shape(), count=STEADY_BYTES // SMALL.size)
+        turns = replicated_turns(options, {"ours": ours, "Redis": redis, "Redis Streams": streams}, 1.5 * options.seconds)
     yield line(SMALL.name, turns, "ours", "Redis", 1)
+    yield line(SMALL.name, turns, "ours", "Redis Streams")
 
 
 ROWS = {"persistent": persistent_puts, "retention": puts_with_retention, "volatile": volatile_puts}
