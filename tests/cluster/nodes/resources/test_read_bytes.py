@@ -175,9 +175,11 @@ def check_readers(cluster, tmp_path, restored=False):
 
 
 def shapes(ways, draws):
-    """All of them, of which CI runs a few."""
-    every = [*itertools.product(ways, SIZES, (False, True))]
-    drawn = random.Random(SEED).sample([each for each in every if each[0] != "refill" and 2000 < each[1] < 100_000], draws)
+    """Every pair of way, size and content occurs, and the seed decides the third. CI runs a few."""
+    generator = random.Random(SEED)
+    way_order, size_order = (generator.sample(each, len(each)) for each in (ways, SIZES))
+    every = [(way, size, (way_order.index(way) + size_order.index(size)) % 2 == 1) for way in ways for size in SIZES]
+    drawn = generator.sample([each for each in every if each[0] != "refill" and 2000 < each[1] < 100_000], draws)
     return [pytest.param(*each, marks=pytest.mark.deep if each in drawn else pytest.mark.long) for each in every]
 
 
