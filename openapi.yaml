@@ -458,6 +458,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
         - {name: gaps, in: query, description: "If a pool below the prefix no longer has that time, name it in `gaps` and list the others, instead of 410. If the first page read the present by commit time, that pool is listed too, at a later time.", schema: {type: boolean, default: false}}
+        - {name: deleted, in: query, description: "Also list deleted and expired keys, as their tombstones, until retention removes those. Not with `clock=source`.", schema: {type: boolean, default: false}}
         - {name: delimiter, in: query, description: One printable ASCII character. Keys that contain it after the prefix are grouped into `prefixes`., schema: {type: string, minLength: 1, maxLength: 1}, example: /}
         - {name: start_after, in: query, description: "Only keys and groups that sort after this text, bytewise. A group that contains it is left out, so the last key or group of a page gives the next page. `cursor` takes precedence.", schema: {type: string, maxLength: 1024}}
         - {name: limit, in: query, description: Maximum number of objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
@@ -708,9 +709,11 @@ paths:
       description: >-
         A result is uncompressed JSON of at most 64 KiB, as in docs/guides/console.md. An event comes in parts if it
         spans pages, if its label is spelled with different escapes, or among hundreds of labels. Join the parts that
-        are at most `pause` apart. By event time, late results count only if their lambda lagged. Needs cluster level 6.
+        are at most `pause` apart. By event time, late results need `late_since`, unless only their lambda lagged.
+        Needs cluster level 6.
       parameters:
         - {name: only, in: query, description: "Only the events of this label. Values without it are not parsed, so a rare one is found sooner.", schema: {type: string}}
+        - {name: late_since, in: query, description: "With `clock=object`, read only the late versions that were committed at this time or later; 1 selects all. Events then come in parts and in any order. In a pool with a lateness, this visits every version that was committed since both this time and `from`.", schema: {type: string}}
         - {name: pause, in: query, description: The longest time between two results of one event., schema: {type: string, default: 30s}}
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/Clock"
@@ -744,6 +747,19 @@ paths:
                         version: {description: The first result with the highest score., type: integer}
                         score: {description: "That score, to six digits.", type: [number, "null"]}
                   skipped_version: {description: "If some values are not results, one of them.", type: integer}
+                  picture_version: {description: "If some values are images, video frames or NumPy arrays, the newest of them.", type: integer}
+                  late:
+                    description: "With `late_since`, the bounds of the event times and commit timestamps of the page's late versions."
+                    type: object
+                    properties:
+                      first: {type: string, format: date-time}
+                      first_ns: {type: string}
+                      last: {type: string, format: date-time}
+                      last_ns: {type: string}
+                      first_commit: {type: string, format: date-time}
+                      first_commit_ns: {type: string}
+                      last_commit: {type: string, format: date-time}
+                      last_commit_ns: {type: string}
                   incomplete: {type: boolean}
                   at: {type: string, format: date-time}
                   at_ns: {type: string}

@@ -40,6 +40,9 @@ enum sluice_status detections_add_event(struct detections *self, const struct de
             continue;
         if (event->first_ns > known.last_ns && event->first_ns - known.last_ns > self->pause_ns)
             break;
+        if (known.first_ns > event->last_ns && known.first_ns - event->last_ns > self->pause_ns)
+            break;
+        known.first_ns = MIN(known.first_ns, event->first_ns);
         known.last_ns = MAX(known.last_ns, event->last_ns);
         if (event->score > known.score) {
             known.score = event->score;
@@ -121,6 +124,14 @@ enum sluice_status detections_add_result(struct detections *self, uint64_t versi
 void detections_deinit(struct detections *self)
 {
     bytes_free(&self->boxes);
+}
+
+void detections_widen(struct detection_event *summary, uint64_t first_ns, uint64_t last_ns, uint64_t version)
+{
+    summary->first_ns = summary->version == 0 ? first_ns : MIN(summary->first_ns, first_ns);
+    summary->last_ns = MAX(summary->last_ns, last_ns);
+    summary->version = MAX(summary->version, version);
+    summary->label_size = 1;
 }
 
 const char *detections_next(struct json_text *rest, struct detection_event *out)

@@ -10,6 +10,10 @@
 #define DETECTIONS_SLOTS 512U
 /* The label of the values that are no results. It is not JSON, so no detector has it. */
 #define DETECTIONS_UNREADABLE "?"
+/* These events summarize a slice: its last picture, and the event times and commit timestamps of its late versions. */
+#define DETECTIONS_PICTURE      "#"
+#define DETECTIONS_LATE_TIMES   "<"
+#define DETECTIONS_LATE_COMMITS "@"
 
 /* Its label follows, without padding: a JSON string or number as it was written, or nothing. Frozen. */
 struct detection_event {
@@ -30,12 +34,14 @@ struct detections {
     uint32_t latest[DETECTIONS_SLOTS]; /* a hash table: the offset of each label in its latest event, or 0 */
 };
 
-/* Both take their input in the order of time. */
+/* If their input is not in the order of time, events come out in parts and in any order. */
 enum sluice_status detections_add_result(struct detections *self, uint64_t version, uint64_t time_ns,
                                          struct json_text value);
 enum sluice_status detections_add_event(struct detections *self, const struct detection_event *event,
                                         const char *label);
 void detections_deinit(struct detections *self);
+/* Extends a summary, which is all zero at first, to these times and this version. */
+void detections_widen(struct detection_event *summary, uint64_t first_ns, uint64_t last_ns, uint64_t version);
 
 /* Takes the next event from `rest`, and returns its label. NULL: no whole event is left. */
 const char *detections_next(struct json_text *rest, struct detection_event *out);

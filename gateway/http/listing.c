@@ -89,6 +89,7 @@ void list__run(struct request *request)
                                .limit = (uint32_t)service_number(call, "limit"),
                                .cursor = service_text(call, "cursor"),
                                .gaps = service_flag(call, "gaps"),
+                               .deleted = service_flag(call, "deleted"),
                                .by_object_time = request->object_clock};
     const char *start_after = service_text(call, "start_after");
     if (start_after != NULL) {

@@ -161,6 +161,18 @@ static bool read_time(struct service_call *call, const char *name, const struct 
     return times_convert(call, name, time, series->by_object_time, series->key, series->key_size, out);
 }
 
+/* It travels as the origin, for which detections have no other use. */
+static bool read_late_since(struct service_call *call, struct sluice_series *series)
+{
+    if (service_text(call, "late_since") == NULL)
+        return true;
+    if (!series->by_object_time)
+        return service_refuse(call, SLUICE_INVALID, "late_since needs clock=object");
+    const bool valid = read_time(call, "late_since", &(struct sluice_series){.key = ""}, &series->origin_ns);
+    series->origin_ns = MAX(series->origin_ns, 1);
+    return valid;
+}
+
 static void run(struct request *request, struct step_length step, sluice_done reply)
 {
     struct service_call *call = &request->call;
@@ -192,7 +204,7 @@ static void run(struct request *request, struct step_length step, sluice_done re
     const char *error = calendar_choose(step, service_text(call, "time_zone"), series.origin_ns, &options);
     if (error != NULL)
         reply__problem(request, SLUICE_INVALID, "%s", error);
-    else
+    else if (request__passed(request, read_late_since(call, &series)))
         service_series(call, &series, &options, reply, request);
 }
 

@@ -25,8 +25,8 @@ _Static_assert(sizeof(struct series_position) == 104, "frozen layout");
 
 struct series_request {
     struct series_position position;
-    uint64_t step_ns, origin_ns;
-    uint64_t from_ns; /* earlier versions are ignored; unlike the query's time_from, it never causes GONE */
+    uint64_t step_ns, origin_ns; /* detections with an origin: only of late versions that were committed since then */
+    uint64_t from_ns;            /* earlier versions are ignored; unlike the query's time_from, it never causes GONE */
     uint64_t flags;
     char member[SLUICE_MEMBER_BYTES_MAX + 1];
 };

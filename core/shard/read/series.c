@@ -2,6 +2,7 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "core/base/detections.h"
@@ -33,6 +34,8 @@ struct scan {
     uint32_t left;     /* steps or rows */
     uint32_t visited, work, page_work, page_work_min;
     struct detections *detections; /* NULL: steps or columns */
+    struct detection_event picture, late_times, late_commits;
+    uint64_t late_since; /* not 0: only the late versions from this commit timestamp on */
     bool by_event_time;
     bool looks_back;  /* this slice searches for the number before the range */
     bool with_values; /* of the current walk */
@@ -154,10 +157,26 @@ static bool add_row(struct scan *self, const struct version *version, uint64_t t
     return false;
 }
 
+static bool is_picture(const struct version *version)
+{
+    static const char *const starts[] = {"video/h26", "image/", "application/x-npy"};
+    const struct stored_type parts = stored_type_read(version->content_type, version->content_type_size);
+    for (size_t i = 0; i < sizeof(starts) / sizeof(*starts); i++)
+        if (parts.type_size >= strlen(starts[i]) && strncasecmp(parts.type, starts[i], strlen(starts[i])) == 0)
+            return true;
+    return false;
+}
+
 static bool add_result(struct scan *self, const struct version *version, uint64_t time, struct json_text text)
 {
     if (self->slice->body.size >= READING_BYTES_MAX)
         return false;
+    if (text.size == 0 && is_picture(version))
+        detections_widen(&self->picture, time, time, version->version);
+    if (self->late_since != 0) {
+        detections_widen(&self->late_times, time, time, version->version);
+        detections_widen(&self->late_commits, version->time, version->time, version->version);
+    }
     self->status = detections_add_result(self->detections, version->version, time, text);
     return self->status == SLUICE_OK;
 }
@@ -238,6 +257,12 @@ static bool visit(void *arg, const struct version *version)
     const uint64_t time = self->by_event_time ? version->object_time : version->time;
     bool shown = (self->table != NULL || (version->flags & VERSION_TOMBSTONE) == 0) &&
                  (time >= self->request.from_ns || self->looks_back);
+    if (self->late_since != 0) {
+        shown &=
+            (version->flags & VERSION_LATE) != 0 && version->time >= self->late_since && time <= self->query->time_to;
+        if (!shown && version->value_size > CLOCK_WORK)
+            position->eager = 0;
+    }
     self->slice->more = true;
     if (shown && version->time > self->query->offset &&
         !read_succeeded(self, version, read_cut__sees_version(self->replica->versions, self->query, version, &shown)))
@@ -309,6 +334,21 @@ static enum sluice_status look_back(struct scan *self, struct slice key)
     return status;
 }
 
+/* The event-time index lacks late versions. Each was committed after its event time, but maybe long after it. */
+static enum sluice_status walk_late(struct scan *self, struct slice key)
+{
+    const struct machine *machine = self->replica->machine;
+    const uint64_t passed = self->request.position.version, from = self->query->time_from;
+    if (machine_fixed_at(machine, 0) == UINT64_MAX && machine_restored(machine)->first == 0)
+        return SLUICE_OK;
+    const struct versions_span span = {.version_from = passed + 1,
+                                       .version_to = UINT64_MAX,
+                                       .time_from = passed != 0 || from == 0 ? 0 : MAX(from, self->late_since),
+                                       .time_to = self->query->at,
+                                       .values = self->with_values};
+    return versions_history(self->replica->versions, key, &span, visit, self);
+}
+
 static enum sluice_status walk(struct scan *self)
 {
     const struct wire_query *query = self->query;
@@ -319,6 +359,8 @@ static enum sluice_status walk(struct scan *self)
     self->looks_back = self->tail.lookback == SERIES_LOOKBACK_RUNNING;
     if (self->looks_back)
         return look_back(self, key);
+    if (self->late_since != 0)
+        return walk_late(self, key);
     if (self->by_event_time) {
         const struct versions_timeline span = {.from = position->version != 0 ? position->time : query->time_from,
                                                .to = query->time_to,
@@ -357,6 +399,11 @@ static enum sluice_status run(struct scan *self)
     return self->table == NULL && has_open_step(&self->request.position) ? close_step(self) : SLUICE_OK;
 }
 
+static bool add_summary(struct scan *self, const struct detection_event *summary, const char *label)
+{
+    return summary->version == 0 || detections_add_event(self->detections, summary, label) == SLUICE_OK;
+}
+
 static enum sluice_status run_detections(struct scan *self)
 {
     struct detections detections = {
@@ -365,7 +412,12 @@ static enum sluice_status run_detections(struct scan *self)
     self->request.flags |= SERIES_DELAYED; /* a detector can lag by more than its pool's lateness */
     /* About a millisecond. Cameras always write, and the shortest slices would decompress each page twice. */
     self->page_work_min = (detections.wanted[0] != '\0' ? 8 : 4) * SEEK_WORK;
-    const enum sluice_status status = run(self);
+    self->late_since = self->request.origin_ns;
+    enum sluice_status status = run(self);
+    if (!add_summary(self, &self->picture, DETECTIONS_PICTURE) ||
+        !add_summary(self, &self->late_times, DETECTIONS_LATE_TIMES) ||
+        !add_summary(self, &self->late_commits, DETECTIONS_LATE_COMMITS))
+        status = SLUICE_MEMORY;
     self->detections = NULL;
     detections_deinit(&detections);
     return status;

@@ -162,6 +162,10 @@ void mirrors__list(struct service_call *call, const struct sluice_list *list, sl
         refuse(call, SLUICE_INVALID, "a listing by source time takes no delimiter", done, arg);
         return;
     }
+    if (list->deleted) {
+        refuse(call, SLUICE_INVALID, "a listing by source time cannot include deleted keys", done, arg);
+        return;
+    }
     json_t *arguments =
         json_pack("{s:I, s:[o], s:I, s:o, s:o, s:o}", "at", time_of(list->at_ns), "prefixes",
                   text_of(list->prefix, list->prefix_size), "limit",

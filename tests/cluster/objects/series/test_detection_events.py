@@ -85,6 +85,25 @@ def detect(frame, context):
     assert [each["label"] for each in page["events"]] == ["fox"] and "closed" not in page
 
 
+def test_late_results_in_any_order_have_events_of_their_own(client, pool):
+    chance, key = random.Random(os.environ.get("SLUICE_SEED", "1")), f"{pool}/found"
+    client.request("PUT", f"/v1/pools/{pool}", json={"shards": 1, "lateness": "1h"})
+    boxes = [[chance.choice("ab"), T0 + second * SECOND, T0 + second * SECOND, version, version] for version, second in enumerate(chance.sample(range(150), 60), 1)]
+    for label, time, _, score, _ in boxes:
+        with pytest.warns(sluice.InputWarning):
+            client.put(key, [{"box": 0, "label": label, "score": score}], event_time=time)
+    client.put(key, [{"box": 0, "label": "on time"}])
+    commits = [each.time_ns for each in client.history(key)]
+    for first, bounds in (0, {}), (20, {"from": T0 + 30 * SECOND, "to": T0 + 120 * SECOND}):
+        wanted = [each for each in boxes[first:] if not bounds or bounds["from"] <= each[1] <= bounds["to"]]
+        [page] = pages_of(client, key, late_since=commits[first], **bounds)
+        assert merged([each["label"], int(each["first_ns"]), int(each["last_ns"]), each["score"], each["version"]] for each in page["events"]) == merged(wanted)
+        assert [int(page["late"][f"{name}_ns"]) for name in ("first", "last", "first_commit", "last_commit")] == [
+            min(each[1] for each in wanted), max(each[1] for each in wanted), commits[wanted[0][4] - 1], commits[wanted[-1][4] - 1]]
+    with pytest.raises(sluice.Invalid, match="needs clock=object"):
+        pages_of(client, key, late_since=1, clock="platform")
+
+
 @pytest.mark.long
 def test_released_nodes_are_not_asked(released_5):
     with Mixed(released_5, BUILD, nodes=1) as cluster, pytest.raises(sluice.Invalid, match="cluster level 6"):
