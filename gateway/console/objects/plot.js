@@ -95,7 +95,7 @@ export class Plot {
   show(lane, at) {
     const { span } = this.timeline;
     if (!lane || !span) return null;
-    if (lane.fields.length === 0 || lane.last.version === 1) return null;
+    if (lane.fields.length === 0 || lane.newest?.version === 1) return null;
     const field = chooseField(lane.fields, route.get('field'));
     this.#position = Math.min(Math.max(positionOf(span, at), 0), 1);
     this.#update(lane, field, span);

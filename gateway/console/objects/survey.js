@@ -85,7 +85,7 @@ export async function survey(frame, timeline, signal) {
     const extremes = !dense || field === undefined ? null
       : known?.field === field ? known.extremes : await readExtremes(key, field, grid, clock, signal).catch(orError);
     const hue = Math.max(frame.tiles.findIndex((tile) => tile.key === key), 0) % 6;
-    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp, samples, dense, last, grid, fields, field, extremes };
+    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp, samples, dense, newest: each.newest, grid, fields, field, extremes };
   });
   signal.throwIfAborted();
   timeline.lanes = lanes;

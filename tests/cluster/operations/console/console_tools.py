@@ -59,6 +59,11 @@ def plain_picture(color):
     return encode(Image.new("RGB", (32, 20), tuple(color)))
 
 
+def end_pauses(page):
+    """Makes the page poll now. Its pauses grow with the machine's load."""
+    page.run("document.dispatchEvent(new Event('visibilitychange'))")
+
+
 def shown(page):
     return page.run(SHOWN + "return shown()")
 

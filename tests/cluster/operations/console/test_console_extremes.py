@@ -4,7 +4,7 @@ import json
 import re
 
 import pytest
-from console_tools import BAND, PLOTTED, put
+from console_tools import BAND, PLOTTED, end_pauses, put
 
 READINGS, PEAK, DIP = 2000, 1001, 1402  # both lie between the samples of 500 steps
 START, INTERVAL = 1_700_000_000, 300
@@ -42,7 +42,7 @@ def test_plain_numbers_show_their_peak_by_both_clocks_and_zoomed_in(page, lan):
         page.see("#plot .note", "of 2,000 numbers")
         page.until(lambda: page.run(PAINTED), lambda found: found == pytest.approx([95, -30], abs=2))
     put(lan.http(), "plain/boiler", "120", Sluice_Object_Time=f"{START + 1}s")
-    page.run("document.dispatchEvent(new Event('visibilitychange'))")  # ends the page's pause, which grows with the machine's load
+    end_pauses(page)
     page.until(lambda: page.run(BAND)[0][0] == 120)
     page.focus("#slider")
     page.press(*"+++")
