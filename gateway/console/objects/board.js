@@ -14,7 +14,7 @@ const curves = new WeakMap(); // lane -> {span, path}
 export function pinButton(key) {
   const pinned = pins().includes(key);
   const toggle = () => {
-    if (!pinned && pins().length === PINS_MAX) toast(`You can pin ${PINS_MAX} keys. Unpin one first.`, 'bad');
+    if (!pinned && pins().length === PINS_MAX) toast(`You can keep ${PINS_MAX} keys on the board. Remove one first.`, 'bad');
     else route.replace({ pin: pinned ? pins().filter((each) => each !== key) : [...pins(), key] });
   };
   return iconButton('pin', 'Keep on the board in every folder', toggle, { class: 'quiet pin', 'aria-pressed': String(pinned) });
@@ -72,5 +72,5 @@ export function board(frame, timeline) {
   if (frame.tiles.length === 0) return null;
   return h('section#board', { 'aria-label': 'Board' },
     h('div.tiles', {}, frame.tiles.map((each, index) => tile(each, index, frame, timeline))),
-    frame.moreKeys && h('p.note', {}, `The board shows the first ${frame.tiles.length} keys. Open a folder, search, or pin keys to see others.`));
+    frame.moreKeys && h('p.note', {}, `The board shows the first ${frame.tiles.length} keys. To see others, open a folder, search, or keep them on the board.`));
 }
