@@ -1,14 +1,16 @@
 // The events of one day. Nodes merge each key's results, and this joins their pages and follows new results.
-import { get, orError, path } from '../base/api.js';
 import { mapLimited } from '../base/loop.js';
+import { forgetLate, noteLate } from '../objects/late.js';
 import { history } from '../objects/reads.js';
 import { SECOND, compareTimes, max, min, timeOf } from '../time/time.js';
+import { scan } from './scan.js';
 
 const PAUSE = 30n * SECOND; // the longest within an event
 const FIRST_WINDOW = 3600n * SECOND;
-const RESTARTS_MAX = 3;
 const FOLLOWED_MAX = 1000; // after more new results, the day is read again
 
+const detectorsOf = (cameras) => cameras.flatMap(({ key: camera, detectors }) => detectors.map(({ key }) => ({ key, camera })));
+const corrects = ({ labels = {} }) => 'sluice/replaces' in labels || 'sluice/withdraws' in labels;
 const better = (a, b) => (a.score === b.score ? a.key === b.key && a.version < b.version : a.score > b.score);
 
 // Events are {camera, label, from, to, best}, and `best` is the {key, version, score} of a result. Newest first.
@@ -22,8 +24,8 @@ function merge(events) {
       known.to = max(known.to, event.to);
       if (better(event.best, known.best)) known.best = event.best;
     } else {
-      latest.set(name, event);
-      merged.push(event);
+      merged.push({ ...event });
+      latest.set(name, merged.at(-1));
     }
   }
   return merged.reverse();
@@ -31,33 +33,40 @@ function merge(events) {
 
 export class DayEvents {
   events = [];
+  started = false; // the first update is complete; slower searches wait for that
   problems = new Map(); // result key -> why its events are incomplete
   #read = new Map(); // result key -> the newest version when it was read
+  #onTime = new Map(); // result key -> events
+  #late = new Map(); // key of results or frames -> {events, since}; `since` is the first unread commit timestamp
 
   constructor(day) {
     this.day = day;
+    forgetLate();
   }
 
   covers(cameras) {
-    return cameras.every(({ detectors }) => detectors.every(({ key }) => this.#read.has(key)));
+    return detectorsOf(cameras).every(({ key }) => this.#read.has(key) && this.#late.has(key));
   }
 
-  async #scan({ key, camera }, from, to, label, signal, restarts = RESTARTS_MAX) {
+  #publish(changed) {
+    this.events = merge([...this.#onTime.values(), ...[...this.#late.values()].map(({ events }) => events)].flat());
+    changed();
+  }
+
+  #eventsOf(page, { key, camera }) {
+    if (page.error) this.problems.set(key, page.error.message);
+    if (page.skipped_version) this.problems.set(key, `some values, such as version ${page.skipped_version}, are not detections in uncompressed JSON of up to 64 KiB`);
+    return (page.events ?? []).map((each) => (
+      { camera, label: each.label, from: BigInt(each.first_ns), to: BigInt(each.last_ns), best: { key, version: each.version, score: each.score ?? -Infinity } }));
+  }
+
+  async #scan(job, from, to, label, signal) {
     const found = [];
-    let cursor;
-    do {
-      const page = await get(path`v1/detections/${key}`, { clock: 'object', from, to, only: label, pause: PAUSE, gaps: true, cursor }, signal).catch(orError);
-      // Retention has overtaken the cursor, but later results are still there.
-      if (page.error?.status === 410 && cursor && restarts > 0) return found.concat(await this.#scan({ key, camera }, from, to, label, signal, restarts - 1));
-      if (page.error) this.problems.set(key, page.error.message);
-      if (page.incomplete) this.problems.set(key, 'earlier results are no longer kept');
-      if (page.skipped_version) this.problems.set(key, `some values, such as version ${page.skipped_version}, are not detections in uncompressed JSON of up to 64 KiB`);
-      for (const each of page.events ?? []) {
-        found.push({ camera, label: each.label, from: BigInt(each.first_ns), to: BigInt(each.last_ns), best: { key, version: each.version, score: each.score ?? -Infinity } });
-      }
-      cursor = page.cursor;
-    } while (cursor);
-    return found;
+    for await (const page of scan(job.key, { from, to, only: label, pause: PAUSE }, signal)) {
+      if (page.incomplete) this.problems.set(job.key, 'earlier results are no longer kept');
+      found.push(this.#eventsOf(page, job));
+    }
+    return found.flat();
   }
 
   // The part of the day that can have unread results, which arrive in any order of event time.
@@ -68,7 +77,7 @@ export class DayEvents {
     const fresh = version > known && version - known <= FOLLOWED_MAX ? await history(key, { from: known + 1, to: version, limit: FOLLOWED_MAX }, signal) : [];
     const times = fresh.map((each) => timeOf(each, 'object'));
     const { from, to } = this.day;
-    if (fresh.length === 0) return { key, camera, version, from, to };
+    if (fresh.length === 0 || fresh.some(corrects)) return { key, camera, version, from, to, anew: known !== undefined };
     // A page can end before `version`. The next update reads the rest.
     return { key, camera, version: fresh.at(-1).version, from: max(from, min(...times)), to: min(to, max(...times)) };
   }
@@ -77,19 +86,44 @@ export class DayEvents {
   async #sweep(jobs, label, changed, signal) {
     for (let to = this.day.to, length = FIRST_WINDOW; to >= this.day.from; to -= length, length *= 5n) {
       const parts = jobs.map((job) => [job, max(job.from, to - length + 1n), min(job.to, to)]).filter(([, first, last]) => first <= last);
-      const found = (await mapLimited(parts, (part) => this.#scan(...part, label, signal), 4)).flat();
-      if (found.length === 0) continue;
-      this.events = merge([...this.events.toReversed(), ...found]);
-      changed();
+      const found = await mapLimited(parts, (part) => this.#scan(...part, label, signal), 4);
+      for (const [index, [{ key }]] of parts.entries()) this.#onTime.set(key, merge([...this.#onTime.get(key) ?? [], ...found[index]]));
+      if (found.some((events) => events.length > 0)) this.#publish(changed);
     }
   }
 
   // The events of a chosen `label` are read first, which is quick for a rare one.
   async update(cameras, label, changed, signal) {
-    const detectors = cameras.flatMap(({ key: camera, detectors }) => detectors.map(({ key }) => ({ key, camera })));
-    const jobs = (await mapLimited(detectors, (each) => this.#unread(each, signal), 4)).filter(Boolean);
-    if (/^[^\0]{1,60}$/.test(label ?? '') && !this.covers(cameras)) await this.#sweep(jobs, label, changed, signal);
-    await this.#sweep(jobs, null, changed, signal);
+    const jobs = (await mapLimited(detectorsOf(cameras), (each) => this.#unread(each, signal), 4)).filter(Boolean);
+    if (/^[^\0]{1,60}$/.test(label ?? '')) await this.#sweep(jobs.filter(({ key }) => !this.#read.has(key)), label, changed, signal);
+    await this.#sweep(jobs.filter(({ anew }) => !anew), null, changed, signal);
+    // A correction can remove events.
+    for (const job of jobs.filter(({ anew }) => anew)) {
+      this.#onTime.set(job.key, await this.#scan(job, job.from, job.to, null, signal));
+      if (this.#late.has(job.key)) this.#late.set(job.key, { ...this.#late.get(job.key), since: null });
+      this.#publish(changed);
+    }
     for (const { key, version } of jobs) this.#read.set(key, version);
+    this.started = true;
+  }
+
+  // Late versions can be anywhere after the day's start, so the first call can take much longer than update().
+  async updateLate(cameras, changed, signal) {
+    const streams = cameras.flatMap(({ key, stream }) => [key, stream]).map((key) => ({ key }));
+    for (const [key, [job]] of Map.groupBy([...detectorsOf(cameras), ...streams], (each) => each.key)) {
+      const known = this.#late.get(key);
+      let since = known?.since;
+      let events = since ? known.events : [];
+      let differs = !since && known?.events.length > 0;
+      for await (const page of scan(key, { from: this.day.from, to: this.day.to, pause: PAUSE, late_since: since ?? 1 }, signal)) {
+        if (page.late) noteLate(key, page.late);
+        if (job.camera) events = merge([...events, ...this.#eventsOf(page, job)]);
+        if (!page.error && !page.cursor) since = BigInt(page.at_ns) + 1n;
+        differs ||= Boolean(page.late);
+      }
+      // Meanwhile, update() may have met a correction.
+      this.#late.set(key, { events, since: this.#late.get(key) === known ? since : null });
+      if (differs) this.#publish(changed);
+    }
   }
 }

@@ -1,10 +1,11 @@
-// The Cameras page. The site, the pictures, the day's events and their thumbnails each have a loop.
+// The Cameras page. The site, the pictures, the day's events, their thumbnails and the slow searches each have a loop.
 import { element, h, render } from '../base/dom.js';
 import { sentence } from '../base/format.js';
 import { loop, mapLimited } from '../base/loop.js';
 import { icon, iconButton, toast } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { openDownload } from '../clips/download.js';
+import { lateSpans } from '../objects/late.js';
 import { clusterTime, history } from '../objects/reads.js';
 import { createBar } from '../time/bar.js';
 import { SECOND, TIME_MAX, clamp, dayAround, max, min, parseTime, timeOf } from '../time/time.js';
@@ -13,7 +14,8 @@ import { LANES_MAX } from '../time/track.js';
 import { DayEvents } from './events.js';
 import { ROWS, filters, pager, row, summary } from './list.js';
 import { noCameras, notices } from './notices.js';
-import { findSite } from './site.js';
+import { searchHistory } from './samples.js';
+import { findSite, isOutdated } from './site.js';
 import { Thumbnails } from './thumbnails.js';
 import { WALL_MAX, layout, loadScreen, wall } from './wall.js';
 
@@ -25,6 +27,7 @@ const MARGIN = 2n * SECOND; // played before and after an event
 const CLIP = 30n * SECOND; // of an interval with only one chosen end
 const ZOOM = 300n * SECOND; // around an event
 
+const keysOf = (site) => site.cameras.flatMap(({ stream, detectors }) => [stream, ...detectors.map(({ key }) => key)]);
 const timeIn = (name) => (/^\d+$/.test(route.get(name)) ? clamp(BigInt(route.get(name)), 1n, TIME_MAX) : null);
 
 function chosenNoon() {
@@ -51,6 +54,7 @@ class Page {
   site = null;
   stored = null; // {from, to} of all frames and results of its `site`
   found = null; // DayEvents
+  searched = null; // the DayEvents for whose day the site's unknown keys have been searched
   events = []; // those that pass the filters
   labels = [];
   first = 0; // of the list's page
@@ -70,7 +74,10 @@ class Page {
       this.failures.set(step, error);
       this.draw();
     });
-    this.loops = { site: repeat(this.nextSite), screens: repeat(this.nextScreens), events: repeat(this.nextEvents), thumbnails: repeat(this.nextThumbnail) };
+    this.loops = {
+      site: repeat(this.nextSite), screens: repeat(this.nextScreens), events: repeat(this.nextEvents), thumbnails: repeat(this.nextThumbnail),
+      unknown: repeat(this.nextUnknown), late: repeat(this.nextLate),
+    };
     route.addEventListener('change', () => this.navigate(), { signal: life });
     addEventListener('resize', () => this.draw(), { signal: life });
     this.navigate();
@@ -96,6 +103,15 @@ class Page {
     return time ? dayAround(time) : null;
   }
 
+  get finished() {
+    return this.found?.covers(this.cameras) && this.searched === this.found && !isOutdated(this.site);
+  }
+
+  restartEvents() {
+    this.found = null;
+    for (const name of ['events', 'unknown', 'late']) this.loops[name].restart();
+  }
+
   navigate() {
     const [from, to] = ['from', 'to'].map(timeIn);
     this.timeline.selection = from && to && from <= to ? { from, to } : null;
@@ -104,10 +120,9 @@ class Page {
       for (const each of Object.values(this.loops)) each.restart();
     }
     if (this.found && this.found.day.name !== this.day?.name) {
-      this.found = null;
+      this.restartEvents();
       this.timeline.pause();
       this.timeline.fit();
-      this.loops.events.restart();
     }
     const filter = JSON.stringify([this.day?.name, route.get('camera'), route.get('label')]);
     const choice = JSON.stringify([filter, route.get('show'), `${from} ${to}`]);
@@ -128,14 +143,38 @@ class Page {
     const changed = JSON.stringify(site.cameras) !== JSON.stringify(this.site?.cameras);
     this.site = site;
     if (changed) {
-      this.found = null;
-      this.loops.events.restart();
+      this.restartEvents();
       this.loops.screens.wake();
       this.draw();
       this.applyFilters();
     }
     this.navigate(); // a new day may have begun
+    this.drawList();
     return site.error ? Infinity : Math.max(SITE_MS, 30 * (performance.now() - started));
+  }
+
+  async nextUnknown(signal) {
+    const { site, found } = this;
+    if (!site || (this.cameras.length > 0 && !found?.started)) return Infinity;
+    const started = performance.now();
+    const day = this.cameras.length > 0 ? found.day : null;
+    await mapLimited(site.unknown, async (each) => await searchHistory(each, day, signal) && this.loops.site.wake());
+    const first = this.searched !== found;
+    this.searched = found;
+    this.drawList();
+    return first ? SITE_MS : Math.max(SITE_MS, 10 * (performance.now() - started));
+  }
+
+  async nextLate(signal) {
+    if (!this.found?.started) return Infinity;
+    await this.found.updateLate(this.cameras, () => {
+      this.thumbnails.retry();
+      this.setExtent();
+      this.applyFilters();
+      this.loops.screens.wake();
+    }, signal);
+    this.drawList();
+    return SITE_MS;
   }
 
   async nextScreens(signal) {
@@ -158,6 +197,7 @@ class Page {
     if (this.found?.day.name !== day.name) this.found = new DayEvents(day);
     this.setExtent();
     await this.found.update(cameras, route.get('label'), () => this.applyFilters(), signal);
+    if (!this.finished) for (const name of ['unknown', 'late']) this.loops[name].wake();
     this.applyFilters();
     const started = performance.now();
     await this.readEnds(signal);
@@ -166,7 +206,7 @@ class Page {
   }
 
   async readEnds(signal) {
-    const keys = this.site.cameras.flatMap(({ stream, detectors }) => [stream, ...detectors.map(({ key }) => key)]);
+    const keys = keysOf(this.site);
     const read = async (order) => (await mapLimited(keys, (key) => history(key, { clock: 'object', order, limit: 1 }, signal))).flat().map((each) => timeOf(each, 'object'));
     const { site, stored } = this;
     const from = stored?.site === site ? stored.from : min(TIME_MAX, ...await read('asc'));
@@ -179,7 +219,8 @@ class Page {
   setExtent() {
     const { day, stored, timeline } = this;
     const [from, to] = stored ? [max(day.from, stored.from), min(day.to, stored.to)] : [day.from, min(day.to, this.site.newest)];
-    if (!timeline.held) timeline.extent = from <= to ? { from, to } : day;
+    const spans = [{ from, to }, ...keysOf(this.site).flatMap(lateSpans)].filter((each) => each.from <= each.to);
+    if (!timeline.held) timeline.extent = spans.length > 0 ? spans.reduce((a, b) => ({ from: min(a.from, b.from), to: max(a.to, b.to) })) : day;
     timeline.changed();
   }
 
@@ -224,7 +265,7 @@ class Page {
     const at = this.timeline.at;
     const event = direction > 0 ? this.events.findLast(({ from }) => from > (at ?? 0n)) : this.events.find(({ from }) => from < (at ?? TIME_MAX));
     if (!event) {
-      toast(this.found?.covers(this.cameras) ? `This day has no ${direction > 0 ? 'later' : 'earlier'} event.` : 'The search is not finished.');
+      toast(this.finished ? `This day has no ${direction > 0 ? 'later' : 'earlier'} event.` : 'The search is not finished.');
       return at;
     }
     route.replace({ ...this.around(event), show: this.onWall.length < this.cameras.length ? event.camera : null });
@@ -263,7 +304,7 @@ class Page {
     const { site, cameras, found, first } = this;
     const events = found ? this.events : [];
     render(this.panel, site && [
-      h('header', {}, filters(site.cameras, this.labels, this.day), summary(events.length, cameras.length === 0 || found?.covers(cameras))),
+      h('header', {}, filters(site.cameras, this.labels, this.day), summary(events.length, cameras.length === 0 || this.finished)),
       h('div.rows', { onscroll: this.loops.thumbnails.wake },
         h('ul', {}, events.slice(first, first + ROWS).map((each) => row(each, this.thumbnails.of(each), this.isSelected(each), () => this.play(each)))),
         pager(first, events.length, (next) => this.turn(next)),

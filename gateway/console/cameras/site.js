@@ -7,31 +7,24 @@ import { detectionsOf, frameOf, keyInLabel } from '../objects/detections.js';
 import { list } from '../objects/reads.js';
 import { valueOf } from '../objects/values.js';
 import { max, min, timeOf } from '../time/time.js';
-import { isVideo } from '../video/player.js';
+import { isCamera, samples } from './samples.js';
 
 const PAGE = 500;
 const FOLDERS_MAX = 64;
 const RESULT_KEYS_MAX = 256;
 const RESULT_BYTES_MAX = 64 * 1024;
-const VERSIONS_MIN = 10; // a picture with fewer is rather a file than a camera
 const FRESH_MS = 2000;
 const causes = new Map(); // result key -> the key of the frame that caused one of its versions
 let recent = null;
 
 const lastSegment = (key) => key.slice(key.lastIndexOf('/') + 1);
 
-function isCamera(version) {
-  const named = version.version > 1 && /(^|[/_-])(web)?cam(era)?s?(?![a-z])/i.test(version.key);
-  if (/^image\//i.test(version.content_type)) return named || version.version >= VERSIONS_MIN;
-  return isVideo(version) || (named && version.content_type === 'application/x-npy');
-}
-
 // A folder with many keys is searched by its subfolders, breadth first, so that it does not hide the others.
 async function walk(root, signal) {
   const versions = new Map();
   let now;
   const read = async (query) => {
-    const page = await list({ ...query, limit: PAGE }, {}, signal);
+    const page = await list({ ...query, limit: PAGE, deleted: true }, {}, signal);
     for (const each of page.objects) versions.set(each.key, each);
     now = BigInt(page.at_ns);
     return page;
@@ -56,34 +49,52 @@ function nearest(key, keys = []) {
   return found.length === 1 && found[0];
 }
 
-// {key, label, stream, camera} if the version is a result. `stream` has the frames that it was computed from.
-async function detectorOf(result, data, namesakes, signal) {
+// {result, empty} if the version has the shape of a result.
+async function asResult(result, data, signal) {
   // One unreadable value fails the whole snapshot, and only a get decompresses.
   const value = data === undefined || result.content_encoding ? await valueOf(result, signal) : decodeText(fromBase64(data), true);
   const detections = detectionsOf(value.json);
-  if (!detections) return null;
+  return detections && { result, empty: detections.length === 0 };
+}
+
+// {key, label, stream, camera} if the result is a detector's. `stream` has the frames that it was computed from.
+async function detectorOf({ result, empty }, namesakes, signal) {
   // An empty list need not come from a detector.
   const caused = async () => {
-    const { version } = causes.has(result.key) || (detections.length === 0 && result.version === 1) ? {} : await frameOf(result, signal);
-    if (version && (detections.length > 0 || isCamera(version))) causes.set(result.key, version.key);
+    const { version } = causes.has(result.key) || (empty && result.version === 1) ? {} : await frameOf(result, signal);
+    if (version && (!empty || isCamera(version))) causes.set(result.key, version.key);
     return causes.get(result.key);
   };
   // Once retention has removed the latest result's frame, only the names tell its camera.
-  const stream = await keyInLabel(result, 'frame', signal) || await caused() || nearest(result.key, namesakes) || (detections.length > 0 && result.key);
+  const stream = await keyInLabel(result, 'frame', signal) || await caused() || nearest(result.key, namesakes) || (!empty && result.key);
   return stream && { key: result.key, label: result.labels?.frame, stream, camera: await keyInLabel(result, 'camera', signal) };
 }
 
 async function search(prefix, signal) {
   const { versions, partial, now } = await walk(prefix, signal);
-  const streams = versions.filter(isCamera).map(({ key }) => key);
+  for (const frame of versions.filter(isCamera)) samples.set(frame.key, { frame });
+  const streams = versions.map(({ key }) => key).filter((key) => samples.get(key)?.frame);
+  const sampled = new Set(samples.keys()); // searchHistory() can add more meanwhile
   const names = Map.groupBy(streams, lastSegment);
-  const rank = ({ key, labels }) => 2 * Boolean(labels?.frame) + names.has(lastSegment(key));
-  const candidates = versions.filter((each) => each.size <= RESULT_BYTES_MAX && !/^(image|video)\//i.test(each.content_type) && (streams.length > 0 || each.labels?.frame))
+  const rank = ({ key, labels }) => 2 * Boolean(labels?.frame || samples.has(key)) + names.has(lastSegment(key));
+  const mayBeResult = (each) => !each.deleted && each.size <= RESULT_BYTES_MAX && !/^(image|video)\//i.test(each.content_type) && (streams.length > 0 || each.labels?.frame);
+  const candidates = versions.filter((each) => !samples.get(each.key)?.frame && (each.version > 1 || mayBeResult(each)))
     .sort((a, b) => rank(b) - rank(a) || b.version - a.version);
-  const examined = candidates.slice(0, RESULT_KEYS_MAX).sort((a, b) => compareKeys(a.key, b.key));
-  const { objects = [] } = examined.length > 0 ? await send('POST', 'v1/snapshot', { json: { keys: examined.map(({ key }) => key) }, signal }).catch(orError) : {};
+  const examined = candidates.slice(0, RESULT_KEYS_MAX);
+  const keys = examined.filter(mayBeResult).map(({ key }) => key);
+  const { objects = [] } = keys.length > 0 ? await send('POST', 'v1/snapshot', { json: { keys }, signal }).catch(orError) : {};
   const values = new Map(objects.map(({ key, data }) => [key, data]));
-  const detectors = (await mapLimited(examined, (each) => detectorOf(each, values.get(each.key), names.get(lastSegment(each.key)), signal), 4)).filter(Boolean);
+  const detectors = (await mapLimited(examined, async (each) => {
+    const latest = mayBeResult(each) && await asResult(each, values.get(each.key), signal);
+    // An empty list without a label tells less than an earlier result.
+    const telling = latest && (!latest.empty || each.labels?.frame);
+    if (telling) {
+      samples.set(each.key, latest);
+      sampled.add(each.key);
+    }
+    const sample = samples.get(each.key) ?? latest;
+    return sample?.result && detectorOf(sample, names.get(lastSegment(each.key)), signal);
+  }, 4)).filter(Boolean).sort((a, b) => compareKeys(a.key, b.key));
   // A substream stands for its camera. Other users of the label have names in it, not keys.
   const mains = new Map(detectors.filter(({ camera }) => streams.includes(camera)).map(({ stream, camera }) => [stream, camera]));
   const substreams = new Map([...mains].map(([stream, camera]) => [camera, stream]));
@@ -91,15 +102,20 @@ async function search(prefix, signal) {
   const cameras = [...new Set([...streams, ...detectors.map(({ stream }) => stream)].map(cameraOf))].sort(compareKeys)
     .map((key, index) => ({ key, hue: index % 6, stream: substreams.get(key) ?? key, detectors: detectors.filter(({ stream }) => cameraOf(stream) === key) }));
   const used = new Set([...streams, ...detectors.map(({ key }) => key)]);
-  const newest = min(now, max(1n, ...versions.filter(({ key }) => used.has(key)).map((each) => timeOf(each, 'object'))));
-  return { cameras, newest, partial: partial || candidates.length > RESULT_KEYS_MAX };
+  const withData = (each) => (each.deleted ? samples.get(each.key).frame ?? samples.get(each.key).result : each);
+  const newest = min(now, max(1n, ...versions.filter(({ key }) => used.has(key)).map((each) => timeOf(withData(each), 'object'))));
+  const unknown = examined.filter(({ key, version }) => version > 1 && !sampled.has(key));
+  return { cameras, newest, unknown, partial: partial || candidates.length > RESULT_KEYS_MAX };
 }
 
-// {prefix, cameras, newest, partial, error}. A camera is {key, hue, stream, detectors}. `newest` is the event time of the
-// latest data, and `partial` says that not all keys were examined.
+// {prefix, cameras, newest, unknown, partial, error}. A camera is {key, hue, stream, detectors}. `newest` is the event time
+// of the latest data. `unknown` has the latest versions of the keys that only searchHistory() can recognize, and `partial`
+// says that not all keys were examined.
 export async function findSite(prefix, signal) {
-  if (recent?.prefix !== prefix || performance.now() - recent.read > FRESH_MS) {
-    recent = { prefix, cameras: [], ...await search(prefix, signal).catch(orError), read: performance.now() };
+  if (recent?.prefix !== prefix || performance.now() - recent.read > FRESH_MS || isOutdated(recent)) {
+    recent = { prefix, cameras: [], unknown: [], ...await search(prefix, signal).catch(orError), read: performance.now() };
   }
   return recent;
 }
+
+export const isOutdated = (site) => site.unknown.some(({ key }) => samples.has(key));

@@ -36,10 +36,17 @@ async function pictureOf(key, query, label, signal) {
 
 export class Thumbnails {
   #known = new Map(); // oldest first
+  #retries = 0;
 
   // {image}, {why}, or nothing yet.
   of(event) {
     return this.#known.get(nameOf(event));
+  }
+
+  // More frames are known, so the missing pictures may now be found.
+  retry() {
+    for (const each of this.#known.values()) each.read = -Infinity;
+    this.#retries++;
   }
 
   // Loads the first that is missing. False if none is.
@@ -48,10 +55,11 @@ export class Thumbnails {
     if (!event) return false;
     const { best: { key, version }, label, to } = event;
     const name = nameOf(event);
+    const retries = this.#retries;
     const best = await pictureOf(key, { from: version, to: version }, label, signal);
     // Retention removes the start of a long event first.
     const last = !best.image && await pictureOf(key, { clock: 'object', to, order: 'desc', limit: 1 }, label, signal);
-    this.#known.set(name, { ...last.image ? last : best, read: performance.now() });
+    this.#known.set(name, { ...last.image ? last : best, read: retries === this.#retries ? performance.now() : -Infinity });
     if (this.#known.size > KEPT_MAX) this.#known.delete(this.#known.keys().next().value);
     return true;
   }

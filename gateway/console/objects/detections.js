@@ -3,6 +3,7 @@ import { get, orError } from '../base/api.js';
 import { h } from '../base/dom.js';
 import { count, visible } from '../base/format.js';
 import { timeOf } from '../time/time.js';
+import { orLate } from './late.js';
 import { causeOf, history, withLabels } from './reads.js';
 
 const HOPS_MAX = 4;
@@ -41,8 +42,9 @@ export async function keyInLabel(result, name, signal) {
 async function byLabel(result, signal) {
   const time = timeOf(result, 'object');
   const key = await keyInLabel(result, 'frame', signal);
-  const [version] = await history(key, { clock: 'object', from: time, to: time, order: 'desc', limit: 1 }, signal);
-  if (version && !version.deleted) return { version };
+  const [onTime] = await history(key, { clock: 'object', from: time, to: time, order: 'desc', limit: 1 }, signal);
+  const version = onTime ?? await orLate(null, key, time, signal);
+  if (version && !version.deleted && timeOf(version, 'object') === time) return { version };
   if (time === timeOf(result)) return { why: `This result has no event time. ${ADVICE}` };
   return { why: `The frame is gone or not readable: ${visible(key)} has no version with this result's event time.` };
 }

@@ -1,0 +1,125 @@
+"""The Cameras page lists all events of a day, whatever came after them and whenever they were stored."""
+
+import json
+
+import av
+import pytest
+import sluice
+from browser import LAN_HOST
+from console_tools import call_json, end_pauses, plain_picture, put
+from footage import copy_frames, see_frame, time_of
+
+MINUTE = 25 * 60  # in frames
+# Follows a detector as the page does. Requests pass through intercept(url, fetch), which the test defines.
+FOLLOW = """
+const {DayEvents} = await import('/console/cameras/events.js');
+const {dayAround} = await import('/console/time/time.js');
+const [key, real, found] = [args[0], fetch, new DayEvents(dayAround(BigInt(args[1])))];
+window.fetch = (request) => (request.url.includes(key) ? intercept(new URL(request.url), real) : real(request));
+window.update = async () => {
+  await found.update([{key: 'camera', detectors: [{key}]}], null, () => {});
+  return [...found.events.map(({label}) => label), ...found.problems.values()];
+};
+"""
+
+
+def result(label):
+    return [{"box": [8, 4, 24, 16], "label": label}]
+
+
+def put_result(http, key, number, label, **headers):
+    put(http, key, json.dumps(result(label)), "application/json", Sluice_Object_Time=str(time_of(number)), **headers)
+
+
+def put_pictures(http, key, numbers):
+    for number in numbers:
+        put(http, key, plain_picture((number, 0, 0)), "image/png", Sluice_Object_Time=str(time_of(number)))
+
+
+def test_cameras_and_detectors_are_found_whatever_their_latest_version_is(page, lan):
+    http = lan.http()
+    call_json(http, "PUT", "/v1/pools/ended/expired", {"shards": 1, "retention": {"ttl": "100ms"}})
+    buried = {"ended/cams/failed": "offline", "ended/error": {"error": "no model"}, "ended/empty": [], "ended/sensor": 20}
+    with sluice.Client(lan.url, timeout=60) as client:
+        client.put_many((key, value, time_of(number - 5)) for key, value in buried.items() for number in range(3))
+        for name in "failed", "deleted":
+            put_pictures(http, f"ended/cams/{name}", range(2))
+        for number, name in enumerate(["error", "empty", "deleted", "expired/key"]):
+            put_result(http, f"ended/{name}", 4 - number, name, Sluice_Labels="frame=ended/cams/gone")
+        client.put_many((key, value, time_of(number + 5)) for key, value in buried.items() for number in range(1100))
+        client.delete("ended/deleted")
+        client.delete("ended/cams/deleted")
+    lan.wait_for(lambda: http.call("GET", "/v1/objects/ended/expired/key").status == 404, 30, "nothing expires")
+    page.open(lan.http_port, f"cameras?prefix=ended/&at={time_of(1)}", LAN_HOST)
+    page.see_exactly("#found, .event .label", ["4 events", "error", "empty", "deleted", "expired/key"])
+    page.see_exactly(".screen .name", [f"ended/cams/{name}" for name in ("deleted", "failed", "gone")])
+    page.see_exactly(".stage .name", ["ended/cams/deleted", "ended/cams/failed"])
+
+
+@pytest.mark.long_variants("pictures")
+@pytest.mark.parametrize("kind", ["video", "pictures"])
+def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page, lan, footage, tmp_path, kind):
+    http, camera, found = lan.http(), f"late-{kind}/gate", f"late-{kind}/found"
+    call_json(http, "PUT", f"/v1/pools/late-{kind}", {"shards": 1, "lateness": "1s"})
+    if kind == "video":
+        copy_frames(http, camera, footage("h264").versions[:12])
+    else:
+        put_pictures(http, camera, reversed(range(12)))
+    for key, number, label in (found, 3 * MINUTE, "fox"), (found, 5, "fox"), (found, 1440 * MINUTE, "tomorrow"), (f"{found}2", MINUTE, "cat"):
+        put_result(http, key, number, label, Sluice_Labels=f"frame={camera}")
+    put(http, f"{found}2", "{}", "application/json")
+    assert all(each["late"] for key in (camera, found) for each in http.call("GET", f"/v1/history/{key}").json["versions"])
+    page.open(lan.http_port, f"cameras?prefix=late-{kind}/&at={time_of(5)}&from={time_of(0)}&to={time_of(11)}", LAN_HOST)
+    page.see_exactly("#found, .event .label", ["3 events", "fox", "cat", "fox"])
+    page.find(f"#slider[data-from='{time_of(0)}'][data-to='{time_of(3 * MINUTE)}']")
+    assert page.attributes(".lane path:first-child", "d")[0].count("M") == 3
+    page.see(".box:not(.held)", "fox")
+    page.find(".event canvas")
+    page.cdp("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(tmp_path))
+    page.click("#download")
+    page.click("dialog button", "Download")
+    [saved] = page.until(lambda: [each for each in tmp_path.glob("*.mp4") if each.stat().st_size])
+    with av.open(str(saved)) as file:
+        assert len(list(file.decode(video=0))) == 12
+    if kind == "video":
+        page.click(".event:has(canvas)")
+        see_frame(page, ".screen", 11)
+    put_result(http, found, 2 * MINUTE, "owl", Sluice_Labels=f"frame={camera}")
+    end_pauses(page)
+    page.see_exactly(".event .label", ["fox", "owl", "cat", "fox"])
+
+
+def follow(page, lan, key, intercept):
+    put_result(lan.http(), key, 0, "first")
+    page.open(lan.http_port, "cluster", LAN_HOST).run(f"const intercept = {intercept};" + FOLLOW, key, str(time_of(0)))
+    return lambda: page.run("return update()")
+
+
+def test_new_results_behind_a_short_page_are_not_skipped(page, lan):
+    update = follow(page, lan, "short-page", "(url, fetch) => fetch(url.href.replace(/limit=\\d+/, 'limit=1'))")
+    assert update() == ["first"]
+    put_result(lan.http(), "short-page", 1, "second")
+    put_result(lan.http(), "short-page", 2, "third")
+    assert [update(), update()] == [["second", "first"], ["third", "second", "first"]]
+
+
+@pytest.mark.parametrize(("times", "expected"), [(2, "first"), (1000, "overtaken")])
+def test_a_scan_that_retention_overtakes_starts_again_but_not_for_ever(page, lan, times, expected):
+    update = follow(page, lan, f"overtaken{times}", """async (url, fetch) => {
+      if (url.searchParams.has('cursor')) return Response.json({detail: 'overtaken'}, {status: 410});
+      const page = await (await fetch(url)).json();
+      return Response.json(page.events?.length > 0 && window.times-- > 0 ? {events: [], cursor: 'next'} : page);
+    }""")
+    page.run("window.times = args[0]", times)
+    assert update() == [expected]
+
+
+def test_corrected_results_leave_an_open_list(page, lan):
+    update = follow(page, lan, "mistaken", "(url, fetch) => fetch(url)")
+    put_result(lan.http(), "mistaken", 1, "second")
+    assert update() == ["second", "first"]
+    with sluice.Client(lan.url, timeout=60) as client:
+        client.put_many([("mistaken", result("better"), time_of(0))], replace=True)
+        assert update() == ["second", "better"]
+        client.withdraw("mistaken", time_of(1))
+        assert update() == ["better"]
