@@ -32,6 +32,7 @@ struct restore {
     struct backup_chain chain;
     uint64_t last_at; /* of the last backup in a chain of files */
     json_t *begins;   /* of the backups so far */
+    json_t *trimmed;  /* by prefix, the pools whose past cutoffs remove restored history */
     /* A run is what the store admits at once: a chain of files, or one backup of a stream. It is named after its first
      * backup. */
     char run[BACKUP_ID_TEXT_BYTES];
@@ -215,6 +216,7 @@ static int clear_pool(const struct restore *self, const char *pool)
     int code = restore_pools_clear(&self->common, pool, !self->unannounced);
     if (code != CLI_OK)
         cli_complain(&self->common, "a backup replaces the pool \"%s\", which cannot be emptied here", pool);
+    (void)json_object_del(self->trimmed, pool);
     return code;
 }
 
@@ -225,6 +227,22 @@ static int begin_site(struct restore *self, const json_t *begins)
     return code;
 }
 
+/* Begins the run, unless this store's retention forbids it. A store with a deferral may have been in use since. Its
+ * cutoffs then do not matter, because it takes no more versions. */
+static int begin_checked(struct restore *self, const json_t *begins, const json_t *first, json_t *early)
+{
+    const bool files = early != NULL, may_finish = call_deferral(self, "GET", NULL, NULL) == 200;
+    int code = may_finish ? CLI_OK : restore_shared_check(&self->chain, begins, early);
+    if (code == CLI_OK)
+        code = files ? begin_run(self, first, "", self->last_at, true)
+                     : begin_run(self, first, backup_text(first, "since"), backup_time(first, "at_ns"), false);
+    if (code != CLI_OK || self->finishing)
+        return code;
+    if (may_finish)
+        code = restore_shared_check(&self->chain, begins, early);
+    return code == CLI_OK ? restore_find_trimmed(&self->common, restore_last(begins), self->trimmed) : code;
+}
+
 /* Pools of later backups are created first: afterwards the enclosing pool might hold versions under their prefixes. */
 static int begin_files(struct restore *self)
 {
@@ -232,11 +250,8 @@ static int begin_files(struct restore *self)
     json_auto_t *begins = cli_must(json_array()), *early = cli_must(json_array());
     for (size_t i = 0; i < chain->length; i++)
         json_array_append_new(begins, restore_begin_dup(chain->links[i]->begin, !self->no_selectors));
-    int code = restore_shared_check(chain, begins, early);
-    if (code != CLI_OK)
-        return code;
     /* The root pool cannot be emptied. Under this name, a store that has what came before its replacement refuses. */
-    code = begin_run(self, chain->links[backup_chain_replaces(chain, "")]->begin, "", self->last_at, true);
+    int code = begin_checked(self, begins, chain->links[backup_chain_replaces(chain, "")]->begin, early);
     if (self->finishing)
         return code;
     for (size_t i = 0; code == CLI_OK && i < json_array_size(early); i++)
@@ -257,9 +272,7 @@ static int begin_streamed(struct restore *self, const json_t *begin)
     json_auto_t *begins = cli_must(json_copy(self->begins));
     json_array_append_new(begins, cli_must(json_deep_copy(begin)));
     if (code == CLI_OK)
-        code = restore_shared_check(&self->chain, begins, NULL);
-    if (code == CLI_OK)
-        code = begin_run(self, begin, backup_text(begin, "since"), backup_time(begin, "at_ns"), false);
+        code = begin_checked(self, begins, begin, NULL);
     return code == CLI_OK && !self->finishing ? restore_pools_create(&self->chain, self->chain.length, begin) : code;
 }
 
@@ -459,7 +472,13 @@ static int finish_only_lambdas(struct restore *self)
 static int finish(struct restore *self, bool deferred)
 {
     printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
-    const bool lacks_history = restore_holds_check(&self->site, self->begins) != CLI_OK;
+    const bool lacks_history =
+        restore_holds_check(&self->site, self->begins) != CLI_OK || json_object_size(self->trimmed) > 0;
+    for (void *at = json_object_iter(self->trimmed); at != NULL; at = json_object_iter_next(self->trimmed, at))
+        restore_site_omit(&self->site,
+                          "any older versions in the pool %s that an earlier retention of this store has passed; "
+                          "restore into an empty store to get them",
+                          json_object_iter_key(at)[0] != '\0' ? json_object_iter_key(at) : "/");
     int code = restore_site_finish(&self->site, self->begins);
     json_auto_t *deferral = cli_must(json_pack("{s:o, s:O*, s:b}", "of", deferral_of(self), "left_out",
                                                self->site.left_out, "lacks_history", lacks_history));
@@ -545,6 +564,7 @@ int cli_restore(int argc, char **argv)
     self.site.common = &self.common;
     self.site.at = self.at;
     self.begins = cli_must(json_array());
+    self.trimmed = cli_must(json_object());
     bool piped = self.path_count == 1 && strcmp(self.paths[0], "-") == 0;
     int code = piped ? restore(&self) : restore_files(&self);
     backup_chain_close(&self.chain);
@@ -553,5 +573,6 @@ int cli_restore(int argc, char **argv)
     backup_notes_free(&self.notes);
     restore_site_free(&self.site);
     json_decref(self.begins);
+    json_decref(self.trimmed);
     return code;
 }

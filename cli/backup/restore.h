@@ -35,6 +35,9 @@ void restore_shared_compare(const struct backup_chain *chain, const json_t *here
  * `early`, if not NULL, gets the prefixes that are safe if restore_shared_put creates them before their host is
  * cleared. */
 int restore_shared_check(const struct backup_chain *chain, const json_t *begins, json_t *early);
+/* Adds the backup's other pools that such a past cutoff would trim to `trimmed`, by prefix. They are no reason to
+ * refuse, because a stream may yet replace them. */
+int restore_find_trimmed(const struct cli_common *common, const json_t *begin, json_t *trimmed);
 int restore_shared_put(const struct cli_common *common, const char *prefix);
 /* Iterates over the backup's shared pools in `host`, from *index = 0 until it returns NULL. */
 const json_t *restore_shared_next(const json_t *begin, const char *host, size_t *index);

@@ -184,15 +184,13 @@ static const json_t *cutoffs_of(const json_t *replica, const char *prefix)
     return found;
 }
 
-/* Would this retention arrive at the cutoff too? A limit in bytes passes the restored time only by expiring
- * objects, for which the pool must be `filled`. */
-static bool allows_cutoff(const json_t *retention, bool filled, const json_t *cutoff)
+/* Would this retention arrive at the cutoff too? A limit in bytes need not, even if it is the one that set it. */
+static bool allows_cutoff(const json_t *retention, const json_t *cutoff)
 {
     const uint64_t count = backup_time(retention, "count"), age = history_age(retention);
     const uint64_t now = clock_realtime_ns() + CLOCK_ERROR_NS;
     return (count != 0 && count <= backup_time(cutoff, "count")) ||
-           (age != 0 && age < now && backup_time(cutoff, "time_ns") <= now - age) ||
-           (filled && backup_time(retention, "max_bytes") != 0 && backup_time(cutoff, "count") == 1);
+           (age != 0 && age < now && backup_time(cutoff, "time_ns") <= now - age);
 }
 
 /* Cutoffs advance even while a pool is empty, outlast its retention, and pass to the shared pools within it. */
@@ -206,7 +204,7 @@ static bool has_stricter_cutoff(const json_t *cluster, const json_t *here, const
         const uint64_t restored = backup_time(replica, "restored_ns");
         for (size_t at = 0; at < json_array_size(cutoffs); at++)
             if (backup_time(json_array_get(cutoffs, at), "time_ns") > restored &&
-                !allows_cutoff(wanted, existing != NULL && restored != 0, json_array_get(cutoffs, at)))
+                !allows_cutoff(wanted, json_array_get(cutoffs, at)))
                 return true;
     }
     return false;
@@ -262,6 +260,29 @@ int restore_shared_check(const struct backup_chain *chain, const json_t *begins,
                    (!renewed && has_stricter_cutoff(cluster, here, prefix, wanted))) {
             return refuse(chain, name, prefix);
         }
+    }
+    return CLI_OK;
+}
+
+int restore_find_trimmed(const struct cli_common *common, const json_t *begin, json_t *trimmed)
+{
+    json_auto_t *here = NULL, *cluster = NULL;
+    if (strcmp(backup_text(begin, "kind"), "cut") == 0)
+        return CLI_OK;
+    int code = restore_pools_get(common, &here);
+    if (code == CLI_OK)
+        code = http_get_json(common, "/v1/cluster", NULL, &cluster);
+    if (code != CLI_OK || has_later_backup(cluster, begin))
+        return code;
+    for (size_t i = 0; i < json_array_size(backup_pools(begin)); i++) {
+        const json_t *pool = json_array_get(backup_pools(begin), i);
+        const char *prefix = backup_text(pool, "prefix");
+        const json_t *existing = backup_pool(here, prefix);
+        if (strcmp(backup_text(existing, "kind"), "persistent") == 0 &&
+            has_stricter_cutoff(cluster, here, prefix, json_object_get(pool, "retention")) &&
+            has_stricter_cutoff(cluster, here, prefix, json_object_get(existing, "retention")) &&
+            json_object_set_new(trimmed, prefix, json_true()) != 0)
+            cli_must_status(SLUICE_MEMORY);
     }
     return CLI_OK;
 }

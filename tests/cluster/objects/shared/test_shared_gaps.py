@@ -101,10 +101,11 @@ def test_a_continued_restore_that_replaces_the_host_keeps_a_new_shared_pool_whol
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("size", ["bytes", "max_bytes"])
 @pytest.mark.parametrize("strict", [{"max_bytes": 1500}, {"age": "1ms"}], ids=["max_bytes", "age"])
-def test_a_lifted_limit_costs_a_continued_restore_no_history(stores, tmp_path, strict):
+def test_a_lifted_limit_costs_a_continued_restore_no_history(stores, tmp_path, strict, size):
     source, target = stores
-    key, lenient = "farm/kept/k", {"bytes": 1_000_000}
+    key, lenient = "farm/kept/k", {size: 1_000_000}
     pool(source, "farm")
     write(source, key, size=1000)
     limit(source, "farm/kept", **lenient)
@@ -121,6 +122,28 @@ def test_a_lifted_limit_costs_a_continued_restore_no_history(stores, tmp_path, s
     else:
         target.cli("restore", tmp_path)
         assert numbers(target, key) == [4, 5, 6, 7, 8]
+
+
+@pytest.mark.long_variants("max_bytes", "none")
+@pytest.mark.parametrize("strict", [{"age": "1ms"}, {"max_bytes": 1500}, None], ids=["age", "max_bytes", "none"])
+def test_a_continued_restore_fails_if_a_lifted_limit_trims_an_ordinary_pool(stores, tmp_path, strict):
+    source, target = stores
+    key, lenient = "farm/k", {"max_bytes": 1_000_000}
+    for site in stores:
+        pool(site, "farm", retention=lenient)
+    write(source, key, size=1000)
+    source.cli("backup", "--history", tmp_path)
+    target.cli("restore", tmp_path)
+    at = write(source, key, size=1000)[-1]
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    wait_for(lambda: int(target.now()) > int(at) + 10**9)
+    if strict:
+        pool(target, "farm", retention=strict)
+        wait_until_trimmed(target, {key: 1})
+        pool(target, "farm", retention=lenient)
+    errors = target.cli("restore", tmp_path, status=1 if strict else 0).stderr
+    assert ("older versions in the pool farm" in errors) == bool(strict)
+    assert numbers(target, key) == ([8] if strict else [*range(1, 9)])
 
 
 def test_a_range_of_a_lambda_continues_past_nested_shared_pools_and_names_them(site):
