@@ -365,7 +365,7 @@ struct export_job *export_start_facts(struct exporter **exporter, struct version
     if (job == NULL)
         return NULL;
     job->each_fact = each;
-    if (store__call(versions->stored, freeze_facts, job))
+    if (store__call(versions->stored->store, versions->stored, freeze_facts, job))
         return job;
     job->run.facts.status = SLUICE_MEMORY;
     freeze_facts(job);

@@ -16,7 +16,7 @@
 /* One column family holds all, so that one memtable flush is one consistent prefix of everything that was written (its
  * C interface flushes column families one by one, which atomic_flush does not join). */
 /* clang-format off */
-/* Keys begin with their kind, then, but for 'N', 'V' and 'Y', the group as BE32. Big-endian numbers sort as they
+/* Keys begin with their kind, then, but for 'N', 'Q', 'V' and 'Y', the group as BE32. Big-endian numbers sort as they
  * count; the complement puts a key's newest version first.
  *
  *  'E' revision BE64                            → the entry: header and body, as in the log; or (from
@@ -54,6 +54,7 @@
  *  'P'                                          → struct cold_progress: how far a snapshot has been taken in
  *  'R'                                          → the same: up to where compaction or a snapshot may have left
  *                                                 revisions out
+ *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: packed/renew.c (from format 6)
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
  *  'Y'                                          → how far older pages have got copies: packed/convert.c (from format 6)
  *  'V'                                          → struct cold_stamp */

@@ -62,8 +62,8 @@ enum sluice_status store__discard(struct store_group *group) SLUICE_MUST_CHECK;
 /* The cluster's generation in which those came. */
 uint32_t store__generation(struct store_group *group);
 void store__set_generation(struct store_group *group, uint32_t generation);
-/* Has the index thread call `call` once it has written what was pushed for this group. False: no memory. */
-bool store__call(struct store_group *group, void (*call)(void *arg), void *arg);
+/* Has the index thread call `call` once it has written what was pushed for the group (NULL: all). False: no memory. */
+bool store__call(struct store *store, struct store_group *group, void (*call)(void *arg), void *arg);
 /* Writes an entry anew. Durable on return. */
 enum sluice_status store__repair(struct store_group *group, const struct entry *entry) SLUICE_MUST_CHECK;
 /* The highest revision of the group that can be read from the store. */

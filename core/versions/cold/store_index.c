@@ -116,6 +116,9 @@ static void tidy_all(struct store *self, struct store_group *group)
     for (int lap = 0; lap < 2; lap++) /* one may be under way */
         while (tidy_step(self, true))
             continue;
+    for (int lap = 0; lap < 2; lap++)
+        while (renew_step(self))
+            continue;
     while (convert_step(self))
         continue;
     while (merge_due_ns(self->packer) != UINT64_MAX)
@@ -253,8 +256,9 @@ static uint64_t due_ns(struct store *self)
     const uint64_t window_ns = self->touched != NULL ? self->window_ends_ns : UINT64_MAX;
     if (store__failed(self) || !cold__packs(&self->cold))
         return window_ns;
-    const uint64_t merge_ns =
-        atomic_load(&self->damaged) ? UINT64_MAX : MIN(merge_due_ns(self->packer), convert_due_ns(self));
+    const uint64_t merge_ns = atomic_load(&self->damaged)
+                                  ? UINT64_MAX
+                                  : MIN(MIN(merge_due_ns(self->packer), convert_due_ns(self)), renew_due_ns(self));
     return MIN(MIN(window_ns, self->deferred_ns), MIN(MIN(self->packer->tidy_ns, merge_ns), trim_due_ns(self)));
 }
 
@@ -271,6 +275,8 @@ static void do_due_work(struct store *self)
         (void)tidy_step(self, false);
     else if (now >= trim_due_ns(self))
         trim_step(self);
+    else if (now >= renew_due_ns(self))
+        (void)renew_step(self);
     else if (now >= convert_due_ns(self))
         (void)convert_step(self);
     else

@@ -14,7 +14,7 @@ struct item_call {
     void *arg;
 };
 
-bool store__call(struct store_group *group, void (*call)(void *arg), void *arg)
+bool store__call(struct store *store, struct store_group *group, void (*call)(void *arg), void *arg)
 {
     struct store_item *item = memory__allocate_zeroed(1, sizeof(*item) + sizeof(struct item_call));
     if (item == NULL)
@@ -22,7 +22,7 @@ bool store__call(struct store_group *group, void (*call)(void *arg), void *arg)
     item->type = ITEM_CALL;
     item->group = group;
     memcpy(item->made, &(struct item_call){call, arg}, sizeof(struct item_call));
-    const bool pushed = store__queue_now(group->store, item);
+    const bool pushed = store__queue_now(store, item);
     if (!pushed)
         store__item_destroy(item);
     return pushed;

@@ -4,6 +4,7 @@
 #define VERSIONS_PACKED_PACKER_H
 
 #include "core/versions/cold/cursor.h"
+#include "core/versions/packed/renew.h"
 #include "core/versions/packed/span.h"
 
 #define PACKER_ROWS          (3 * PAGE_ROWS_MAX)
@@ -31,6 +32,7 @@ struct packer {
     /* repack.c */
     struct bytes repacks; /* requests */
     size_t repacked;      /* of those bytes */
+    struct renewals renewals;
     /* convert.c */
     struct conversion *conversion;
     uint64_t convert_ns; /* of the next step */
@@ -51,7 +53,7 @@ size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t
 void pages_delete(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
                   size_t count);
 void pages_delete_copy(struct store *store, uint32_t group, struct slice key, uint64_t last, size_t parts);
-/* Rewrites the cursor's page without these rows. Unless they are purged, a long copy may keep their values for now. */
+/* Rewrites the cursor's page without these rows. Unless they are purged, renew.h may remove their values later. */
 void pages_trim(struct store *store, struct cursor *cursor, const bool removed[PAGE_ROWS_MAX], bool purge);
 
 /* ---- merge.c ---- */
@@ -85,6 +87,8 @@ uint64_t repack_key(struct store *store, const struct repack *task);
 /* Queues that for repack_step, which does some milliseconds of work. */
 void repack_request(struct packer *self, uint32_t group, struct slice key, uint64_t first, uint64_t last);
 void repack_step(struct store *store);
+/* Rewrites the cursor's page with a new copy. False: no memory, or a read failed. */
+bool repack_page(struct store *store, struct cursor *cursor);
 
 /* ---- convert.c ---- */
 

@@ -3,14 +3,12 @@
 #include <sys/param.h>
 #include <zstd.h>
 
-#include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "core/versions/cold/store__.h"
 
 #define INLINE_BYTES      384u /* of values, for which a short page has room */
 #define COMPRESSION_LEVEL 1
-#define DEAD_SHARE        4u                /* of a long copy, from which on it is rewritten */
-#define DEAD_NS           (3600 * NS_PER_S) /* expired values stay only beside one of the same hour */
+#define DEAD_SHARE        4u /* of a long copy, from which on it is rewritten */
 
 /* A page that is being written. */
 struct draft {
@@ -206,14 +204,16 @@ static bool trim_before_copy(struct store *store, const struct cursor *cursor, c
         if ((removed[i] && i > from) || (page->rows[i].record.flags & VERSION_TOMBSTONE) != 0)
             return false;
     const size_t count = page->count - from, dead = page->copy.size - page_copied_bytes(page->rows + from, count);
-    if (page->copy.size <= STORE_SMALL_BYTES || dead >= page->copy.size / DEAD_SHARE ||
-        page->rows[0].record.time / DEAD_NS != page->rows[from].record.time / DEAD_NS)
+    if (page->copy.size <= STORE_SMALL_BYTES || dead >= page->copy.size / DEAD_SHARE)
         return false;
     draft_init(&draft, store, cursor->group, cursor->key, page->first + from, page->rows + from, count);
     encode(&draft);
-    if (draft.count == count)
-        put_page(&draft, page->copy);
-    return draft.count == count;
+    if (draft.count != count)
+        return false;
+    put_page(&draft, page->copy);
+    if (page->copy.size == page_copied_bytes(page->rows, page->count)) /* else it has a mark already */
+        renew_later(store, cursor->group, cursor->key, page->first + page->count - 1);
+    return true;
 }
 
 /* A page has no gaps, so what a hold keeps becomes a page of its own. */

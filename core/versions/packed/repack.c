@@ -92,16 +92,26 @@ static void fetch(struct chain *self, uint64_t number, struct page_row *row, uin
     buf_unref(read.body);
 }
 
-/* Without memory or the page's copy, the chain ends before this page. */
+static void fetch_again(struct chain *self, uint64_t number, struct page_row *row, uint8_t *out)
+{
+    fetch(self, number, row, out);
+    row->record.format = row->value != NULL ? COLD_RECORD_COPIED : 1;
+    self->gains = true;
+}
+
+/* The entries stand in for a corrupt copy. After any other failure, the chain ends before this page. */
 static void add_page(struct chain *self, struct cursor *cursor)
 {
     const struct page *page = &cursor->page;
     size_t size = 1;
-    if (cursor_load(cursor) != SLUICE_OK)
+    const enum sluice_status status = cursor_load(cursor);
+    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
         return;
     for (const struct page_row *row = page->rows; row < page->rows + page->count; row++)
         size += row->record.type_size +
-                (row->value != NULL || wants_copy(self->task, &row->record) ? row->record.value_size : 0);
+                (row->value != NULL || row->record.format == COLD_RECORD_COPIED || wants_copy(self->task, &row->record)
+                     ? row->record.value_size
+                     : 0);
     uint8_t *text = malloc(size);
     if (text == NULL)
         return;
@@ -117,6 +127,8 @@ static void add_page(struct chain *self, struct cursor *cursor)
         text += row->record.type_size;
         if (row->value != NULL)
             row->value = memcpy(text, row->value, row->record.value_size);
+        else if (row->record.format == COLD_RECORD_COPIED)
+            fetch_again(self, page->first + i, row, text);
         else if (wants_copy(self->task, &row->record))
             fetch(self, page->first + i, row, text);
         text += row->value != NULL ? row->record.value_size : 0;
@@ -159,6 +171,17 @@ uint64_t repack_key(struct store *store, const struct repack *task)
     cursor_deinit(&cursor);
     rocksdb_readoptions_destroy(options);
     return store__write_upkeep(store, "repacking pages") ? rest : 0;
+}
+
+bool repack_page(struct store *store, struct cursor *cursor)
+{
+    const struct repack task = {.group = cursor->group, .key = cursor->key};
+    struct chain chain = {.store = store, .task = &task, .gains = true};
+    add_page(&chain, cursor);
+    if (chain.page_count == 0)
+        return false;
+    write_chain(&chain);
+    return true;
 }
 
 void repack_request(struct packer *self, uint32_t group, struct slice key, uint64_t first, uint64_t last)

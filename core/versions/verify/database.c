@@ -108,5 +108,5 @@ enum sluice_status verify__state(struct verifier *self)
     enum sluice_status status = SLUICE_OK;
     for (const char *kind = "FKL"; *kind != '\0' && status == SLUICE_OK; kind++)
         status = verify_kind(self, *kind);
-    return status;
+    return status == SLUICE_OK ? verify__copies(self) : status;
 }

@@ -40,6 +40,9 @@ enum sluice_status verify__evict(struct verifier *self) SLUICE_MUST_CHECK;
 enum sluice_status verify__table(struct verifier *self) SLUICE_MUST_CHECK;
 enum sluice_status verify__state(struct verifier *self) SLUICE_MUST_CHECK;
 
+/* copies.c */
+enum sluice_status verify__copies(struct verifier *self) SLUICE_MUST_CHECK;
+
 /* entries.c */
 enum sluice_status verify__entries(struct verifier *self) SLUICE_MUST_CHECK;
 enum sluice_status verify__entries_in_memory(struct verify_job *job, struct versions *versions) SLUICE_MUST_CHECK;

@@ -1,8 +1,9 @@
 /* The copies that pages have of values: what a scan reads, and when their bytes go. */
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
-#include "core/base/clock.h"
+#include "core/versions/verify/verify.h"
 #include "packed.h"
 
 #define SENSORS 4u
@@ -195,33 +196,94 @@ Test(copies, entries_stand_in_for_a_missing_copy)
     packed_end();
 }
 
+/* Below the checksums of the tables. */
+static void flip_bits(void)
+{
+    struct store *store = packed.stored.store;
+    struct cold_range range = {.from = "A", .from_size = 1, .end = "B", .end_size = 1};
+    struct slice name, stored;
+    size_t count = 0;
+    packed_tidy();
+    cold__range_open(&range, &store->cold, false);
+    for (rocksdb_iter_seek_to_first(range.iterator); cold__range_at(&range, &name, &stored);
+         rocksdb_iter_next(range.iterator)) {
+        uint8_t part[COLD_TABLE_BYTES_MAX];
+        if (((const uint8_t *)name.data)[name.size - 1] != count % 2)
+            continue;
+        memcpy(part, stored.data, stored.size);
+        part[count * 37 % stored.size] ^= (uint8_t)(1U << count % 8);
+        rocksdb_writebatch_put(store->batch, name.data, name.size, (const char *)part, stored.size);
+        count++;
+    }
+    cr_assert_eq(cold__range_close(&range, &store->cold), SLUICE_OK);
+    cr_assert(count > 0 && store__write_now(store, "a test"));
+}
+
+static void scrub(void)
+{
+    struct verifier *verifier = verifier_create(packed.stored.store);
+    cr_assert_not_null(verifier);
+    verifier_job(verifier)->kind = VERIFY_STATE;
+    verifier_start(verifier, packed.stored.versions);
+    while (verifier_job(verifier) == NULL)
+        usleep(1000);
+    cr_assert_eq(verifier_job(verifier)->status, SLUICE_OK);
+    verifier_destroy(verifier);
+    packed_tidy();
+}
+
+Test(copies, flipped_bits_change_no_read_and_a_scrub_rebuilds_the_copies)
+{
+    begin(COLD_FORMAT_TRIMMED, 0);
+    report(30, true, ROUNDS);
+    report(300, false, ROUNDS);
+    report(5000, true, ROUNDS);
+    flip_bits();
+    twin_settle(&packed.stored);
+    packed_compare_reads(60);
+    scrub();
+    cr_assert_eq(survey().uncopied, 0);
+    packed_compare_reads(60);
+    packed_end();
+}
+
 static uint64_t dead_bytes_after_expiry(uint64_t rounds)
 {
     versions_retention_rule(&packed.retention, packed.log[rounds + 1].entry.time, 1);
-    packed_compare_entries();
+    packed_enforce_both();
     packed_compare_reads(30);
     return survey().dead_bytes;
 }
 
-Test(copies, purged_values_leave_at_once_and_expired_ones_from_a_quarter_on)
+Test(copies, purged_values_leave_at_once_and_so_does_an_expired_quarter)
 {
     begin(COLD_FORMAT_TRIMMED, 0);
     report(300, true, ROUNDS);
     cr_assert_eq(dead_bytes_after_expiry(2), (uint64_t)SENSORS * 2 * 300);
     packed.floors[0] = (struct floor_mark){.number = 4, .revision = packed.last, .time = packed.time};
-    packed_compare_entries();
+    packed_enforce_both();
     cr_assert_eq(survey().dead_bytes, (uint64_t)(SENSORS - 1) * 2 * 300);
     cr_assert_eq(dead_bytes_after_expiry(ROUNDS / 3), 0);
+    packed_compare_entries();
     packed_end();
 }
 
-Test(copies, expired_values_of_a_slow_key_do_not_wait_for_later_ones)
+Test(copies, a_few_expired_values_leave_in_the_next_lap_or_after_a_restart)
 {
     begin(COLD_FORMAT_TRIMMED, 0);
-    packed_put(0, SENSORS, 300);
-    packed.time += 3600 * NS_PER_S;
     report(300, true, ROUNDS);
-    cr_assert_eq(dead_bytes_after_expiry(1), 0);
+    for (uint64_t round = 1; round <= 3; round++) {
+        cr_assert_eq(dead_bytes_after_expiry(round), (uint64_t)SENSORS * 300);
+        if (round == 2) {
+            twin_settle(&packed.stored);
+            while (records_of('Q') > 0)
+                usleep(1000);
+        }
+        packed_compare_entries();
+        const struct survey found = survey();
+        cr_assert(found.dead_bytes == 0 && found.uncopied == 0 && records_of('Q') == 0);
+    }
+    packed_compare_reads(30);
     packed_end();
 }
 
@@ -235,7 +297,7 @@ static void work_across_an_upgrade(uint64_t cache_bytes)
     for (uint32_t lap = 0; lap < 4; lap++) {
         packed_work(16 / FEWER_WITH_TSAN);
         packed_compare_entries();
-        (void)survey();
+        cr_assert_eq(survey().dead_bytes, 0);
     }
     packed.disorder = false;
     packed_put(0, KEYS, 5);

@@ -6,6 +6,7 @@ import re
 import signal
 
 import pytest
+import sluice
 from harness import BUILD, Busy, Cluster
 from mixed import LEVEL, Mixed
 from stream_kit import make_pool
@@ -146,6 +147,34 @@ def test_a_corrupt_table_is_rebuilt_and_a_missing_node_is_reported():
         output = cluster.cli("cluster", "scrub", status=1).stdout
         assert "unreachable" in output
         assert "node 1, shard 1: could not check the replica on node 3" in output
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_flipped_bit_in_a_copy_of_rows_is_never_served(nodes):
+    rows = [[noise(f"{sensor} {turn}", 300) for turn in range(64)] for sensor in range(16)]
+
+    def read(sensor):
+        return [each.value for each in sluice.Client(cluster.url).history(f"field/{sensor}")]
+
+    with Mixed(nodes=nodes, sluiced_options=("--root-shards", 1)) as cluster:
+        cluster.wait_level(LEVEL)
+        client = sluice.Client(cluster.url)
+        for turn in range(64):
+            client.batch(sluice.Put(f"field/{sensor}", values[turn], event_time=10**18 + turn) for sensor, values in enumerate(rows))
+        restart(cluster, 1)
+        # Only a copy has two rows of one sensor side by side.
+        seams = [first[-8:] + second[:8] for first, second in zip(rows[7], rows[7][1:])]
+        path, at = next((path, at) for path in sorted(cluster.data(1).glob("store/*.sst"), reverse=True) for seam in seams if (at := path.read_bytes().find(seam)) >= 0)
+        with path.open("r+b") as table:
+            table.seek(at)
+            table.write(bytes([path.read_bytes()[at] ^ 4]))
+        assert read(7) == rows[7]
+        scrub(cluster, status=1 if nodes == 1 else None)
+        if nodes > 1:
+            wait_for(lambda: any(cluster.directory.glob("node1/store.damaged-*")) and cluster.whole(), 90, "the database is not rebuilt")
+            scrub(cluster)
+        assert [read(sensor) for sensor in range(16)] == rows
 
 
 @pytest.mark.deep
