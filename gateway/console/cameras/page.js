@@ -157,7 +157,7 @@ class Page {
     const { site, found } = this;
     if (!site || (this.cameras.length > 0 && !found?.started)) return Infinity;
     const started = performance.now();
-    const day = this.cameras.length > 0 ? found.day : null;
+    const day = site.cameras.length > 0 ? this.day : null;
     await mapLimited(site.unknown, async (each) => await searchHistory(each, day, signal) && this.loops.site.wake());
     const first = this.searched !== found;
     this.searched = found;
@@ -167,7 +167,8 @@ class Page {
 
   async nextLate(signal) {
     if (!this.found?.started) return Infinity;
-    await this.found.updateLate(this.cameras, () => {
+    // The chosen cameras come first, but a download can be of any.
+    await this.found.updateLate([...this.cameras, ...this.site.cameras], () => {
       this.thumbnails.retry();
       this.setExtent();
       this.applyFilters();

@@ -20,7 +20,7 @@ export function forgetLate() {
 // Takes the member `late` of a page of detections.
 export function noteLate(key, late) {
   const [from, to, since, until] = [late.first_ns, late.last_ns, late.first_commit_ns, late.last_commit_ns].map(BigInt);
-  spans.set(key, [...lateSpans(key), { from, to, since, until }]);
+  spans.set(key, [...lateSpans(key).filter((each) => !(each.from >= from && each.to <= to && each.since >= since && each.until <= until)), { from, to, since, until }]);
 }
 
 const overlapping = (key, { from, to }) => lateSpans(key).filter((each) => each.from <= to && each.to >= from);
@@ -44,7 +44,7 @@ export async function orLate(version, key, time, signal) {
   const end = max(0n, ...overlapping(key, { from: version ? timeOf(version, 'object') : 0n, to: time }).map(({ to }) => min(to, time)));
   if (end === 0n) return version;
   const interval = { from: max(end - end % WINDOW - OVERLAP, 1n), to: end - end % WINDOW + WINDOW };
-  const name = `${interval.to} ${overlapping(key, interval).length} ${key}`;
+  const name = `${interval.to} ${overlapping(key, interval).at(-1).until} ${key}`;
   const versions = windows.get(name) ?? await lateVersions(key, interval, signal);
   windows.set(name, versions);
   if (windows.size > WINDOWS_MAX) windows.delete(windows.keys().next().value);

@@ -6,7 +6,7 @@ import random
 
 import pytest
 import sluice
-from harness import BUILD
+from harness import BUILD, Empty
 from lambda_upload import install_lambda
 from mixed import Mixed
 
@@ -108,3 +108,15 @@ def test_late_results_in_any_order_have_events_of_their_own(client, pool):
 def test_released_nodes_are_not_asked(released_5):
     with Mixed(released_5, BUILD, nodes=1) as cluster, pytest.raises(sluice.Invalid, match="cluster level 6"):
         pages_of(sluice.Client(cluster.url), "found")
+
+
+@pytest.mark.long
+def test_late_results_are_found_after_retention_has_removed_earlier_ones():
+    with Empty(nodes=1, sluiced_options=["--history-ms-min", "100"]) as site, sluice.Client(site.url, timeout=60) as client:
+        client.request("PUT", "/v1/pools/found", json={"shards": 1, "lateness": "1h", "retention": {"count": 2}})
+        for label in "abcd":
+            with pytest.warns(sluice.InputWarning):
+                client.put("found/gate", [{"box": 0, "label": label}], event_time=T0)
+        site.wait_for(lambda: site.http().call("GET", "/v1/objects/found/gate?version=2").status == 410, 60, "retention removes nothing")
+        [page] = pages_of(client, "found/gate", late_since=1, gaps="true", **{"from": T0})
+        assert [each["label"] for each in page["events"]] == ["c", "d"] and page["incomplete"]

@@ -103,6 +103,7 @@ def test_new_results_behind_a_short_page_are_not_skipped(page, lan):
     assert [update(), update()] == [["second", "first"], ["third", "second", "first"]]
 
 
+@pytest.mark.long_variants("1000-overtaken")
 @pytest.mark.parametrize(("times", "expected"), [(2, "first"), (1000, "overtaken")])
 def test_a_scan_that_retention_overtakes_starts_again_but_not_for_ever(page, lan, times, expected):
     update = follow(page, lan, f"overtaken{times}", """async (url, fetch) => {
@@ -114,6 +115,7 @@ def test_a_scan_that_retention_overtakes_starts_again_but_not_for_ever(page, lan
     assert update() == [expected]
 
 
+@pytest.mark.long
 def test_corrected_results_leave_an_open_list(page, lan):
     update = follow(page, lan, "mistaken", "(url, fetch) => fetch(url)")
     put_result(lan.http(), "mistaken", 1, "second")
