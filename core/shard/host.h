@@ -337,6 +337,8 @@ struct host_feed_options {
     const struct pattern *(*pattern)(void *arg, size_t number);
     /* Is a version of such a key an event? Others are offered too, but never count as missed. NULL: each is. */
     bool (*accepts)(void *arg, const struct version *version);
+    /* Does the offer of a version that is no event need its true origin, which costs reading its entry? NULL: yes. */
+    bool (*needs_origin)(void *arg, const struct version *version);
     /* False: full; host_feed_kick when there is room. */
     bool (*offer)(void *arg, const struct version *version, const struct run_origin *origin);
     void (*passed)(void *arg, uint64_t revision); /* everything up to here was offered */

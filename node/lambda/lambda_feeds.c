@@ -8,6 +8,8 @@
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/waiting.h"
 
+#define CALL_AGE_MAX_NS (120 * NS_PER_S) /* twice the longest timeout */
+
 /* Those of all its versions; the sink knows which of them has a key. */
 static const struct pattern *feed_pattern(void *arg, size_t number)
 {
@@ -74,6 +76,14 @@ static bool feed_accepts(void *arg, const struct version *version)
 {
     const struct node__feed *feed = arg;
     return lambda_feed_accepts(feed->sink, version);
+}
+
+/* Only to tell a waiting caller that the lambda has filtered its event out. */
+static bool feed_needs_origin(void *arg, const struct version *version)
+{
+    const struct node__feed *feed = arg;
+    return feed->background.started_ns == 0 && version->revision >= feed->backfill.end &&
+           version->time + CALL_AGE_MAX_NS > host_time(feed->lambdas->node->host);
 }
 
 static void feed_passed(void *arg, uint64_t revision)
@@ -279,6 +289,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .internal_keys = !background, /* the sink takes what asks for a replay */
         .pattern = feed_pattern,
         .accepts = feed_accepts,
+        .needs_origin = feed_needs_origin,
         .offer = feed->triggers ? feed_offer_trigger : feed_offer,
         /* The log of a trigger pool has nothing for lambdas, and nothing in it waits for them. */
         .passed = feed->triggers ? NULL : feed_passed,

@@ -1,12 +1,21 @@
 #include "core/shard/read/entry_reader.h"
 
+#include <stdlib.h>
+
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/walk/outline.h"
 
-#define OUTLINE_BYTES 256u /* of an operation, about */
+#define OUTLINE_BYTES 256u        /* of an operation, about */
+#define USE_BYTES     (16u << 10) /* that a value from a section costs, about */
 
-void entry_reader__close(struct entry_reader *self)
+/* Of an entry in sections that need not be open. */
+struct entry_head {
+    uint64_t revision, uses;
+    struct trim_head bytes;
+};
+
+static void close_entry(struct entry_reader *self)
 {
     if (self->entry.index == 0)
         return;
@@ -14,6 +23,15 @@ void entry_reader__close(struct entry_reader *self)
     buf_unref(self->entry.body);
     self->outline = NULL;
     self->entry.index = 0;
+}
+
+void entry_reader__close(struct entry_reader *self)
+{
+    if (self->head != NULL) {
+        free(self->head);
+        self->head = NULL;
+    }
+    close_entry(self);
 }
 
 static const struct wire_command *command_of(const struct entry *entry)
@@ -34,7 +52,7 @@ enum sluice_status entry_reader__open(struct entry_reader *self, uint64_t revisi
     enum sluice_status status = SLUICE_NOT_FOUND;
     if (self->entry.index == revision && revision != 0)
         return SLUICE_OK;
-    entry_reader__close(self);
+    close_entry(self);
     if (versions_on_disk_only(replica->versions, revision) && !repair__pending(replica, revision))
         status = outline_open(replica->versions, revision, &entry, &self->outline);
     if (status == SLUICE_NOT_FOUND)
@@ -70,6 +88,39 @@ enum sluice_status entry_reader__find(struct entry_reader *self, const struct ve
                       self->view.operation->key_size == version->key_size &&
                       memcmp(self->view.key, version->key, version->key_size) == 0;
     return fits ? SLUICE_OK : SLUICE_CORRUPT;
+}
+
+/* NOT_FOUND: read the entry. That is also the result once its sections have cost as much. */
+static enum sluice_status read_head(struct entry_reader *self, uint64_t revision)
+{
+    struct versions *versions = self->replica->versions;
+    if (self->entry.index == revision || !versions_on_disk_only(versions, revision) ||
+        repair__pending(self->replica, revision))
+        return SLUICE_NOT_FOUND;
+    if (self->head == NULL)
+        self->head = calloc(1, sizeof(*self->head));
+    struct entry_head *head = self->head;
+    if (head == NULL)
+        return SLUICE_NOT_FOUND;
+    if (head->revision == revision)
+        return ++head->uses * USE_BYTES < head->bytes.command.size ? SLUICE_OK : SLUICE_NOT_FOUND;
+    const enum sluice_status status = versions_head_from_section(versions, revision, &head->bytes);
+    head->revision = status == SLUICE_OK ? revision : 0;
+    head->uses = 0;
+    return status;
+}
+
+enum sluice_status entry_reader__head(struct entry_reader *self, const struct version *version,
+                                      const struct wire_command **out)
+{
+    enum sluice_status status = read_head(self, version->revision);
+    if (status == SLUICE_OK)
+        *out = &self->head->bytes.command;
+    if (status != SLUICE_NOT_FOUND)
+        return status;
+    status = entry_reader__find(self, version);
+    *out = self->command;
+    return status;
 }
 
 /* With VERSION_LOST, unless the version has no value to lose. */

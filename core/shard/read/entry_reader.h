@@ -16,6 +16,7 @@ struct entry_reader {
     struct outline *outline;
     uint32_t passed; /* operations up to `offset` */
     size_t offset;
+    struct entry_head *head;
 };
 
 /* As repair__entry. It does nothing if the entry is open already. */
@@ -25,6 +26,9 @@ void entry_reader__close(struct entry_reader *self);
 bool entry_reader__seek(struct entry_reader *self, uint32_t operation);
 /* Both, for a version that the index has. */
 enum sluice_status entry_reader__find(struct entry_reader *self, const struct version *version) SLUICE_MUST_CHECK;
+/* Enough of the version's command to tell its origin. It is valid until the reader turns to another entry. */
+enum sluice_status entry_reader__head(struct entry_reader *self, const struct version *version,
+                                      const struct wire_command **out) SLUICE_MUST_CHECK;
 /* The same version with its value and an owner, or with VERSION_LOST. The caller releases `out`. */
 enum sluice_status entry_reader__value(struct entry_reader *self, const struct version *bare,
                                        struct version *out) SLUICE_MUST_CHECK;

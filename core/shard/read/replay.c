@@ -4,7 +4,8 @@
 
 #include "protocol/lambda/call.h"
 
-#define SHORT_REPLAY 8u /* entries */
+#define SHORT_REPLAY 8u /* entries, unless they are long batches */
+#define LONG_BATCH   (64u << 10)
 
 void replay__stop(struct host__reader *reader)
 {
@@ -56,10 +57,11 @@ static void start(struct host__reader *reader, uint64_t time)
 void replay__note_entry(struct host__reader *reader, const struct entry_reader *log)
 {
     const struct entry *entry = &log->entry;
+    const bool is_long = log->command != NULL && log->command->operation_count > 1 && log->command->size > LONG_BATCH;
     if (needs_log(reader))
         replay__stop(reader);
     else if (entry->index > index_walk_end(reader->walk) && !entry->lost &&
-             versions_on_disk_only(reader->replica->versions, entry->index + SHORT_REPLAY))
+             versions_on_disk_only(reader->replica->versions, entry->index + (is_long ? 1 : SHORT_REPLAY)))
         start(reader, entry->time);
     (void)entry_reader__pay(log, reader->walk);
 }
@@ -75,8 +77,18 @@ enum sluice_status replay__complete(struct host__reader *reader, struct entry_re
     return status;
 }
 
-enum sluice_status replay__next(struct host__reader *reader, struct entry_reader *log, struct version *out)
+static bool needs_origin(const struct host__reader *reader, const struct version *version)
 {
+    if (!reader->is_feed)
+        return (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0;
+    return watch__needs_value(reader, version) || reader->feed.needs_origin == NULL ||
+           reader->feed.needs_origin(reader->feed.arg, version);
+}
+
+enum sluice_status replay__next(struct host__reader *reader, struct entry_reader *log, struct version *out,
+                                const struct wire_command **command)
+{
+    static const struct wire_command unread = {0};
     struct walk_place at = {.revision = reader->next_revision, .operation = reader->next_operation};
     enum sluice_status status = needs_log(reader) ? SLUICE_NOT_FOUND : index_walk_next(reader->walk, &at, out);
     if (status == SLUICE_NOT_FOUND && at.revision > reader->next_revision)
@@ -85,8 +97,9 @@ enum sluice_status replay__next(struct host__reader *reader, struct entry_reader
     reader->next_operation = at.operation;
     if (status != SLUICE_OK)
         return status;
-    if (reader->is_feed || (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0)
-        status = entry_reader__find(log, out);
+    *command = &unread;
+    if (needs_origin(reader, out))
+        status = entry_reader__head(log, out, command);
     if (status == SLUICE_OK)
         status = replay__complete(reader, log, out);
     reader->awaits = 0;

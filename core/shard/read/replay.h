@@ -12,9 +12,9 @@ void replay__note_entry(struct host__reader *reader, const struct entry_reader *
 enum sluice_status replay__complete(struct host__reader *reader, struct entry_reader *log,
                                     struct version *version) SLUICE_MUST_CHECK;
 /* Moves the reader up to its next version, with the results of index_walk_next. After OK, the caller releases `out`,
- * and `log` has its command if the reader needs that. */
-enum sluice_status replay__next(struct host__reader *reader, struct entry_reader *log,
-                                struct version *out) SLUICE_MUST_CHECK;
+ * and `*command` tells its origin if the reader needs that. */
+enum sluice_status replay__next(struct host__reader *reader, struct entry_reader *log, struct version *out,
+                                const struct wire_command **command) SLUICE_MUST_CHECK;
 void replay__stop(struct host__reader *reader);
 
 #endif

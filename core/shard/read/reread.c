@@ -3,28 +3,22 @@
 #include <sys/param.h>
 
 #include "core/shard/machine/machine_cursors.h"
+#include "core/shard/read/entry_reader.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/step.h"
-#include "core/versions/trim/body.h"
 
 /* BUSY: the feed has refused it. */
-static enum sluice_status offer_operation(struct host__reader *reader, const struct entry *entry,
-                                          const struct wire_command *command, const struct wire_operation_view *view,
-                                          uint32_t number)
+static enum sluice_status offer_from(struct host__reader *reader, struct entry_reader *log, const struct version *bare)
 {
+    const struct wire_command *command = NULL;
     struct version version;
-    uint64_t awaits = 0;
-    if (trim_is_filler(view))
-        return SLUICE_GONE;
-    if (!watch__wants(reader, view->key, view->operation->key_size)) /* the lambda was upgraded */
-        return SLUICE_OK;
-    const enum sluice_status status =
-        repair__made(reader->replica, entry, command, view, number, true, &version, &awaits);
+    enum sluice_status status = entry_reader__head(log, bare, &command);
+    if (status == SLUICE_OK)
+        status = entry_reader__value(log, bare, &version);
     if (status != SLUICE_OK)
-        return status == SLUICE_AGAIN || status == SLUICE_MEMORY || awaits != 0 ? SLUICE_AGAIN : SLUICE_GONE;
-    const struct run_place place = {reader->replica->group, number, version.time, version.object_time};
+        return status == SLUICE_NOT_FOUND || (status == SLUICE_CORRUPT && log->corrupt == 0) ? SLUICE_GONE : status;
+    const struct run_place place = {reader->replica->group, version.operation, version.time, version.object_time};
     const struct run_origin origin = run_origin_of(command, &place);
     const bool taken = reader->feed.offer(reader->feed.arg, &version, &origin);
     version_release(&version);
@@ -33,18 +27,11 @@ static enum sluice_status offer_operation(struct host__reader *reader, const str
 
 static enum sluice_status offer_version(struct host__reader *reader, const struct version *version)
 {
-    struct entry entry;
-    enum sluice_status status = repair__entry(reader->replica, version->revision, &entry);
-    if (status != SLUICE_OK)
-        return status;
-    const struct wire_command *command = watch__command(&entry);
-    struct wire_operation_view view;
-    size_t offset = 0;
-    bool found = command != NULL;
-    for (uint32_t number = 0; found && number <= version->operation; number++)
-        found = wire_operation_next(command, &offset, &view);
-    status = found ? offer_operation(reader, &entry, command, &view, version->operation) : SLUICE_GONE;
-    buf_unref(entry.body);
+    struct entry_reader log = {.replica = reader->replica};
+    if (!watch__wants(reader, version->key, version->key_size)) /* the lambda was upgraded */
+        return SLUICE_OK;
+    const enum sluice_status status = offer_from(reader, &log, version);
+    entry_reader__close(&log);
     return status;
 }
 

@@ -447,10 +447,11 @@ static bool read_indexed(struct host__reader *reader, struct entry_reader *log, 
 {
     struct versions *versions = reader->replica->versions;
     struct version version;
+    const struct wire_command *command = NULL;
     versions_read_as(versions, &versions_patient);
-    const enum sluice_status status = replay__next(reader, log, &version);
+    const enum sluice_status status = replay__next(reader, log, &version, &command);
     if (status == SLUICE_OK) {
-        *full = !is_silent(&version) && !deliver(reader, log->command, &version, body);
+        *full = !is_silent(&version) && !deliver(reader, command, &version, body);
         reader->next_operation += !*full;
         reader->blocked = reader->is_feed && *full && !versions_deferred(versions);
         version_release(&version);

@@ -76,6 +76,16 @@ enum sluice_status versions_from_section(struct versions *versions, const struct
     return sections_version(versions->cold, versions->group, bare, out);
 }
 
+enum sluice_status versions_head_from_section(struct versions *versions, uint64_t revision, struct trim_head *out)
+{
+    *out = (struct trim_head){0};
+    enum sluice_status status =
+        sections_read(versions->cold, versions->group, revision, 0, sizeof(out->command), (uint8_t *)out);
+    if (status == SLUICE_OK && out->command.version == RUN_COMMAND_VERSION)
+        status = sections_read(versions->cold, versions->group, revision, 0, sizeof(*out), (uint8_t *)out);
+    return status == SLUICE_OK ? status : failure(versions);
+}
+
 enum sluice_status versions_outline(struct versions *versions, uint64_t revision, struct entry *out)
 {
     struct outline *outline = NULL;

@@ -3,6 +3,7 @@
 #ifndef VERSIONS_WALK_OUTLINE_H
 #define VERSIONS_WALK_OUTLINE_H
 
+#include "core/versions/trim/body.h"
 #include "core/versions/versions.h"
 
 struct outline;
@@ -18,6 +19,9 @@ enum sluice_status outline_version(const struct outline *self, const struct vers
 /* The same without an outline, if the version's stored entry is in sections. NOT_FOUND: read that entry. */
 enum sluice_status versions_from_section(struct versions *versions, const struct version *bare,
                                          struct version *out) SLUICE_MUST_CHECK;
+/* The head of such an entry. NOT_FOUND likewise. */
+enum sluice_status versions_head_from_section(struct versions *versions, uint64_t revision,
+                                              struct trim_head *out) SLUICE_MUST_CHECK;
 /* Like versions_entry, for a caller that looks at no value. */
 enum sluice_status versions_outline(struct versions *versions, uint64_t revision, struct entry *out) SLUICE_MUST_CHECK;
 
