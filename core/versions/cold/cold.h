@@ -33,7 +33,8 @@
  *                                                 version and the next ones: packed/page.h
  *  'A' key, 0x00, version BE64, part U8         → values of the page that ends there: packed/copy.h (from format 6)
  *  'O' key, 0x00, ~object time BE64, ~version   → nothing: the version's place on the object clock
- *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00)
+ *      BE64                                       (from format 5, a delayed version has 0xff instead of 0x00;
+ *                                                 from format 6, any other late one has 0xfd: late.h)
  *  'O' key, 0xfe, the same                      → U8: the versions from this one to so many after it have no such
  *                                                 records if page_in_run holds for them (from format 5)
  *  'F' name                                     → a fact's value, then the CRC32C of both
@@ -56,7 +57,7 @@
  *                                                 revisions out
  *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: packed/renew.c (from format 6)
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
- *  'Y'                                          → how far older pages have got copies: packed/convert.c (from format 6)
+ *  'Y'                                          → how far older data is converted: packed/convert.c (from format 6)
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 
@@ -208,10 +209,21 @@ size_t cold__index_key(cold_key out, uint32_t group, struct slice key, uint64_t 
 /* What comes after all records of a key, and before those of the next. */
 size_t cold__index_end(cold_key out, uint32_t group, struct slice key);
 /* A place on the object clock. No key contains any of these bytes. */
-enum cold_clock_kind { COLD_CLOCK_SINGLE = 0, COLD_CLOCK_RUNS = 0xfe, COLD_CLOCK_DELAYED = 0xff };
+enum cold_clock_kind {
+    COLD_CLOCK_SINGLE = 0,
+    COLD_CLOCK_LATE = 0xfd,
+    COLD_CLOCK_RUNS = 0xfe,
+    COLD_CLOCK_DELAYED = 0xff
+};
 static inline enum cold_clock_kind cold__clock_of(uint32_t flags)
 {
-    return version_is_delayed(flags) ? COLD_CLOCK_DELAYED : COLD_CLOCK_SINGLE;
+    if ((flags & VERSION_LATE) == 0)
+        return COLD_CLOCK_SINGLE;
+    return version_is_delayed(flags) ? COLD_CLOCK_DELAYED : COLD_CLOCK_LATE;
+}
+static inline bool cold__has_place(const struct cold *self, uint32_t flags)
+{
+    return version_is_clocked(flags) || ((flags & VERSION_LATE) != 0 && cold__trims(self));
 }
 size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, enum cold_clock_kind kind, uint64_t object_time,
                        uint64_t version);

@@ -8,7 +8,6 @@
 #include "core/versions/cold/nowait.h"
 #include "core/versions/cold/store__.h"
 
-#define SECTION_BYTES   (32u << 10) /* at most, unless it has one operation */
 #define DIRECTORY_PIECE 0x80000000u
 #define SECTIONS_MAX    (WIRE_OPERATIONS_MAX + 1u)
 

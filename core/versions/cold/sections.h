@@ -5,6 +5,8 @@
 
 #include "core/versions/cold/cold.h"
 
+#define SECTION_BYTES (32u << 10) /* at most, unless it has one operation */
+
 /* These add to the index thread's batch. False: the entry is not worth it. */
 bool sections_put(struct store *store, uint32_t group, const struct entry *entry);
 /* False: RocksDB has none of this entry. */

@@ -58,9 +58,7 @@ static void write_pages(struct store *self, const struct store_sorted *version)
         rows[count++] = (struct page_row){*record, (const char *)body + record->type_offset,
                                           record->format >= COLD_RECORD_INLINE ? body + record->value_offset : NULL};
         total++;
-        copies =
-            copies || record->format >= COLD_RECORD_COPIED ||
-            (rows[count - 1].value != NULL && copy_suits((struct slice){rows[count - 1].value, record->value_size}));
+        copies = copies || record->format >= COLD_RECORD_COPIED || pages_would_copy(&rows[count - 1]);
         if (!page_in_run(record->flags))
             store__clock_encode(self, version->item, made);
         version = next_of(self, version);

@@ -134,7 +134,7 @@ void store__version_encode(struct store *self, const struct store_item *item, co
 void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made)
 {
     cold_key name;
-    if (!version_is_clocked(made->record.flags))
+    if (!cold__has_place(&self->cold, made->record.flags))
         return;
     size_t size = cold__clock_key(name, item->group->group, store__made_key(item, made),
                                   cold__clock_of(made->record.flags), made->record.object_time, made->version);
@@ -240,7 +240,10 @@ static void encode_entry(struct store *self, uint32_t group, const struct entry 
 void store__entry_replace(struct store *self, uint32_t group, const struct entry *entry, struct value_set *values)
 {
     const bool pieces = delete_pieces_if_any(self, group, entry->index);
-    const enum cut cut = sections_drop(self, group, entry->index) ? CUT_SECTIONS : CUT_NONE;
+    uint32_t left = 0;
+    const bool is_batch =
+        sections_drop(self, group, entry->index) || cold__count(&self->cold, group, entry->index, &left) == SLUICE_OK;
+    const enum cut cut = is_batch ? CUT_SECTIONS : CUT_NONE;
     const struct slice block =
         values == NULL && trim_is_trimmed(entry) ? blocks_shrink_trimmed(self, entry) : (struct slice){0};
     if (block.size == 0) {

@@ -1,23 +1,29 @@
-/* Gives copies (copy.h) to the pages that were written before the store had them. It goes through each shard's log
- * once, a stretch at a time:
+/* Converts what was written before COLD_FORMAT_TRIMMED, so that it is read as cheaply as new data. It goes through each
+ * shard's log once, a stretch at a time:
  *
- * 1. Load the next entries whose values need copies, and list their keys.
+ * 1. Load the next entries, store the long batches anew, and list the keys whose values need copies (copy.h).
  * 2. Repack each key's versions in that stretch. A batch is thus read once, however many keys it has.
- * 3. Record the position ('Y'), from which a restart goes on. */
+ * 3. Record the position ('Y'), from which a restart goes on.
+ *
+ * After the last shard, it indexes the late versions (late.h). */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
+#include "core/versions/cold/late.h"
+#include "core/versions/cold/sections.h"
 #include "core/versions/cold/store__.h"
 
 #define STRETCH_BYTES     (16u << 20) /* and at most a quarter of the cache's size */
 #define STRETCH_REVISIONS 65536u
+#define OUTLINE_BYTES     256u /* of an operation without its value, about */
 #define STEP_NS           (4 * NS_PER_MS)
 #define PAUSE             2u /* times the duration of a step */
 #define RETRY_NS          (30 * NS_PER_S)
-#define FREE_SHARE        10u /* of the disk */
+#define FREE_SHARE        10u              /* of the disk */
+#define LATE_PASS         (UINT32_MAX - 1) /* in place of a group, as the next */
 #define FINISHED          UINT32_MAX
 
 struct position {
@@ -36,6 +42,7 @@ struct conversion {
     bool sorted;                /* the keys; the last one is then repacked next */
     struct repack task;         /* `last` 0: none is under way */
     bool changed;
+    struct late_pass late;
 };
 
 static void drop_stretch(struct conversion *self)
@@ -59,16 +66,71 @@ void convert_forget(struct packer *self)
 
 /* ---- Loading ---- */
 
+/* With the fields that decide where the value is kept. A restore puts its own fields before the value. */
+static struct page_row row_of(const struct wire_command *command, const struct wire_operation_view *view)
+{
+    const struct wire_operation *operation = view->operation;
+    const bool restores = command->kind == WIRE_COMMAND_RESTORE;
+    const uint32_t head = restores ? (uint32_t)MIN(sizeof(struct wire_restored), operation->value_size) : 0;
+    const bool timed = head == sizeof(struct wire_restored) ? operation->object_time != wire_restored(view)->time
+                                                            : (operation->flags & WIRE_OBJECT_TIME) != 0;
+    return (struct page_row){.record = {.value_size = operation->value_size - head,
+                                        .type_size = operation->content_type_size,
+                                        .flags = timed ? VERSION_OBJECT_TIME : 0},
+                             .value = (const uint8_t *)view->value + head};
+}
+
 static bool needs_copy(const struct wire_command *command, const struct wire_operation_view *view)
 {
-    const uint32_t head = command->kind == WIRE_COMMAND_RESTORE ? sizeof(struct wire_restored) : 0;
-    if (view->operation->value_size <= head)
-        return false;
-    const struct cold_record record = {.value_size = view->operation->value_size - head,
-                                       .flags =
-                                           (view->operation->flags & WIRE_OBJECT_TIME) != 0 ? VERSION_OBJECT_TIME : 0};
+    const struct page_row row = row_of(command, view);
     const struct copy_source source = {.operations = command->operation_count};
-    return copy_format(1, &record, (const uint8_t *)view->value + head, source) != record.format;
+    return pages_would_copy(&row) || copy_format(1, &row.record, row.value, source) != row.record.format;
+}
+
+/* Does a get of one of its values read more than a section of the others? */
+static bool is_uncut_batch(const struct cold *cold, const struct entry *entry)
+{
+    const struct wire_command *command = entry->lost ? NULL : trim_command_of(entry);
+    struct wire_operation_view view;
+    uint32_t left = 0;
+    bool in_pages = true;
+    if (command == NULL || command->size <= SECTION_BYTES)
+        return false;
+    for (size_t offset = 0; in_pages && wire_operation_next(command, &offset, &view);) {
+        const struct page_row row = row_of(command, &view);
+        in_pages = page_inlines(&row.record);
+    }
+    return !in_pages && cold__count(cold, entry->group, entry->index, &left) == SLUICE_OK &&
+           sections_read(cold, entry->group, entry->index, 0, 0, NULL) == SLUICE_NOT_FOUND;
+}
+
+static enum sluice_status store_anew(struct store *store, const struct entry *entry)
+{
+    struct conversion *self = store->packer->conversion;
+    uint64_t copied_bytes = 0;
+    const enum sluice_status status = trim_replace_record(store, entry, entry, &copied_bytes);
+    if (!store__write_upkeep(store, "converting batches"))
+        return SLUICE_IO;
+    self->changed = true;
+    store__ask_space_back(store, 0);
+    return status;
+}
+
+/* Do value files have all of the entry but a short outline? */
+static bool is_in_files(const struct cold *cold, uint32_t group, uint64_t revision)
+{
+    struct value_extent extent;
+    struct stored_layout stored;
+    uint32_t left = 0;
+    size_t size = 0;
+    if (values_extent_find(cold, group, revision, &extent) == SLUICE_NOT_FOUND)
+        return false;
+    if (cold__count(cold, group, revision, &left) == SLUICE_OK &&
+        values_layout_open(cold, group, revision, &stored) == SLUICE_OK) {
+        (void)rocksdb_pinnableslice_value(stored.pin, &size);
+        values_layout_close(&stored);
+    }
+    return size <= SECTION_BYTES + (size_t)left * OUTLINE_BYTES;
 }
 
 static enum sluice_status add_entry(struct conversion *self, const struct entry *entry)
@@ -91,10 +153,11 @@ static enum sluice_status add_entry(struct conversion *self, const struct entry 
 }
 
 /* Leaves frames and other values that do not compress in their files, and corrupt entries to their readers. */
-static enum sluice_status load_next(struct conversion *self, struct cold cold)
+static enum sluice_status load_next(struct store *store)
 {
+    struct conversion *self = store->packer->conversion;
+    struct cold cold = store->cold;
     const uint32_t group = self->position.group;
-    struct value_extent extent;
     struct entry entry;
     uint64_t revision = 0;
     cold.gaps = UINT64_MAX;
@@ -103,11 +166,13 @@ static enum sluice_status load_next(struct conversion *self, struct cold cold)
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = span_entry(&cold, group, revision, &entry);
-    if (status == SLUICE_NOT_FOUND && values_extent_find(&cold, group, revision, &extent) == SLUICE_NOT_FOUND)
+    if (status == SLUICE_NOT_FOUND && !is_in_files(&cold, group, revision))
         status = cold_entry(&cold, group, revision, &entry);
     if (status != SLUICE_OK)
         return status == SLUICE_MEMORY ? status : SLUICE_OK;
     status = add_entry(self, &entry);
+    if (status == SLUICE_OK && is_uncut_batch(&cold, &entry))
+        status = store_anew(store, &entry);
     buf_unref(entry.body);
     return status;
 }
@@ -174,13 +239,17 @@ static enum sluice_status advance(struct store *store)
     struct conversion *self = store->packer->conversion;
     uint32_t group = self->position.group;
     struct cold_state state;
+    if (group == LATE_PASS) {
+        const enum sluice_status status = late_pass_step(&self->late, store);
+        return status == SLUICE_NOT_FOUND ? move_to(store, FINISHED, 0) : status;
+    }
     if (self->end == 0 && cold_state(&store->cold, group, &state) == SLUICE_OK)
         self->end = state.applied;
     if (self->position.revision >= self->end)
-        return store_next_group(store, group + 1, &group) ? move_to(store, group, 0) : move_to(store, FINISHED, 0);
+        return store_next_group(store, group + 1, &group) ? move_to(store, group, 0) : move_to(store, LATE_PASS, 0);
     if (self->loaded < MIN(self->end, self->position.revision + STRETCH_REVISIONS) &&
         self->bytes <= MIN(STRETCH_BYTES, store->cold.cache_bytes / 4))
-        return load_next(self, store->cold);
+        return load_next(store);
     if (self->task.last != 0) {
         self->task.last = repack_key(store, &self->task);
     } else if (self->keys.size == 0) {
@@ -194,14 +263,27 @@ static enum sluice_status advance(struct store *store)
     return SLUICE_OK;
 }
 
-static struct conversion *resume(const struct cold *cold)
+static struct position read_position(const struct cold *cold)
 {
     uint8_t stored[COLD_TABLE_BYTES_MAX];
+    struct position position = {0};
     size_t size = 0;
+    if (cold__get_short(cold, position_name, stored, &size) == SLUICE_OK && size == sizeof(position) &&
+        cold__is_sealed(position_name, (struct slice){stored, size}))
+        memcpy(&position, stored, size);
+    return position;
+}
+
+bool convert_is_finished(const struct cold *cold)
+{
+    return read_position(cold).group == FINISHED;
+}
+
+static struct conversion *resume(const struct cold *cold)
+{
     struct conversion *self = calloc(1, sizeof(*self));
-    if (self != NULL && cold__get_short(cold, position_name, stored, &size) == SLUICE_OK &&
-        size == sizeof(self->position) && cold__is_sealed(position_name, (struct slice){stored, size})) {
-        memcpy(&self->position, stored, size);
+    if (self != NULL) {
+        self->position = read_position(cold);
         self->loaded = self->position.revision;
     }
     return self;

@@ -45,6 +45,8 @@ struct packer {
 
 /* ---- pages.c ---- */
 
+/* Would a page move this inline value to a copy, once it has several? Readers of metadata then do not load it. */
+bool pages_would_copy(const struct page_row *row);
 /* Stores consecutive versions that no page has. With `more`, it leaves out the last rows, which may not fill a page.
  * Returns how many it stored. It chooses where the values go that the rows bring. */
 size_t pages_put(struct store *store, uint32_t group, struct slice key, uint64_t first, const struct page_row *rows,
@@ -96,6 +98,8 @@ bool repack_page(struct store *store, struct cursor *cursor);
 uint64_t convert_due_ns(const struct store *store);
 /* Some milliseconds of work. Writes the batch. True: more can be done. */
 bool convert_step(struct store *store);
+/* False also if that cannot be read. Any thread. */
+bool convert_is_finished(const struct cold *cold);
 /* Releases the entries that it has loaded. A later step loads them again. */
 void convert_forget(struct packer *self);
 

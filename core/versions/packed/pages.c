@@ -6,7 +6,8 @@
 #include "core/base/crc.h"
 #include "core/versions/cold/store__.h"
 
-#define INLINE_BYTES      384u /* of values, for which a short page has room */
+#define INLINE_BYTES      384u                         /* of values, for which a short page has room */
+#define SHORT_COPY_BYTES  (COPY_STORED_BYTES / 16 * 9) /* stored; below a half, it would be repacked again */
 #define COMPRESSION_LEVEL 1
 #define DEAD_SHARE        4u /* of a long copy, from which on it is rewritten */
 
@@ -68,6 +69,13 @@ static void put_page(struct draft *self, struct page_copy copy)
         rocksdb_writebatch_put(batch, (const char *)self->name, size, (const char *)&reach, sizeof(reach));
 }
 
+bool pages_would_copy(const struct page_row *row)
+{
+    const struct cold_record *record = &row->record;
+    return row->value != NULL && record->value_size >= COPY_VALUE_BYTES_MIN && page_inlines(record) &&
+           ((record->flags & VERSION_OBJECT_TIME) != 0 || copy_suits((struct slice){row->value, record->value_size}));
+}
+
 /* `many`: enough versions are written together for the pending ones to be copied. */
 static bool needs_copy(const struct draft *self, bool many)
 {
@@ -76,7 +84,7 @@ static bool needs_copy(const struct draft *self, bool many)
         if (row->value == NULL)
             continue;
         if (page_inlines(&row->record))
-            bytes += copy_suits((struct slice){row->value, row->record.value_size}) ? row->record.value_size : 0;
+            bytes += pages_would_copy(row) ? row->record.value_size : 0;
         else if (many || row->record.format == COLD_RECORD_COPIED)
             return true;
     }
@@ -146,8 +154,11 @@ static bool put_copy(struct draft *self, size_t *bytes_max, struct page_copy *ou
     struct slice stored = make_copy(self, *bytes_max, &copy);
     if (stored.size > MAX(copy.size / 2, self->count * row_bytes_max))
         return false;
-    if (stored.size > COPY_STORED_BYTES + COPY_STORED_BYTES / 4 && self->count > 1) {
-        *bytes_max = (size_t)copy.size * COPY_STORED_BYTES / stored.size;
+    /* Short values that compress poorly gain little from a longer copy, which a get of one has to read. */
+    const size_t stored_max =
+        page_inlines(&self->rows[0].record) && stored.size > copy.size / 2 ? SHORT_COPY_BYTES : COPY_STORED_BYTES;
+    if (stored.size > stored_max + stored_max / 4 && self->count > 1) {
+        *bytes_max = (size_t)copy.size * stored_max / stored.size;
         stored = make_copy(self, *bytes_max, &copy);
     }
     *out = copy;

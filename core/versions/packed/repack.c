@@ -41,6 +41,8 @@ static void write_chain(struct chain *self)
                               self->pages[i].parts);
             store->packer->garbage_bytes += (uint64_t)self->pages[i].parts * COLD_TABLE_BYTES_MAX;
         }
+        for (size_t i = 0; i < self->row_count; i++)
+            store->packer->garbage_bytes += rows[i].record.format == COLD_RECORD_INLINE ? rows[i].record.value_size : 0;
         merge_count_garbage(store->packer, self->page_count, self->row_count);
         (void)pages_put(store, task->group, task->key, self->first, rows, self->row_count, false);
     }

@@ -54,9 +54,9 @@ struct rewrite {
     uint64_t copied_bytes;
 };
 
-static enum sluice_status replace_record(struct rewrite *self, const struct entry *entry, const struct entry *trimmed)
+enum sluice_status trim_replace_record(struct store *store, const struct entry *entry, const struct entry *trimmed,
+                                       uint64_t *copied_bytes)
 {
-    struct store *store = self->store;
     const size_t extents_from = store->values.dropped.size;
     uint64_t total = 0, freed = entry->body->size;
     struct value_set *values = values_inherit(store, entry, trimmed->body);
@@ -66,7 +66,7 @@ static enum sluice_status replace_record(struct rewrite *self, const struct entr
     store__entry_replace(store, entry->group, trimmed, values_write_one(store, trimmed->body, values));
     freed -= MIN(freed, values_dropped_since(store, extents_from));
     store->dropped_bytes += freed;
-    self->copied_bytes += copied;
+    *copied_bytes += copied;
     return SLUICE_OK;
 }
 
@@ -75,7 +75,7 @@ static enum sluice_status replace(struct rewrite *self, const struct entry *entr
     struct span *span = &self->span;
     const size_t slot = entry->index - span->first;
     if (span->block[slot] == 0)
-        return replace_record(self, entry, trimmed);
+        return trim_replace_record(self->store, entry, trimmed, &self->copied_bytes);
     if (span->left[slot] > 0 && !span_in_file(span, slot)) {
         self->in_tables[slot] = *trimmed;
         buf_ref(trimmed->body);

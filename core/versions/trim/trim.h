@@ -70,6 +70,9 @@ enum sluice_status tally_survey(struct store_group *group, uint64_t until_ns) SL
  */
 enum sluice_status trim_find_kept(const struct cold *cold, const struct entry *entry,
                                   bool kept[WIRE_OPERATIONS_MAX]) SLUICE_MUST_CHECK;
+/* Has the batch replace an entry that is in no block. `trimmed` may be the entry itself. Adds to `*copied_bytes`. */
+enum sluice_status trim_replace_record(struct store *store, const struct entry *entry, const struct entry *trimmed,
+                                       uint64_t *copied_bytes) SLUICE_MUST_CHECK;
 /* Trims entries of one span, from the lap's first revision up to `last`, and advances the lap. Writes the batch.
  * False: some have to be tried again. */
 bool trim_span(struct store_group *group, uint64_t last, uint64_t until_ns);

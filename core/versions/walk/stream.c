@@ -4,8 +4,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/versions/cold/cursor.h"
+#include "core/versions/cold/store__.h"
 #include "core/versions/memory.h"
+#include "core/versions/step.h"
 #include "core/versions/versions__.h"
 #include "core/versions/walk/walk__.h"
 
@@ -20,11 +21,11 @@ void *walk__allocate(struct index_walk *self, size_t bytes)
     return memory;
 }
 
-void walk__free_row(struct index_walk *self, struct walk_row *row)
+void walk__free(struct index_walk *self, void *memory, size_t bytes)
 {
-    self->bytes -= row->bytes;
-    self->options.budget->bytes -= row->bytes;
-    free(row);
+    self->bytes -= bytes;
+    self->options.budget->bytes -= bytes;
+    free(memory);
 }
 
 static struct slice key_of(const struct walk_stream *stream)
@@ -92,17 +93,61 @@ static enum sluice_status number_at(struct versions *versions, struct slice key,
     return SLUICE_OK;
 }
 
-static enum sluice_status open_stream(const struct index_walk *self, struct walk_stream *stream)
+static void include(void *arg, uint64_t number)
 {
-    enum sluice_status status = number_at(self->versions, key_of(stream), self->options.time_from, &stream->next);
-    stream->low_is_final = stream->searched = !walk__is_bounded(self);
-    /* A late version was committed after its event time, but may be any time after it. */
-    if (status == SLUICE_OK && walk__is_bounded(self) && self->options.late) {
-        status = number_at(self->versions, key_of(stream), self->options.object_from, &stream->low);
-    } else if (walk__is_bounded(self) && !self->options.late) {
+    struct walk_stream *stream = arg;
+    stream->low = MIN(stream->low, number);
+    stream->high = MAX(stream->high, number <= stream->last ? number : 0);
+}
+
+/* Those that the store lacks. It must be searched afterward, because it can get them at any time. */
+static void include_recent_late(const struct index_walk *self, struct walk_stream *stream)
+{
+    const struct hot_object *object = hot_find(&self->versions->hot, key_of(stream));
+    const uint64_t indexed = store__indexed(self->versions->stored);
+    for (uint64_t number = object == NULL ? 0 : hot_last(object); number > 0 && number >= object->first; number--) {
+        const struct hot_version *version = hot_at(object, number);
+        if (version->revision <= indexed)
+            break;
+        if ((version->flags & VERSION_LATE) != 0 && version->object_time >= self->options.object_from &&
+            version->object_time <= self->options.object_to)
+            include(stream, number);
+    }
+}
+
+/* BUSY: call again for this stream. */
+static enum sluice_status include_late(struct index_walk *self, struct walk_stream *stream)
+{
+    const struct cold *cold = self->versions->cold;
+    const struct versions_timeline span = {.from = self->options.object_from, .to = self->options.object_to};
+    self->finds_late = self->finds_late || (cold != NULL && convert_is_finished(cold));
+    if (versions_deferred(self->versions))
+        return SLUICE_AGAIN;
+    if (!self->finds_late) { /* a late version may have been committed any time after its event time */
+        stream->high = stream->last;
+        return number_at(self->versions, key_of(stream), span.from, &stream->low);
+    }
+    if (self->late.number == 0 && !self->late.in_delayed)
+        include_recent_late(self, stream);
+    const enum sluice_status status =
+        late_search_step(&self->late, cold, self->versions->group, key_of(stream), &span, include, stream);
+    if (status != SLUICE_OK || !self->late.done)
+        return status != SLUICE_OK ? status : SLUICE_BUSY;
+    return SLUICE_OK;
+}
+
+static enum sluice_status open_stream(struct index_walk *self, struct walk_stream *stream)
+{
+    const bool bounded = walk__is_bounded(self);
+    stream->low_is_final = stream->searched = !bounded;
+    if (bounded && stream->low == 0) {
         stream->low = stream->last + 1;
         stream->high = 0;
+        self->late = (struct late_search){.done = !self->options.late};
     }
+    enum sluice_status status = bounded && !self->late.done ? include_late(self, stream) : SLUICE_OK;
+    if (status == SLUICE_OK)
+        status = number_at(self->versions, key_of(stream), self->options.time_from, &stream->next);
     stream->opened = status == SLUICE_OK;
     return status;
 }
@@ -118,8 +163,7 @@ static bool note_number(void *arg, const struct version *version)
 {
     struct reading *self = arg;
     struct walk_stream *stream = self->stream;
-    stream->low = MIN(stream->low, version->version);
-    stream->high = MAX(stream->high, version->version <= stream->last ? version->version : 0);
+    include(stream, version->version);
     stream->seen_time = version->object_time;
     stream->seen_number = version->version;
     /* Whatever follows such a version by event time has a higher number. */
@@ -181,6 +225,20 @@ static enum sluice_status add_row(struct index_walk *self, struct walk_stream *s
     return SLUICE_OK;
 }
 
+/* True: the stream stays at this version. */
+static bool place_at(struct index_walk *self, struct walk_stream *stream, const struct version *version)
+{
+    const struct walk_place place = walk__place_of(version);
+    if (walk__excludes(self->reader, place)) {
+        walk__forget(self, place);
+    } else if (is_wanted(self, version) || !walk__precedes(place, self->horizon)) {
+        stream->next = version->version;
+        stream->place = place;
+        stream->placed = true;
+    }
+    return stream->placed;
+}
+
 /* BUSY: that is enough for now. */
 static enum sluice_status take(struct reading *self, const struct version *version)
 {
@@ -189,7 +247,10 @@ static enum sluice_status take(struct reading *self, const struct version *versi
         stream->next = stream->last + 1;
         return SLUICE_BUSY;
     }
-    if (is_wanted(self->walk, version) && add_row(self->walk, stream, version) != SLUICE_OK)
+    const bool prunes = self->walk->state == WALK_PRUNING;
+    if (prunes && place_at(self->walk, stream, version))
+        return SLUICE_BUSY;
+    if (!prunes && is_wanted(self->walk, version) && add_row(self->walk, stream, version) != SLUICE_OK)
         return SLUICE_MEMORY;
     stream->next = version->version + 1;
     stream->place = walk__place_of(version);
@@ -212,8 +273,9 @@ static enum sluice_status take_stored(struct reading *self, struct cursor *curso
                               .operation = row->record.operation,
                               .time = row->record.time,
                               .object_time = row->record.object_time};
-    if (self->walk->options.values && row->value == NULL && version.value_size <= value_bytes_max(self->walk) &&
-        is_wanted(self->walk, &version) && !cursor_load_row(cursor, row))
+    if (self->walk->state == WALK_MERGING && self->walk->options.values && row->value == NULL &&
+        version.value_size <= value_bytes_max(self->walk) && is_wanted(self->walk, &version) &&
+        !cursor_load_row(cursor, row))
         return SLUICE_AGAIN;
     version.value = row->value;
     return take(self, &version);
@@ -256,7 +318,7 @@ static enum sluice_status read_up_to(struct index_walk *self, struct walk_stream
 {
     const struct walk_budget *budget = self->options.budget;
     const uint64_t spare = budget->bytes < budget->bytes_max ? budget->bytes_max / 8 : 0;
-    struct reading reading = {self, stream, VERSIONS_PER_CALL, self->bytes + spare / self->live};
+    struct reading reading = {self, stream, VERSIONS_PER_CALL, self->bytes + spare / MAX(self->live, 1)};
     const struct hot_object *object = hot_find(&self->versions->hot, key_of(stream));
     enum sluice_status status = SLUICE_OK;
     while (status == SLUICE_OK && stream->next <= last) {

@@ -10,6 +10,7 @@
 #define FREE_KEYS        64u /* are listed before anything is paid */
 #define BYTES_PER_KEY    512u
 #define KEYS_PER_CALL    32u
+#define IDLE_LAPS        8 /* their price is read from the log after a lap that has spared nothing */
 #define OWN_BUDGET_BYTES (8u << 20)
 
 struct index_walk *index_walk_create(struct versions *versions, const struct walk_options *options)
@@ -21,7 +22,9 @@ struct index_walk *index_walk_create(struct versions *versions, const struct wal
                                 .options = *options,
                                 .end = versions_applied(versions, NULL),
                                 .own_budget.bytes_max = OWN_BUDGET_BYTES,
-                                .credit = FREE_KEYS};
+                                .credit = FREE_KEYS,
+                                .horizon.revision = UINT64_MAX,
+                                .resume_time = UINT64_MAX};
     if (options->budget == NULL)
         self->options.budget = &self->own_budget;
     STAILQ_INIT(&self->merged);
@@ -35,18 +38,32 @@ static struct walk_row *take_first(struct walk_rows *rows)
     return row;
 }
 
-static void give_up(struct index_walk *self)
+static void forget_first(struct index_walk *self)
+{
+    struct walk_row *row = take_first(&self->merged);
+    walk__forget(self, walk__place_of(&row->version));
+    walk__free(self, row, row->bytes);
+}
+
+static void free_streams(struct index_walk *self)
 {
     for (size_t i = 0; i < self->count; i++) {
-        STAILQ_CONCAT(&self->merged, &self->streams[i]->rows);
+        if (self->streams[i] != NULL)
+            STAILQ_CONCAT(&self->merged, &self->streams[i]->rows);
         free(self->streams[i]);
     }
     while (!STAILQ_EMPTY(&self->merged))
         free(take_first(&self->merged));
+    self->options.budget->bytes -= self->bytes;
+    self->bytes = self->live = self->count = self->merged_count = 0;
+}
+
+static void give_up(struct index_walk *self)
+{
+    free_streams(self);
     free((void *)self->streams);
     bytes_free(&self->prefixes);
     bytes_free(&self->listed);
-    self->options.budget->bytes -= self->bytes;
     *self = (struct index_walk){.options = self->options, .end = self->end, .state = WALK_FAILED};
 }
 
@@ -60,7 +77,7 @@ void index_walk_destroy(struct index_walk *self)
 void index_walk_pay(struct index_walk *self, uint32_t operations, uint64_t bytes)
 {
     if (self != NULL)
-        self->credit += operations + bytes / BYTES_PER_KEY;
+        self->credit += (int64_t)(operations + bytes / BYTES_PER_KEY);
 }
 
 bool index_walk_is_ready(const struct index_walk *self)
@@ -71,45 +88,6 @@ bool index_walk_is_ready(const struct index_walk *self)
 uint64_t index_walk_end(const struct index_walk *self)
 {
     return self == NULL ? 0 : self->end;
-}
-
-/* ---- The heap ---- */
-
-static bool precedes(struct walk_place a, struct walk_place b)
-{
-    return a.revision != b.revision ? a.revision < b.revision : a.operation < b.operation;
-}
-
-static void swap(struct index_walk *self, size_t a, size_t b)
-{
-    struct walk_stream *stream = self->streams[a];
-    self->streams[a] = self->streams[b];
-    self->streams[b] = stream;
-}
-
-static void push(struct index_walk *self, struct walk_stream *stream)
-{
-    size_t at = self->count;
-    self->streams[at] = stream;
-    self->live = ++self->count;
-    for (; at > 0 && precedes(stream->place, self->streams[(at - 1) / 2]->place); at = (at - 1) / 2)
-        swap(self, at, (at - 1) / 2);
-}
-
-/* After the first stream has moved on. */
-static void reorder(struct index_walk *self)
-{
-    struct walk_stream **streams = self->streams, *first = streams[0];
-    if (!STAILQ_EMPTY(&first->rows))
-        first->place = walk__place_of(&STAILQ_FIRST(&first->rows)->version);
-    else if (first->next > first->last)
-        swap(self, 0, --self->live);
-    for (size_t at = 0, child = 1; child < self->live; at = child, child = 2 * at + 1) {
-        child += child + 1 < self->live && precedes(streams[child + 1]->place, streams[child]->place);
-        if (!precedes(streams[child]->place, streams[at]->place))
-            break;
-        swap(self, at, child);
-    }
 }
 
 /* ---- Listing ---- */
@@ -168,9 +146,6 @@ static bool may_have_versions(const struct index_walk *self, const struct versio
 
 static bool add_stream(struct index_walk *self, const struct version *latest)
 {
-    const struct walk_budget *budget = self->options.budget;
-    if (self->bytes > budget->bytes_max / 4 || budget->bytes > budget->bytes_max)
-        return false;
     if (self->count == self->capacity) {
         const size_t capacity = MAX(KEYS_PER_CALL, 2 * self->capacity);
         void *grown = memory__reallocate((void *)self->streams, capacity * sizeof(struct walk_stream *));
@@ -190,10 +165,17 @@ static bool add_stream(struct index_walk *self, const struct version *latest)
     if (self->options.latest || latest->version == 1) {
         stream->next = latest->version;
         stream->place = walk__place_of(latest);
-        stream->opened = stream->low_is_final = stream->searched = true;
+        stream->opened = stream->low_is_final = stream->searched = stream->placed = true;
     }
-    push(self, stream);
+    self->count++;
+    walk__push(self, stream);
     return true;
+}
+
+static bool is_full(const struct index_walk *self)
+{
+    const struct walk_budget *budget = self->options.budget;
+    return self->bytes > budget->bytes_max / 4 || (self->count > 0 && budget->bytes > budget->bytes_max);
 }
 
 static bool pass_key(void *arg, struct slice key)
@@ -203,7 +185,9 @@ static bool pass_key(void *arg, struct slice key)
     if (bytes_append(&self->listed, key.data, key.size) != SLUICE_OK)
         self->state = WALK_FAILED;
     self->credit--;
-    return --self->keys_left > 0 && self->state != WALK_FAILED;
+    self->lap_keys++;
+    self->keys_left = is_full(self) ? 0 : self->keys_left - 1;
+    return self->keys_left > 0 && self->state != WALK_FAILED;
 }
 
 static bool take_key(void *arg, const struct version *latest)
@@ -228,7 +212,7 @@ static enum sluice_status list_key(struct index_walk *self, struct slice key)
 static enum sluice_status list_some(struct index_walk *self)
 {
     char after[KEY_BYTES_MAX];
-    const struct versions_range range = {.prefix = prefix_at(self, 0),
+    const struct versions_range range = {.prefix = prefix_at(self, self->prefix),
                                          .after = {after, self->listed.size},
                                          .at = UINT64_MAX,
                                          .tombstones = true,
@@ -243,7 +227,7 @@ static enum sluice_status list_some(struct index_walk *self)
     if (status != SLUICE_OK || versions_deferred(self->versions))
         return status != SLUICE_OK ? status : SLUICE_AGAIN;
     if (self->keys_left > 0 || self->options.exact) {
-        remove_prefix(self, 0);
+        self->prefix += range.prefix.size + 1;
         self->listed.size = 0;
     }
     return SLUICE_BUSY;
@@ -251,68 +235,114 @@ static enum sluice_status list_some(struct index_walk *self)
 
 /* ---- Merging ---- */
 
-static bool excludes(struct walk_place from, struct walk_place place)
-{
-    return place.time < from.time || precedes(place, from);
-}
-
-static void move_up(struct walk_place *at, struct walk_place to)
-{
-    if (precedes(*at, to))
-        *at = (struct walk_place){to.revision, to.operation, at->time};
-}
-
 static void merge_first(struct index_walk *self)
 {
     self->current = take_first(&self->streams[0]->rows);
     STAILQ_INSERT_TAIL(&self->merged, self->current, link);
-    reorder(self);
-    if (self->merged_count <= self->options.rewind_max) {
+    walk__reorder(self);
+    if (self->merged_count <= self->options.rewind_max)
         self->merged_count++;
-        return;
-    }
-    struct walk_row *oldest = take_first(&self->merged);
-    move_up(&self->forgotten, walk__place_of(&oldest->version));
-    self->forgotten.time = MAX(self->forgotten.time, oldest->version.time);
-    walk__free_row(self, oldest);
+    else
+        forget_first(self);
+}
+
+static bool is_lap_over(const struct index_walk *self)
+{
+    return self->horizon.revision != UINT64_MAX &&
+           (self->live == 0 || !walk__precedes(self->streams[0]->place, self->horizon));
+}
+
+static void begin_next_lap(struct index_walk *self)
+{
+    for (size_t i = 0; i < self->live; i++)
+        self->resume_time = MIN(self->resume_time, self->streams[i]->place.time);
+    while (!STAILQ_EMPTY(&self->merged))
+        forget_first(self);
+    free_streams(self);
+    self->options.time_from = MAX(self->options.time_from, self->resume_time);
+    self->horizon.revision = self->resume_time = UINT64_MAX;
+    self->state = WALK_LISTING;
+    self->prefix = 0;
+    self->lap_keys = 0;
 }
 
 static enum sluice_status merge_some(struct index_walk *self, struct walk_place *at, struct version *out)
 {
-    while (self->current != NULL && excludes(*at, walk__place_of(&self->current->version)))
+    while (self->current != NULL && walk__excludes(*at, walk__place_of(&self->current->version)))
         self->current = STAILQ_NEXT(self->current, link);
+    if (self->current == NULL && is_lap_over(self)) {
+        walk__move_up(at, self->horizon);
+        begin_next_lap(self);
+        return SLUICE_BUSY;
+    }
     if (self->current == NULL && self->live == 0) {
-        move_up(at, (struct walk_place){.revision = self->end + 1});
+        walk__move_up(at, (struct walk_place){.revision = self->end + 1});
         return SLUICE_NOT_FOUND;
     }
     if (self->current == NULL && STAILQ_EMPTY(&self->streams[0]->rows)) {
-        move_up(at, self->streams[0]->place);
+        walk__move_up(at, self->streams[0]->place);
         out->time = self->streams[0]->place.time;
         const enum sluice_status status = walk__read_ahead(self, self->streams[0]);
-        reorder(self);
+        walk__reorder(self);
         return status == SLUICE_OK ? SLUICE_BUSY : status;
     }
     if (self->current == NULL)
         merge_first(self);
     *out = self->current->version;
-    if (excludes(*at, walk__place_of(out)))
+    if (walk__excludes(*at, walk__place_of(out)))
         return SLUICE_BUSY;
-    move_up(at, walk__place_of(out));
+    walk__move_up(at, walk__place_of(out));
     const enum sluice_status status = walk__check_kept(self, self->current);
     at->operation += status == SLUICE_GONE;
     return status == SLUICE_GONE ? SLUICE_BUSY : status;
+}
+
+static bool has_all_from(const struct index_walk *self, struct walk_place from)
+{
+    return self->forgotten.revision == 0 || walk__excludes(from, self->forgotten);
+}
+
+/* False: the reader has to take the log for now. */
+static bool update_state(struct index_walk *self)
+{
+    if (self->state != WALK_LISTING)
+        return true;
+    if (self->prefix < self->prefixes.size) {
+        if (is_full(self))
+            walk__begin_pruning(self);
+        return self->state != WALK_LISTING || self->credit > 0;
+    }
+    if (!has_all_from(self, self->reader))
+        return false;
+    if (!walk__precedes(self->reader, self->horizon))
+        self->credit -= IDLE_LAPS * self->lap_keys;
+    self->state = WALK_MERGING;
+    return true;
+}
+
+static enum sluice_status advance(struct index_walk *self, struct walk_place *at, struct version *out)
+{
+    switch (self->state) {
+    case WALK_LISTING:
+        return list_some(self);
+    case WALK_PRUNING:
+        return walk__prune_some(self);
+    case WALK_MERGING:
+        return merge_some(self, at, out);
+    default:
+        return SLUICE_MEMORY;
+    }
 }
 
 enum sluice_status index_walk_next(struct index_walk *self, struct walk_place *at, struct version *out)
 {
     if (self == NULL || self->state == WALK_FAILED || at->revision > self->end)
         return SLUICE_NOT_FOUND;
-    if (self->prefixes.size == 0)
-        self->state = WALK_MERGING;
-    else if (self->credit == 0)
+    self->reader = *at;
+    if (!update_state(self))
         return SLUICE_NOT_FOUND;
     out->time = 0;
-    const enum sluice_status status = self->state == WALK_MERGING ? merge_some(self, at, out) : list_some(self);
+    const enum sluice_status status = advance(self, at, out);
     if (status == SLUICE_OK || status == SLUICE_BUSY || status == SLUICE_AGAIN || at->revision > self->end)
         return status;
     const bool deferred = versions_deferred(self->versions);
@@ -322,7 +352,7 @@ enum sluice_status index_walk_next(struct index_walk *self, struct walk_place *a
 
 bool index_walk_has(const struct index_walk *self, struct walk_place from)
 {
-    return self != NULL && (self->forgotten.revision == 0 || excludes(from, self->forgotten));
+    return self != NULL && (self->prefix < self->prefixes.size || has_all_from(self, from));
 }
 
 void index_walk_rewind(struct index_walk *self)

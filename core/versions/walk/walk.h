@@ -2,8 +2,9 @@
  * keys, and merges their histories.
  *
  * Listing can cost more than the log that it would spare. The caller therefore reads the log until the walk is ready,
- * and each entry that it reads pays for listing some more keys. A walk that outgrows its memory, or meets an error,
- * leaves the rest to the log. It covers what was applied at its creation, and follows later removals. Reactor. */
+ * and each entry that it reads pays for listing some more keys. If the keys outgrow its memory, it goes in laps:
+ * it keeps those whose versions come first, and lists again when it has passed them. A walk that meets an error leaves
+ * the rest to the log. It covers what was applied at its creation, and follows later removals. Reactor. */
 #ifndef VERSIONS_WALK_WALK_H
 #define VERSIONS_WALK_WALK_H
 
@@ -17,7 +18,7 @@ struct walk_budget {
 struct walk_options {
     uint64_t time_from;              /* commit timestamp, inclusive */
     uint64_t object_from, object_to; /* event times, inclusive; 0 and 0: all */
-    bool late;                       /* there may be late versions, which the event-time index lacks */
+    bool late;                       /* there may be late versions, which take a search of their own */
     bool exact;                      /* each prefix is a whole key */
     bool latest;                     /* only each key's latest version */
     bool values;                     /* with the values that the index has */
@@ -56,7 +57,7 @@ uint64_t index_walk_end(const struct index_walk *self);
  * - NOT_FOUND: read the log at `*at`. */
 enum sluice_status index_walk_next(struct index_walk *self, struct walk_place *at,
                                    struct version *out) SLUICE_MUST_CHECK;
-/* Does it still have all of its versions from there on? If so, index_walk_rewind lets the next call start there. */
+/* Can the reader go back there? If so, index_walk_rewind lets the next call start there. */
 bool index_walk_has(const struct index_walk *self, struct walk_place from);
 void index_walk_rewind(struct index_walk *self);
 

@@ -98,8 +98,9 @@ static struct version add_put(struct wire_command *command, struct slice key, ui
                            .key_size = (uint32_t)key.size,
                            .content_type_size = sizeof(TYPE) - 1,
                            .value_size = size,
-                           .flags =
-                               VERSION_OBJECT_TIME | (packed.disorder && packed_below(40) == 0 ? VERSION_DELAYED : 0),
+                           .flags = VERSION_OBJECT_TIME |
+                                    (packed.disorder && packed_below(40) == 0 ? VERSION_DELAYED : 0) |
+                                    (packed.late_every > 0 && packed_below(packed.late_every) == 0 ? VERSION_LATE : 0),
                            .version = latest.version + 1,
                            .revision = packed.last,
                            .time = packed.time,

@@ -76,6 +76,8 @@ static uint64_t compare_walk(bool late)
     const char *prefix = prefixes[packed_below(sizeof(prefixes) / sizeof(prefixes[0]))];
     struct walk_budget budget = {.bytes_max = packed_below(2) == 0 ? 64 * KIB : 4096 * KIB};
     const struct walk_options options = draw_options(&budget, late);
+    if (options.object_from != 0 && options.object_to != UINT64_MAX && packed_below(3) == 0)
+        budget.bytes_max = UINT64_C(24) * KIB; /* too little for all keys */
     struct index_walk *walk =
         index_walk_create((packed_below(3) == 0 ? packed.memory : packed.stored).versions, &options);
     const uint64_t purge_at = packed_below(4 * packed.last);
@@ -85,7 +87,7 @@ static uint64_t compare_walk(bool late)
     index_walk_add_prefix(walk, slice_of(prefix));
     if (!options.exact && prefix[0] == '\0')
         index_walk_add_prefix(walk, slice_of("sensor/3"));
-    index_walk_pay(walk, KEYS, 0);
+    index_walk_pay(walk, UINT32_MAX, 0);
     for (uint64_t revision = 1; revision <= index_walk_end(walk); revision++) {
         const struct logged *logged = &packed.log[revision];
         for (const struct version *made = logged->made; made < logged->made + logged->count; made++) {
@@ -113,6 +115,7 @@ static void compare_walks(uint32_t format, bool disorder)
     uint64_t count = 0;
     packed_begin(format, 0);
     packed.disorder = disorder;
+    packed.late_every = disorder ? 10 : 0;
     for (uint32_t round = 0; round < 8; round++) {
         packed_work(4);
         for (uint32_t i = 0; i < 12; i++)
@@ -135,6 +138,78 @@ Test(index_walk, finds_late_and_unordered_versions)
 Test(index_walk, reads_the_records_of_an_earlier_format)
 {
     compare_walks(COLD_FORMAT_VALUES, true);
+}
+
+Test(index_walk, finds_the_late_versions_from_before_and_after_an_upgrade)
+{
+    uint64_t count = 0;
+    packed_begin(COLD_FORMAT_PACKED, 0);
+    for (uint32_t i = 0; i < 700; i++) {
+        packed.late_every = i < 400 ? 1 : 3;
+        packed_put(0, i % 100 == 0 ? KEYS : 3, 5);
+        if (i == 500) {
+            packed_tidy();
+            packed_use_format(COLD_FORMAT);
+            packed_tidy();
+        } else if (i == 600) {
+            packed_tidy();
+            twin_settle(&packed.stored);
+        }
+    }
+    packed_catch_up();
+    cr_assert(convert_is_finished(packed.stored.versions->cold));
+    for (uint32_t i = 0; i < 16; i++)
+        count += compare_walk(true);
+    cr_assert_gt(count, 0);
+    versions_retention_rule(&packed.retention, packed.time, 1);
+    packed_compare_entries();
+    cr_assert_leq(packed_take_census(slice_of("none")).records['O'], KEYS);
+    packed_end();
+}
+
+/* One step of a reader that takes the log when it is told to. True: the walk has given a version. */
+static bool read_on(struct index_walk *walk, struct walk_place *at, uint32_t payment)
+{
+    struct walk_place next = *at;
+    struct version found;
+    const enum sluice_status status = next_of(walk, &next, &found);
+    for (; at->revision < next.revision; at->revision++)
+        CHECK(!has_even_number(NULL, packed.log[at->revision].made));
+    if (status == SLUICE_OK)
+        CHECK(found.revision == at->revision && found.version == packed.log[at->revision].made->version);
+    else
+        index_walk_pay(walk, payment, 0);
+    at->revision++;
+    return status == SLUICE_OK;
+}
+
+Test(index_walk, skips_nothing_between_laps_for_a_reader_that_goes_back)
+{
+    packed_begin(COLD_FORMAT, 0);
+    for (uint32_t i = 0; i < 400; i++)
+        packed_put(packed_below(KEYS), 1, 5);
+    packed_tidy();
+    twin_settle(&packed.stored);
+    for (uint32_t payment = 1; payment <= 64; payment *= 4) {
+        struct walk_budget budget = {.bytes_max = UINT64_C(16) * KIB};
+        const struct walk_options options = {.rewind_max = REWIND_MAX, .budget = &budget, .wants = has_even_number};
+        struct index_walk *walk = index_walk_create(packed.stored.versions, &options);
+        uint32_t from_log = 0;
+        index_walk_add_prefix(walk, slice_of(""));
+        for (struct walk_place at = {.revision = 1}; at.revision <= packed.last;) {
+            from_log += !read_on(walk, &at, payment);
+            CHECK(budget.bytes <= budget.bytes_max);
+            const struct walk_place back = {.revision = at.revision - packed_below(at.revision < 8 ? 1 : 8)};
+            if (packed_below(10) == 0 && index_walk_has(walk, back)) {
+                index_walk_rewind(walk);
+                at = back;
+            }
+        }
+        cr_assert(payment < 64 || from_log < packed.last / 5);
+        index_walk_destroy(walk);
+        cr_assert_eq(budget.bytes, 0);
+    }
+    packed_end();
 }
 
 Test(index_walk, leaves_the_rest_to_the_log_without_credit_or_memory)

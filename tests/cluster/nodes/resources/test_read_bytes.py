@@ -19,7 +19,6 @@ from waiting import wait_for
 OPTIONS = ("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)
 WAYS = ("put", "batch", "bulk", "lambda", "restore", "mirror", "refill")
 ROUNDS, RESULT_EVERY = 96, 32
-PAGE_VALUE_BYTES = 256
 SEEK_BYTES = 8192  # two blocks of a table, for each key
 COPIER = """
 from sluice_lambda import on_prefix
@@ -119,8 +118,6 @@ def check_readers(cluster, tmp_path, restored=False):
         assert found == sorted((each.key, each.version, each.value if values else None) for each in expected), name
         # A value that is not cached can be read twice: by a thread, and by the next page.
         allowed = sum(100 + 3 * each.size * values for each in expected) + stored // 6 + SEEK_BYTES * (len(latest) + 4)
-        if name.endswith(("by label", "without values")):  # these read every page of the index, and pages hold the shortest values
-            allowed += sum(each.size for each in (camera if name.startswith("key") else everything) if each.size <= PAGE_VALUE_BYTES)
         print(f"{name}: {cost} of {allowed} bytes; {stored} are stored")
         if cost > allowed:
             excess[name] = cost, allowed
