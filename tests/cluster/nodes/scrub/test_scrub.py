@@ -1,5 +1,6 @@
 """The scrub finds corruption that no client reads, repairs it, and names what it cannot repair."""
 
+import itertools
 import json
 import random
 import re
@@ -164,7 +165,7 @@ def test_a_flipped_bit_in_a_copy_of_rows_is_never_served(nodes):
             client.batch(sluice.Put(f"field/{sensor}", values[turn], event_time=10**18 + turn) for sensor, values in enumerate(rows))
         restart(cluster, 1)
         # Only a copy has two rows of one sensor side by side.
-        seams = [first[-8:] + second[:8] for first, second in zip(rows[7], rows[7][1:])]
+        seams = [first[-8:] + second[:8] for first, second in itertools.pairwise(rows[7])]
         path, at = next((path, at) for path in sorted(cluster.data(1).glob("store/*.sst"), reverse=True) for seam in seams if (at := path.read_bytes().find(seam)) >= 0)
         with path.open("r+b") as table:
             table.seek(at)
