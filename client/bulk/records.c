@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/bulk/bulk__.h"
+#include "protocol/fnv.h"
 #include "protocol/map/shared_pools.h"
 
 static const char too_many_ties[] =
@@ -146,12 +147,10 @@ static bool find_lane(struct bulk *self, struct bulk_record *record)
     return true;
 }
 
-/* FNV-1a. The seed keeps a writer from choosing keys that collide. */
+/* The seed keeps a writer from choosing keys that collide. */
 static size_t hash_key(uint64_t seed, struct slice key)
 {
-    for (size_t i = 0; i < key.size; i++)
-        seed = (seed ^ ((const uint8_t *)key.data)[i]) * UINT64_C(0x100000001b3);
-    return (size_t)((seed * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+    return (size_t)((fnv1a(seed, key.data, key.size) * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
 }
 
 static struct slice key_of(const struct bulk_record *record)

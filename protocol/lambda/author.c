@@ -1,7 +1,6 @@
 #include "protocol/lambda/author.h"
 
-#define FNV_BASIS UINT64_C(0xcbf29ce484222325)
-#define FNV_PRIME UINT64_C(0x100000001b3)
+#include "protocol/fnv.h"
 
 struct wire_author author_of(const struct wire_command *command, const struct wire_operation *operation,
                              const struct run_place *place)
@@ -29,21 +28,11 @@ bool author_read(const void *data, size_t size, struct wire_author *author, stru
     return true;
 }
 
-static uint64_t hash_number(uint64_t hash, uint64_t number, unsigned bytes)
-{
-    for (unsigned i = 0; i < bytes; i++)
-        hash = (hash ^ (uint8_t)(number >> (8 * i))) * FNV_PRIME;
-    return hash;
-}
-
 /* FNV-1a of the name with its zero byte, the shard and the epoch, then the finalizer of splitmix64. */
 uint64_t author_feed(const char *name, uint32_t shard, uint64_t epoch)
 {
-    uint64_t hash = FNV_BASIS;
-    do
-        hash = hash_number(hash, (uint8_t)*name, 1);
-    while (*name++ != '\0');
-    hash = hash_number(hash_number(hash, shard, 4), epoch, 8);
+    uint64_t hash = fnv1a(FNV_BASIS, name, strlen(name) + 1);
+    hash = fnv1a(fnv1a(hash, &shard, sizeof(shard)), &epoch, sizeof(epoch));
     hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
     hash = (hash ^ (hash >> 27)) * UINT64_C(0x94d049bb133111eb);
     hash ^= hash >> 31;

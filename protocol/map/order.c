@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/fnv.h"
 #include "protocol/map/map.h"
 
 const char *map_lambda_order(const struct map_lambda *self)
@@ -12,9 +13,7 @@ const char *map_lambda_order(const struct map_lambda *self)
 void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_ns,
                      char out[MAP_LAMBDA_NAME_BYTES_MAX + 1])
 {
-    unsigned long long hash = 0xcbf29ce484222325ULL; /* FNV-1a */
-    for (const char *at = lambda; *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * 0x100000001b3ULL;
+    const unsigned long long hash = fnv1a(FNV_BASIS, lambda, strlen(lambda));
     if (from_ns == 0)
         snprintf(out, MAP_LAMBDA_NAME_BYTES_MAX + 1, "%s", lambda);
     else
