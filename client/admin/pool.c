@@ -12,6 +12,7 @@
 #include "client/admin/pool_health__.h"
 #include "client/control__.h"
 #include "client/grants__.h"
+#include "client/lambda/copies__.h"
 #include "client/objects/objects__.h"
 #include "core/base/text.h"
 #include "protocol/close_prefix.h"
@@ -25,6 +26,7 @@ struct pool_job {
     struct job job;
     struct change change;
     struct pool_health health;
+    struct copies copies;
     char *prefix;
     json_t *policy;
     bool force;
@@ -40,6 +42,7 @@ static void pool_deinit(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     orders__drop(&self->orders);
+    copies__deinit(&self->copies);
     pool_health__deinit(&self->health);
     change__deinit(&self->change);
     json_decref(self->policy);
@@ -319,6 +322,18 @@ static void begun(struct ask *ask, const struct reply *reply)
         job__when_changed(&self->job, begun_shows);
 }
 
+/* Before the root pool gets a retention, this saves the files for rollbacks. True: `go` is called again afterward. */
+static bool saves_files(struct pool_job *self, void (*go)(struct job *job))
+{
+    const struct map *map = self->job.client->map;
+    if (self->prefix[0] != '\0' || self->copies.job != NULL || map->lambda_count == 0 || copies__needed(map) ||
+        json_object_size(json_object_get(self->policy, "retention")) == 0)
+        return false;
+    if (!change__renew(&self->change, &self->job, go))
+        copies__make(&self->copies, &self->job, go);
+    return true;
+}
+
 static void put_go(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
@@ -339,6 +354,8 @@ static void put_go(struct job *job)
             job__fail(job, SLUICE_UNPROCESSABLE, "a shared pool needs cluster level 6; finish upgrading the nodes");
         return;
     }
+    if (saves_files(self, put_go))
+        return;
     json_t *document = json_pack("{s:s, s:b, s:s, s:O}", "change", "pool_begin", SHARED_KNOWN, true, "prefix",
                                  self->prefix, "policy", self->policy);
     if (!change__send(&self->change, job, document, begun))
@@ -367,6 +384,8 @@ static void patch_go(struct job *job)
                 "changing part of a policy needs cluster level 5; finish upgrading the nodes, or put the whole policy");
         return;
     }
+    if (saves_files(self, patch_go))
+        return;
     if (json_object_get(self->policy, "replicas") != NULL)
         pool_health__start(&self->health, job, send_patch);
     else

@@ -30,6 +30,7 @@ static void lambda_deinit(struct job *job)
     timer__stop(&job->client->timers, &self->again);
     ask__cancel(&self->check);
     image__deinit(&self->image);
+    copies__deinit(&self->copies);
     pinning__deinit(&self->pinning);
     change__deinit(&self->change);
     gather__deinit(&self->gather);
@@ -140,6 +141,11 @@ static void changed_shows(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
     const struct map_lambda *lambda = map_lambda_find(job->client->map, self->job.name);
+    if (lambda == NULL && self->copies.job == NULL &&
+        (job->client->map->level >= KEEPS_ROLLBACK_LEVEL || copies__needed(job->client->map))) {
+        copies__delete(&self->copies, job, changed_shows);
+        return;
+    }
     job__answer_document(job, lambda == NULL ? json_pack("{s:s, s:b}", "name", self->job.name, "deleted", 1)
                                              : json_pack("{s:s, s:I, s:s, s:b}", "name", self->job.name, "version",
                                                          (json_int_t)lambda->version, "sha256", lambda->sha256,
@@ -441,7 +447,9 @@ static void former_fetched(struct image *image, const struct reply *failed, stru
     kept_file_type(image->version, type);
     self->former = file;
     self->former_size = size;
-    if (failed == NULL)
+    if (failed == NULL && !copies__needed(self->job.client->map))
+        former_copied(self, &(struct sluice_answer){.status = SLUICE_OK});
+    else if (failed == NULL)
         put_file(self, kept_file_suffix(self->free_copy), type, file, size, former_copied);
     else if (is_lost(failed))
         keep(self);
@@ -452,7 +460,7 @@ static void former_fetched(struct image *image, const struct reply *failed, stru
 static void copy_former(struct lambda_job *self)
 {
     const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
-    if (lambda == NULL || self->unnamed)
+    if (lambda == NULL || self->unnamed || (self->share == 0 && !copies__needed(self->job.client->map)))
         keep(self);
     else if (!image__fetch(&self->image, &self->job, self->job.name, lambda->version, former_fetched))
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
@@ -482,7 +490,7 @@ static void keep_both(struct lambda_job *self)
     const struct map_lambda *lambda = map_lambda_find(self->job.client->map, self->job.name);
     json_auto_t *before = lambda == NULL || lambda->before == NULL ? NULL : json_loads(lambda->before, 0, NULL);
     const uint64_t version = (uint64_t)json_integer_value(json_object_get(before, "version"));
-    if (version == 0)
+    if (version == 0 || !copies__needed(self->job.client->map))
         copy_former(self);
     else if (is_identical(self))
         keep(self);

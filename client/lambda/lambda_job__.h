@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "client/lambda/copies__.h"
 #include "client/lambda/lambda__.h"
 #include "client/lambda/pinning__.h"
 #include "protocol/lambda/signature.h"
@@ -13,6 +14,7 @@ struct lambda_job {
     struct change change;
     struct gather gather;
     struct ask check;
+    struct copies copies;
     struct image image; /* the file, where it is there already */
     struct job *put;    /* the write of the object, while it is under way */
     struct job *notes;  /* what is parked is being read */

@@ -1,6 +1,7 @@
 /* Retention keeps only the newest file under a lambda's name, but a rollback needs an older one. Before an upload, the
  * file in service is therefore copied to one of two keys beside that name: the one that the present rollback does not
- * use. The copy's content type names its version. */
+ * use. The copy's content type names its version. A root pool without retention needs no copies; they are made just
+ * before it gets one. Removing the lambda deletes them. */
 #ifndef PROTOCOL_KEPT_FILES_H
 #define PROTOCOL_KEPT_FILES_H
 

@@ -328,9 +328,8 @@ Test(lambda, another_configuration_is_tried_with_the_file_that_is_there)
     bed_run(&bed, &got.done, 5000);
     cr_assert_str_eq(steps[0], "get _sluice/lambdas/relay 4");
     cr_assert_str_eq(steps[1], "check {\"from\":\"y/\"} abc");
-    cr_assert_str_eq(steps[3], "put _sluice/lambdas/relay/kept-0");
-    cr_assert_str_eq(steps[4], "put _sluice/lambdas/relay");
-    cr_assert_not_null(strstr(steps[5], "\"after\":4"), "nobody's upload is undone by it: %s", steps[5]);
+    cr_assert_str_eq(steps[2], "put _sluice/lambdas/relay");
+    cr_assert_not_null(strstr(steps[3], "\"after\":4"), "nobody's upload is undone by it: %s", steps[3]);
     static const char *const names[] = {"old.a", "none", "relay"}, *const configs[] = {"{}", "{}", "[]"};
     static const enum sluice_status statuses[] = {SLUICE_CONFLICT, SLUICE_NOT_FOUND, SLUICE_INVALID};
     for (size_t i = 0; i < 3; i++) {
@@ -339,7 +338,7 @@ Test(lambda, another_configuration_is_tried_with_the_file_that_is_there)
         bed_run(&bed, &got.done, 5000);
         cr_assert_eq(got.status, statuses[i], "%s: %s", names[i], got.detail);
     }
-    cr_assert_eq(step_count, 6);
+    cr_assert_eq(step_count, 4);
     bed_close(&bed);
     got_free(&got);
 }

@@ -23,13 +23,17 @@ def settings(store, name, *fields):
     return [status[field] for field in fields]
 
 
+def copies(store, name):
+    return [each for each in ("kept-0", "kept-1", "in-service") if store.http().get(f"_sluice/lambdas/{name}/{each}").status == 200]
+
+
 def test_an_identical_version_keeps_the_rollback(store):
     put(store, "same", "--max-hops", 1)
     put(store, "same", "--max-hops", 2)
     put(store, "same", "--max-hops", 2, config=dict(reversed(CONFIG.items())))
     store.cli("lambda", "config", "same", json.dumps(CONFIG))
     store.cli("lambda", "set", "same", "--max-hops", 2)
-    assert store.http().get("_sluice/lambdas/same/kept-1").status == 404, "only a change copies the file in service"
+    assert copies(store, "same") == [], "only retention makes copies necessary"
     put(store, "same", "--max-hops", 2, "--canary", 0.5)
     assert store.http().call("POST", "/v1/lambdas/same/promote").status == 200
     for expected in 1, 2:
@@ -52,6 +56,14 @@ def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback():
         for expected in first, second:
             store.cli("lambda", "rollback", "same")
             assert settings(store, "same", "sha256") == expected
+        assert len(copies(store, "same")) == 3
+        files = [f"_sluice/lambdas/same/{each}" for each in copies(store, "same")]
+        tags = [store.http().get(key).headers["ETag"] for key in files]
+        put(store, "same")
+        assert [store.http().get(key).headers["ETag"] for key in files] == tags, "only a change copies the file in service"
+        store.cli("lambda", "rm", "same")
+        assert copies(store, "same") == []
+        store.wait_for(lambda: all(store.http().get(key, f"?version={n}").status != 200 for key in files for n in (1, 2, 3)), 60, "copies remain")
 
 
 def test_an_upload_names_the_options_that_it_resets(store):
