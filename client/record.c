@@ -5,6 +5,7 @@
 #include "client/client__.h"
 #include "client/objects/reads.h"
 #include "core/base/text.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/stored_type.h"
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
@@ -87,8 +88,8 @@ void query__cut(struct wire_query *query, const struct read_cut *cut)
     query->flags |= WIRE_QUERY_CUT;
     query->offset = cut->time;
     query->epoch = cut->origin;
-    if (cut->event_time != 0)
-        *((query->flags & WIRE_QUERY_RANGE) != 0 ? &query->to : &query->length) = cut->event_time;
+    if (cut->needs_tags)
+        query->to = CUT_NEEDS_TAGS;
 }
 
 size_t query__set_after(struct wire_query *query, const char *after, size_t size)

@@ -218,7 +218,7 @@ enum sluice_status wire_restore_read(const struct wire_command *command, const c
         if (operation->kind != WIRE_PUT || operation->value_size < sizeof(*head) || operation->if_version == 0)
             return refuse(SLUICE_INVALID, "a restored version has a number, and a value that begins with its times",
                           why);
-        if ((head->flags & ~WIRE_RESTORED_FLAGS) != 0 || head->reserved != 0)
+        if (((uint8_t)head->flags & ~WIRE_RESTORED_FLAGS) != 0) /* see restored_tag for the other bits */
             return refuse(SLUICE_INVALID, "a restored version has an unknown flag", why);
         if ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 && operation->value_size != sizeof(*head))
             return refuse(SLUICE_INVALID, "a tombstone carries no value", why);

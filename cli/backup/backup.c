@@ -229,7 +229,7 @@ static bool on_data(void *arg, const char *data, size_t size)
 static int transfer(struct backup *self, const char *since)
 {
     int code = CLI_OK;
-    bool lambdas = !self->no_lambdas, notes = true;
+    bool lambdas = !self->no_lambdas, notes = true, pipelines = true;
     uint64_t heard_ns = clock_monotonic_ns(), patience_ns = 2 * self->common.timeout_ms * NS_PER_MS;
     while (self->end == NULL && !self->failed) {
         struct bytes path = {0};
@@ -245,6 +245,7 @@ static int transfer(struct backup *self, const char *since)
             cli_query(&path, "lambdas", lambdas ? "true" : NULL);
             cli_query(&path, "notes", notes ? "true" : NULL);
             cli_query(&path, "site", notes ? "true" : NULL);
+            cli_query(&path, "pipelines", lambdas && pipelines ? "true" : NULL);
             cli_query(&path, "mirrors", notes && self->mirrors ? "true" : NULL);
         }
         struct http_request request = {
@@ -260,6 +261,10 @@ static int transfer(struct backup *self, const char *since)
         self->gone = status == 410;
         http_answer_free(&answer);
         bytes_free(&path);
+        if (asks_lambdas && pipelines && status == 400) {
+            pipelines = false;
+            continue;
+        }
         if (asks_notes && status == 400) {
             notes = false;
             continue;

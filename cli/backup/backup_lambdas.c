@@ -12,8 +12,8 @@
 #include "protocol/hex.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/parked.h"
-#include "protocol/lambda/restored.h"
 #include "protocol/lambda/run.h"
+#include "protocol/lambda/waiting.h"
 
 void backup_lambdas_free(struct backup_lambdas *self)
 {
@@ -22,7 +22,7 @@ void backup_lambdas_free(struct backup_lambdas *self)
     json_decref(self->parked);
     json_decref(self->state);
     json_decref(self->waiting);
-    json_decref(self->causes);
+    json_decref(self->fan_ins);
     json_decref(self->wheels);
     json_decref(self->needs);
     if (self->spool != NULL)
@@ -37,7 +37,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->files = cli_must(json_object());
     self->parked = cli_must(json_object());
     self->waiting = cli_must(json_object());
-    self->causes = cli_must(json_array());
+    self->fan_ins = cli_must(json_object());
     self->state = cli_must(json_object());
     self->wheels = cli_must(json_object());
     self->needs = cli_must(json_object());
@@ -167,25 +167,12 @@ static void take_note(struct backup_lambdas *self, const struct backup_view *vie
 
 static void take_state(struct backup_lambdas *self, const struct backup_view *view)
 {
-    const size_t pool = strlen(RUN_STATE_POOL "/");
-    const char *slash = memchr(view->key + pool, '/', view->record.key_size - pool);
-    /* The waiting events bring those inputs of an earlier restore that are still needed. */
-    const bool is_inputs = slash != NULL && slash + 3 < view->key + view->record.key_size &&
-                           slash[1] == WAITING_INPUTS_SPACE[0] && slash[3] != RESTORED_PAUSES[0];
-    if (!self->keep || is_inputs)
+    if (!self->keep)
         return;
     json_t *entry = json_pack("[o, o]", json_stringn_nocheck(view->content_type, view->record.content_type_size),
                               json_stringn_nocheck(view->value, view->record.value_size));
     if (json_object_setn_new_nocheck(self->state, view->key, view->record.key_size, cli_must(entry)) != 0)
         cli_must(NULL);
-}
-
-static void take_inputs(struct backup_lambdas *self, const char *key, const json_t *inputs)
-{
-    char *text = cli_must(json_dumps(inputs, JSON_COMPACT));
-    if (strncmp(key, RUN_STATE_POOL "/", strlen(RUN_STATE_POOL "/")) == 0)
-        json_object_set_new(self->state, key, cli_must(json_pack("[s, s]", "application/json", text)));
-    free(text);
 }
 
 /* Other events were waiting at any other time than the backup's. */
@@ -196,12 +183,10 @@ static void take_waiting(struct backup_lambdas *self, const struct backup_view *
         return;
     for (; (next = memchr(line, '\n', (size_t)(end - line))) != NULL; line = next + 1) {
         json_auto_t *event = json_loadb(line, (size_t)(next - line), 0, NULL);
-        if (json_is_array(json_object_get(event, "inputs"))) {
-            take_inputs(self, backup_text(event, "state"), json_object_get(event, "inputs"));
+        if (json_object_get(event, "fan_in") != NULL) {
+            json_object_set_new(self->fan_ins, backup_text(event, "fan_in"), json_true());
             continue;
         }
-        if (json_array_extend(self->causes, json_object_get(event, "causes")) == 0)
-            continue;
         const char *name = backup_text(event, "lambda");
         if (json_object_get(self->waiting, name) == NULL)
             json_object_set_new(self->waiting, name, cli_must(json_array()));
@@ -242,8 +227,6 @@ json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
     static const char *const kinds[][2] = {
         {"excess", "shards that were not searched beyond its first 100,000 waiting events"},
         {"old", "shards where events may wait beyond the backlog limits, which need --history"},
-        {"fan_in", "fan-ins whose inputs could not be searched within this --timeout"},
-        {"causes", "lists of its results' origins, too long or too slow to search, so a restore estimates them"},
         {"unsent", "runs whose unsent effects were too large or gone"},
         {"unread", "shards whose log was corrupt, or too slow to search with this --timeout"},
         {"parked", "parked events, whose replay may need a backup with --history"},

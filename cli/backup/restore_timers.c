@@ -59,13 +59,12 @@ static json_t *value_due_at(const struct timer *timer, uint64_t due)
     return text;
 }
 
-/* Is it the timeout of a fan-in whose inputs the backup does not list? */
+/* Is it the timeout of a fan-in whose inputs the backup cannot identify? */
 static bool lacks_inputs(const struct backup_lambdas *backup, const struct timer *timer)
 {
     const char *slash = strchr(timer->key + strlen(RUN_STATE_POOL "/"), '/');
-    json_auto_t *key = json_sprintf("%.*s/" WAITING_INPUTS_SPACE "/%llu", (int)(slash - timer->key), timer->key,
-                                    (unsigned long long)timer->view.head.origin.id);
-    return timer_view_is(&timer->view, "fan-in") && json_object_get(backup->state, json_string_value(key)) == NULL;
+    return timer_view_is(&timer->view, "fan-in") &&
+           json_object_getn(backup->fan_ins, timer->key, (size_t)(slash + 1 - timer->key)) == NULL;
 }
 
 static void list_omitted(struct restore_site *site, const struct backup_lambdas *backup, const struct timer *timer)
@@ -155,8 +154,7 @@ static int pause_end(const struct restore_site *site, const struct backup_lambda
 {
     const json_int_t at = (json_int_t)backup_time(backup->begin, "at_ns");
     const char *slash = strchr(key + strlen(RUN_STATE_POOL "/"), '/');
-    json_auto_t *name =
-        cli_must(json_sprintf("%.*s/" WAITING_INPUTS_SPACE "/" RESTORED_PAUSES, (int)(slash - key), key));
+    json_auto_t *name = cli_must(json_sprintf("%.*s/" RESTORED_SPACE "/" RESTORED_PAUSES, (int)(slash - key), key));
     json_auto_t *pauses = NULL;
     const struct restore_call get = {
         .method = "GET", .route = "/v1/objects/", .name = json_string_value(name), .quiet = {404}, .out = &pauses};
@@ -177,17 +175,14 @@ static int pause_end(const struct restore_site *site, const struct backup_lambda
 
 int restore_timers_end_pause(const struct restore_site *site, const struct backup_lambdas *backup)
 {
-    json_auto_t *done = cli_must(json_object());
     int code = CLI_OK;
-    for (void *at = json_object_iter(backup->state); code == CLI_OK && at != NULL;
-         at = json_object_iter_next(backup->state, at)) {
-        const char *key = json_object_iter_key(at), *slash = strchr(key + strlen(RUN_STATE_POOL "/"), '/');
-        uint64_t end;
-        if (slash == NULL || slash[1] != WAITING_INPUTS_SPACE[0] ||
-            json_object_getn(done, key, (size_t)(slash - key)) != NULL)
-            continue;
-        json_object_setn_new(done, key, (size_t)(slash - key), json_true());
-        code = pause_end(site, backup, key, true, &end);
+    uint64_t end;
+    for (void *at = json_object_iter(backup->fan_ins); code == CLI_OK && at != NULL;
+         at = json_object_iter_next(backup->fan_ins, at)) {
+        const char *prefix = json_object_iter_key(at);
+        const size_t pool = strlen(RUN_STATE_POOL "/");
+        if (strncmp(prefix, RUN_STATE_POOL "/", pool) == 0 && strchr(prefix + pool, '/') != NULL)
+            code = pause_end(site, backup, prefix, true, &end);
     }
     return code;
 }

@@ -47,7 +47,7 @@ static long send_page(const struct restore_site *site, const struct backup_lambd
 
 /* A repeated restore must send the same pages. */
 static long queue(const struct restore_site *site, const struct backup_lambdas *backup, const char *name,
-                  const json_t *events, bool has_causes)
+                  const json_t *events)
 {
     const size_t count = json_array_size(events);
     json_t **sorted = (json_t **)cli_must(calloc(count, sizeof(*sorted)));
@@ -61,7 +61,7 @@ static long queue(const struct restore_site *site, const struct backup_lambdas *
         for (size_t bytes = 0; next < count && next - first < RESUME_EVENTS_MAX && bytes < PAGE_BYTES; next++) {
             bytes += json_string_length(json_object_get(sorted[next], "outbox"));
             json_object_del(sorted[next], "number");
-            if (has_causes && number_of(sorted[next], "backfill_to") != 0)
+            if (number_of(sorted[next], "backfill_to") != 0)
                 json_object_set_new(sorted[next], "yields", json_true());
             json_array_append(page, sorted[next]);
         }
@@ -71,18 +71,30 @@ static long queue(const struct restore_site *site, const struct backup_lambdas *
     return status;
 }
 
-/* False: the backup has none, or they were not stored. */
-static bool store_causes(struct restore_site *site, const struct backup_lambdas *backup)
+/* A restored cluster map has no backfills, so the shards learn here where their ranges end. False: it has failed. */
+static bool store_backfill_ends(const struct restore_site *site, const struct backup_lambdas *backup)
 {
-    if (json_array_size(backup->causes) == 0)
-        return false;
+    json_auto_t *ends = cli_must(json_array());
+    const char *name;
+    json_t *events;
+    json_object_foreach(backup->waiting, name, events)
+    {
+        for (size_t i = 0; i < json_array_size(events); i++) {
+            json_t *end = json_object_get(json_array_get(events, i), "backfill_to");
+            bool is_new = end != NULL;
+            for (size_t k = 0; is_new && k < json_array_size(ends); k++)
+                is_new = !json_equal(json_array_get(ends, k), end);
+            if (is_new)
+                json_array_append(ends, end);
+        }
+    }
+    if (json_array_size(ends) == 0)
+        return true;
     json_auto_t *page = cli_must(json_pack("{s:s, s:I, s:i, s:[], s:O}", "lambda", "", "at_ns",
                                            (json_int_t)backup_time(backup->begin, "at_ns"), "first", 0, "events",
-                                           "causes", backup->causes));
+                                           "backfill_ends", ends));
     const long status = post_page(site, page);
-    if (status != 200 && status != 409)
-        restore_site_omit(site, "the origins of the results of unfinished pipelines, which are estimated instead");
-    return status == 200;
+    return status == 200 || status == 409;
 }
 
 /* The definition, if the lambda is to be enabled. */
@@ -105,11 +117,12 @@ int restore_waiting(struct restore_site *site, const struct backup_lambdas *back
     const char *name;
     json_t *events;
     bool queued = false;
-    const bool has_causes = store_causes(site, backup);
+    if (!store_backfill_ends(site, backup))
+        return CLI_ERROR;
     json_object_foreach(backup->waiting, name, events)
     {
         const size_t count = json_array_size(events);
-        const long status = get_status(site, name, NULL) == 404 ? 404 : queue(site, backup, name, events, has_causes);
+        const long status = get_status(site, name, NULL) == 404 ? 404 : queue(site, backup, name, events);
         queued |= status == 200;
         if (status == 200)
             fprintf(stderr, "queued %zu waiting event%s for the lambda %s\n", count, restore_plural(count), name);

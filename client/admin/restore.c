@@ -8,6 +8,7 @@
 #include "client/objects/objects__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
 
@@ -37,6 +38,7 @@ struct part {
 struct restore_job {
     struct job job;
     const struct sluice_version *versions;
+    const uint64_t *tags; /* by version; NULL: none */
     size_t count;
     struct part *parts;
     size_t part_count, left;
@@ -87,7 +89,7 @@ static bool named_before(const struct part *part, const struct sluice_version *v
     return false;
 }
 
-static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_version *version)
+static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_version *version, uint64_t tag)
 {
     const struct stored_type type = type_of(part, version);
     size_t type_size = stored_type_size(&type);
@@ -103,13 +105,15 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
     };
     const bool retains = sluice__retains(part->restore->job.client);
     const uint64_t cut = version->ordered && !retains ? 0 : version->cut_ns;
-    const struct wire_restored head = {
-        .time = version->time_ns,
-        .cut = cut,
-        .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) | (version->late ? WIRE_RESTORED_LATE : 0) |
-                 (retains && version->late && version->delayed ? WIRE_RESTORED_DELAYED : 0) |
-                 (retains && !version->ordered && cut != 0 ? WIRE_RESTORED_FOLLOWS : 0) |
-                 (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
+    struct wire_restored head = {.time = version->time_ns,
+                                 .cut = cut,
+                                 .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) |
+                                          (version->late ? WIRE_RESTORED_LATE : 0) |
+                                          (retains && version->late && version->delayed ? WIRE_RESTORED_DELAYED : 0) |
+                                          (retains && !version->ordered && cut != 0 ? WIRE_RESTORED_FOLLOWS : 0) |
+                                          (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
+    if (part->restore->job.client->map->level >= WAITING_LEVEL)
+        restored_set_tag(&head, tag);
     uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
     memcpy(at, &operation, sizeof(operation));
     memcpy(at + sizeof(operation), version->key, version->key_size);
@@ -163,8 +167,9 @@ static bool build(struct part *part)
     if (at == NULL)
         return false;
     part->first = part->next;
+    const uint64_t *tags = part->restore->tags;
     for (; part->next < end; part->next++)
-        at = put(part, at, &versions[part->items[part->next]]);
+        at = put(part, at, &versions[part->items[part->next]], tags != NULL ? tags[part->items[part->next]] : 0);
     return true;
 }
 
@@ -221,7 +226,7 @@ static void send_stand_ins(struct part *part)
         return;
     }
     for (size_t i = 0; i < part->stand_in_count; i++)
-        at = put(part, at, &part->stand_ins[i]);
+        at = put(part, at, &part->stand_ins[i], 0);
     send_command(part, stand_ins_stored);
 }
 
@@ -425,20 +430,22 @@ static const char *version_error(const struct sluice_version *version)
 }
 
 void restore__until(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
-                    size_t count, uint64_t until_ns, sluice_done done, void *arg)
+                    const uint64_t *tags, size_t count, uint64_t until_ns, sluice_done done, void *arg)
 {
     struct restore_job *self = job__create(client, sizeof(*self), call, done, arg, restore_deinit);
     if (self == NULL)
         return;
     self->versions = versions;
+    self->tags = tags;
     self->count = count;
     self->until_ns = until_ns;
     self->step_ns = job__left_ns(&self->job);
     job__when_mapped(&self->job, NULL, go);
 }
 
-void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
-                    size_t count, sluice_done done, void *arg)
+void sluice__restore_tagged(struct sluice_client *client, const struct sluice_call *call,
+                            const struct sluice_version *versions, const uint64_t *tags, size_t count, sluice_done done,
+                            void *arg)
 {
     const char *why = !call->admin ? "restoring versions needs admin" : count == 0 ? "no version was given" : NULL;
     bool large = false;
@@ -451,8 +458,14 @@ void sluice_restore(struct sluice_client *client, const struct sluice_call *call
         if (job != NULL)
             job__refuse(job, SLUICE_INVALID, "%s", why);
     } else if (large) {
-        large__restore(client, call, versions, count, done, arg);
+        large__restore(client, call, versions, tags, count, done, arg);
     } else {
-        restore__until(client, call, versions, count, 0, done, arg);
+        restore__until(client, call, versions, tags, count, 0, done, arg);
     }
+}
+
+void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
+                    size_t count, sluice_done done, void *arg)
+{
+    sluice__restore_tagged(client, call, versions, NULL, count, done, arg);
 }

@@ -14,15 +14,23 @@
 #define RANGE_DELAYED        8U /* see WIRE_RECORD_DELAYED */
 
 /* As sluice_backup_range, or with `incremental` as sluice_range. It also has the versions that only holds keep, and
- * sets the two flags above. */
-void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+ * sets the two flags above. With `tagged`, each object has its origin tag in `epoch`; see restored.h. */
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental, bool tagged,
                         sluice_done done, void *arg);
 /* As sluice_range, but with every version as it is stored: with restatements, and none marked as superseded. */
 void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done,
                           void *arg);
-/* As sluice_backup_list, with only the versions that were written after `after_ns` and replaced by `until_ns`. */
-void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
-                           uint64_t until_ns, sluice_done done, void *arg);
+struct site_list {
+    uint64_t written_from, replaced_by; /* only such versions are listed; 0: all */
+    uint64_t tags_from;                 /* not 0: `epoch` is the origin tag of a version from this time on, or else 0 */
+};
+/* As sluice_backup_list. */
+void sluice__site_list(struct sluice_client *client, const struct sluice_list *request, struct site_list site,
+                       sluice_done done, void *arg);
+/* As sluice_restore, with an origin tag for each version, or NULL. */
+void sluice__restore_tagged(struct sluice_client *client, const struct sluice_call *call,
+                            const struct sluice_version *versions, const uint64_t *tags, size_t count, sluice_done done,
+                            void *arg);
 
 /* Has a get failed because no replica has the value? Only then does the message name the version. Other corruption may
  * yet be repaired, so a reader must not skip it. */

@@ -35,11 +35,11 @@ struct resume_job {
     struct job job;
     struct change change;
     struct ask ask;
-    json_t *page, *events, *causes;
+    json_t *page, *events, *ends;
     const char *lambda;
     json_int_t at, first;
     uint32_t shards[RESUME_EVENTS_MAX]; /* by event; 0: it is queued */
-    uint32_t last_shard;                /* that was sent the causes */
+    uint32_t last_shard;                /* that was sent the ends */
     struct bytes command;
 };
 
@@ -105,15 +105,9 @@ static void write_next(struct resume_job *self)
     ask__start(&self->ask);
 }
 
-static int by_value(const void *a, const void *b)
+static bool build_ends(struct resume_job *self)
 {
-    const uint64_t *left = a, *right = b;
-    return *left < *right ? -1 : *left > *right;
-}
-
-static bool build_causes(struct resume_job *self)
-{
-    const size_t count = json_array_size(self->causes), key_size = strlen(CAUSES_KEY);
+    const size_t count = json_array_size(self->ends), key_size = strlen(BACKFILL_ENDS_KEY);
     const struct wire_operation operation = {.kind = WIRE_PUT,
                                              .key_size = (uint16_t)key_size,
                                              .value_size = (uint32_t)(count * sizeof(uint64_t)),
@@ -126,11 +120,11 @@ static bool build_causes(struct resume_job *self)
     uint64_t *words = calloc(head.size / sizeof(*words), sizeof(*words));
     if (words == NULL)
         return false;
-    (void)mempcpy(mempcpy(mempcpy(words, &head, sizeof(head)), &operation, sizeof(operation)), CAUSES_KEY, key_size);
+    (void)mempcpy(mempcpy(mempcpy(words, &head, sizeof(head)), &operation, sizeof(operation)), BACKFILL_ENDS_KEY,
+                  key_size);
     uint64_t *numbers = words + head.size / sizeof(*words) - count;
     for (size_t i = 0; i < count; i++)
-        numbers[i] = (uint64_t)json_integer_value(json_array_get(self->causes, i));
-    qsort(numbers, count, sizeof(*numbers), by_value);
+        numbers[i] = (uint64_t)json_integer_value(json_array_get(self->ends, i));
     const bool good = bytes_append(&self->command, words, head.size) == SLUICE_OK;
     free(words);
     return good;
@@ -150,10 +144,10 @@ static const struct map_shard *shard_after(const struct map *map, uint32_t id)
     return next;
 }
 
-static void write_causes(struct resume_job *self)
+static void write_ends(struct resume_job *self)
 {
     const struct map_shard *shard = shard_after(self->job.client->map, self->last_shard);
-    const bool good = self->command.size > 0 || build_causes(self);
+    const bool good = self->command.size > 0 || build_ends(self);
     if (!good || shard == NULL) {
         job__answer_document(&self->job, good ? json_pack("{s:b}", "restored", true) : NULL);
         return;
@@ -169,8 +163,8 @@ static void written(struct ask *ask, const struct reply *reply)
     struct resume_job *self = ask->owner;
     if (reply->status != SLUICE_OK && reply->status != SLUICE_CONDITION_FAILED)
         job__fail_reply(&self->job, reply);
-    else if (self->causes != NULL)
-        write_causes(self);
+    else if (self->ends != NULL)
+        write_ends(self);
     else
         write_next(self);
 }
@@ -202,8 +196,8 @@ static void resume_go(struct job *job)
         job__fail(job, SLUICE_INVALID, "restoring waiting events needs cluster level 6; finish upgrading the nodes");
     else if (map->history.restore.until_ns != (uint64_t)self->at)
         job__fail(job, SLUICE_CONFLICT, "this store was not restored to the time of these events' backup");
-    else if (self->causes != NULL)
-        write_causes(self);
+    else if (self->ends != NULL)
+        write_ends(self);
     else if (map_lambda_find(map, self->lambda) == NULL)
         job__fail(job, SLUICE_INVALID, "the lambda of these events is not installed");
     else if (!find_shards(self))
@@ -219,7 +213,7 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
     if (self == NULL)
         return;
     self->page = json_loadb(page, size, 0, NULL);
-    self->causes = json_object_get(self->page, "causes");
+    self->ends = json_object_get(self->page, "backfill_ends");
     if (!call->admin)
         job__refuse(&self->job, SLUICE_FORBIDDEN, "a restore needs admin");
     else if (json_unpack(self->page, "{s:s, s:I, s:I, s:o}", "lambda", &self->lambda, "at_ns", &self->at, "first",
@@ -228,9 +222,10 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
              json_array_size(self->events) > RESUME_EVENTS_MAX)
         job__refuse(&self->job, SLUICE_INVALID, "expected JSON with lambda, at_ns, first and at most %u events",
                     RESUME_EVENTS_MAX);
-    else if (self->causes != NULL && (!json_is_array(self->causes) || json_array_size(self->causes) > CAUSES_MAX ||
-                                      json_array_size(self->events) > 0))
-        job__refuse(&self->job, SLUICE_INVALID, "expected at most %u causes, in a page without events", CAUSES_MAX);
+    else if (self->ends != NULL && (!json_is_array(self->ends) || json_array_size(self->ends) > BACKFILL_ENDS_MAX ||
+                                    json_array_size(self->events) > 0))
+        job__refuse(&self->job, SLUICE_INVALID, "expected at most %u backfill_ends, in a page without events",
+                    BACKFILL_ENDS_MAX);
     else if (json_dumpb(self->events, NULL, 0, JSON_COMPACT) > WIRE_VALUE_BYTES_MAX)
         job__refuse(&self->job, SLUICE_TOO_LARGE, "a page of waiting events has at most 64 MiB");
     else

@@ -6,6 +6,7 @@
 struct adoption {
     struct large__task task;
     const struct sluice_version *versions;
+    const uint64_t *tags; /* by version; NULL: none */
     size_t count, at;
     uint64_t until_ns; /* of the first seal */
 };
@@ -54,7 +55,8 @@ static void adopt_next(struct large__task *task)
     while (self->at < self->count && descriptor_of(&self->versions[self->at]) == NULL)
         self->at++;
     if (self->at == self->count) {
-        restore__until(task->base.client, &task->base.call, self->versions, self->count, self->until_ns, finish, self);
+        restore__until(task->base.client, &task->base.call, self->versions, self->tags, self->count, self->until_ns,
+                       finish, self);
         return;
     }
     const struct sluice_version *version = &self->versions[self->at];
@@ -71,12 +73,13 @@ static void adopt_next(struct large__task *task)
 }
 
 void large__restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
-                    size_t count, sluice_done done, void *arg)
+                    const uint64_t *tags, size_t count, sluice_done done, void *arg)
 {
     struct adoption *self = task__create(client, sizeof(*self), call, done, arg);
     if (self == NULL)
         return;
     self->versions = versions;
+    self->tags = tags;
     self->count = count;
     self->task.creates = true;
     self->task.start = adopt_next;

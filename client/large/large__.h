@@ -88,10 +88,10 @@ void large__read(struct sluice_client *client, const struct sluice_call *call, c
                  uint64_t offset, uint64_t length, sluice_done done, void *arg);
 /* adopt.c: sluice_restore of valid versions, some of which are large. */
 void large__restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
-                    size_t count, sluice_done done, void *arg);
+                    const uint64_t *tags, size_t count, sluice_done done, void *arg);
 /* restore.c: sluice_restore of valid versions. The shards refuse them after `until_ns`; 0: never. */
 void restore__until(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
-                    size_t count, uint64_t until_ns, sluice_done done, void *arg);
+                    const uint64_t *tags, size_t count, uint64_t until_ns, sluice_done done, void *arg);
 /* write.c: sluice_write of a descriptor. The shard refuses it after `until_ns`, however long this process pauses. */
 void write__large(struct sluice_client *client, const struct sluice_write *request, uint64_t until_ns, sluice_done done,
                   void *arg);

@@ -447,15 +447,16 @@ void sluice_backup_list(struct sluice_client *client, const struct sluice_list *
     list_begin(self, request);
 }
 
-void sluice__replaced_list(struct sluice_client *client, const struct sluice_list *request, uint64_t after_ns,
-                           uint64_t until_ns, sluice_done done, void *arg)
+void sluice__site_list(struct sluice_client *client, const struct sluice_list *request, struct site_list site,
+                       sluice_done done, void *arg)
 {
     struct list_job *self = job__create(client, sizeof(*self), &request->call, done, arg, list_deinit);
     if (self == NULL)
         return;
     self->job.skips_purged = true;
-    self->scan.written_from = after_ns + 1;
-    self->scan.replaced_by = until_ns;
+    self->scan.written_from = site.written_from;
+    self->scan.replaced_by = site.replaced_by;
+    self->scan.tags_from = site.tags_from;
     list_begin(self, request);
 }
 

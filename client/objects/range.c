@@ -71,6 +71,7 @@ struct range_job {
     bool names_shared; /* a shared pool's gap has its own name, not its host's */
     bool strict;       /* without `with_gaps`, it also fails where a volatile shard has lost its memory */
     bool open, values, skips_purged_later, with_held, hides_delayed;
+    bool tagged;                  /* see sluice__site_range */
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
 };
@@ -381,6 +382,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     /* What a shard sends beyond the end of the merged page is read again for the next one. */
     run->query->limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1);
     run->query->object_version = self->with_held ? self->to : 0;
+    run->query->epoch = self->tagged;
     if (self->with_gaps || (self->strict && sluice__retains(self->job.client)))
         run->query->flags |= WIRE_QUERY_RETAINED;
     if (self->names_shared && self->job.client->map->level >= SHARED_POOLS_LEVEL)
@@ -401,8 +403,9 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
 
 static void start(struct range_job *self)
 {
-    /* After its time, a cut shows only what lambdas wrote, and so nothing that was restored. */
-    const size_t each = self->seen.until != 0 && self->from > self->seen.time ? 1 : 2;
+    /* After its time, a cut shows only its origin's versions, and a new origin has no restored ones. */
+    const uint64_t restored = self->job.client->map->history.restore.until_ns;
+    const size_t each = self->seen.until != 0 && self->from > MAX(self->seen.time, restored) ? 1 : 2;
     self->runs = calloc(self->shard_count * each, sizeof(*self->runs));
     bool good = self->runs != NULL;
     for (size_t i = 0; good && i < self->shard_count * each; i++) {
@@ -547,13 +550,14 @@ void sluice_backup_range(struct sluice_client *client, const struct sluice_range
     range_begin(self, request, &(struct read_cut){0});
 }
 
-void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental, bool tagged,
                         sluice_done done, void *arg)
 {
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
     if (self == NULL)
         return;
     self->job.skips_purged = !incremental;
+    self->tagged = tagged;
     self->with_held = true;
     range_begin(self, request, &(struct read_cut){0});
 }

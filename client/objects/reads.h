@@ -7,9 +7,9 @@
 /* Shows all versions up to `time`, and up to `until` those that lambdas wrote for one origin. */
 struct read_cut {
     uint64_t time;
-    uint64_t until;      /* at least `time`; a read waits until its shards have closed it */
-    uint64_t origin;     /* run_origin.id */
-    uint64_t event_time; /* of an origin from before a restore, or 0; see read_cut.c */
+    uint64_t until;  /* at least `time`; a read waits until its shards have closed it */
+    uint64_t origin; /* run_origin.id */
+    bool needs_tags; /* of a range; see CUT_NEEDS_TAGS */
 };
 
 /* A cut with `time` before `until` needs cluster level 4, and so does a history by the object clock. A range has a

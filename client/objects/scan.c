@@ -192,6 +192,7 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
         shard->query->operation = self->shared_mode;
         shard->query->time_from = self->written_from;
         shard->query->object_version = self->replaced_by;
+        shard->query->epoch = self->tags_from;
         if (self->known != 0) {
             shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
             shard->query->to = self->known;

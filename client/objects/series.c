@@ -129,7 +129,6 @@ static void ask_slice(struct series_job *self)
         .time_to = wanted->time_to_ns == 0 ? UINT64_MAX : wanted->time_to_ns,
         .at = MIN(progress->at, self->cut.until),
         .offset = MIN(progress->at, self->cut.time),
-        .length = self->cut.event_time,
         .epoch = self->cut.origin};
     self->ask.key = memcpy(self->query + 1, progress->key, progress->key_size);
     self->ask.key_size = progress->key_size;

@@ -29,7 +29,7 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is corrupt", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_SITE)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_ORIGINS)
         return refuse(SLUICE_VERSION, "the backup has a newer format; use a newer release of sluice", why);
     unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
@@ -61,9 +61,14 @@ static size_t trace_size(const struct backup_record *record)
     return (record->flags & BACKUP_TRACED) != 0 ? sizeof(struct sluice_trace) : 0;
 }
 
+static size_t tag_size(const struct backup_record *record)
+{
+    return (record->flags & BACKUP_TAGGED) != 0 ? sizeof(uint64_t) : 0;
+}
+
 static size_t labels_offset(const struct backup_record *record)
 {
-    return sizeof(*record) + record->key_size + record->content_type_size + trace_size(record);
+    return sizeof(*record) + record->key_size + record->content_type_size + trace_size(record) + tag_size(record);
 }
 
 static size_t value_offset(const struct backup_record *record, uint16_t labels_size)
@@ -91,8 +96,6 @@ static const char *record_error(const struct backup_record *record, const char *
     const char *why = text_key_error(key, record->key_size);
     if (why != NULL)
         return why;
-    if ((record->flags & ~BACKUP_FLAGS) != 0)
-        return "a record has an unknown flag";
     if (record->version == 0 || record->time == 0 || record->object_time == 0)
         return "a record lacks its number or a time";
     return (record->flags & BACKUP_DELETED) != 0 && record->value_size > 0 ? "a tombstone has a value" : NULL;
@@ -108,6 +111,8 @@ static enum sluice_status check_records(const struct backup_block *block, const 
         size_t size = record_size(body + offset, block->body_size - offset, &record, &labels_size);
         if (size == 0)
             return refuse(SLUICE_CORRUPT, "a record does not fit its block", why);
+        if ((record.flags & BACKUP_TAGGED) != 0 && block->version < BACKUP_VERSION_ORIGINS)
+            return refuse(SLUICE_CORRUPT, "a record has an unknown flag", why);
         *why = record_error(&record, (const char *)body + offset + sizeof(record));
         if (*why != NULL)
             return SLUICE_CORRUPT;
@@ -149,6 +154,8 @@ bool backup_record_next(const void *body, size_t size, size_t *offset, struct ba
     out->content_type = out->key + out->record.key_size;
     const char *behind = out->content_type + out->record.content_type_size;
     out->trace = trace_size(&out->record) > 0 ? (const struct sluice_trace *)(const void *)behind : NULL;
+    out->tag = 0;
+    memcpy(&out->tag, behind + trace_size(&out->record), tag_size(&out->record));
     out->value = at + value_offset(&out->record, out->labels_size);
     out->labels = out->labels_size > 0 ? (const char *)out->value - out->labels_size : NULL;
     *offset += taken;
@@ -170,6 +177,8 @@ enum sluice_status backup_record_append(struct bytes *body, const struct backup_
         status = bytes_append(body, version->content_type, record->content_type_size);
     if (status == SLUICE_OK)
         status = bytes_append(body, version->trace, trace_size(record));
+    if (status == SLUICE_OK)
+        status = bytes_append(body, &version->tag, tag_size(record));
     if (status == SLUICE_OK && labeled)
         status = bytes_append(body, &version->labels_size, sizeof(version->labels_size));
     if (status == SLUICE_OK && labeled)
@@ -187,6 +196,8 @@ static uint16_t version_of(enum backup_kind kind, const void *body, size_t size)
     unsigned flags = 0;
     while ((kind == BACKUP_RECORDS || kind == BACKUP_CHUNK) && backup_record_next(body, size, &offset, &view))
         flags |= view.record.flags;
+    if ((flags & BACKUP_TAGGED) != 0)
+        return BACKUP_VERSION_ORIGINS;
     if ((flags & (BACKUP_HELD | BACKUP_DELAYED)) != 0)
         return BACKUP_VERSION_SITE;
     return (flags & BACKUP_LABELED) != 0  ? BACKUP_VERSION_LABELS

@@ -23,6 +23,7 @@
 #define BACKUP_VERSION_LABELS  5u /* of a block with a LABELED record, for the same reason */
 #define BACKUP_VERSION_NOTES   6u /* of a NOTE block, for the same reason */
 #define BACKUP_VERSION_SITE    7u /* of a block with a HELD or DELAYED record, for the same reason */
+#define BACKUP_VERSION_ORIGINS 8u /* of a block with a TAGGED record, for the same reason */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -55,16 +56,16 @@ struct backup_block {
 };
 _Static_assert(sizeof(struct backup_block) == 64 && offsetof(struct backup_block, body_size) == 32, "frozen layout");
 
-#define BACKUP_DELETED 1u  /* a tombstone: there is no value */
-#define BACKUP_CUT     2u  /* the key's newest version at BEGIN's cut_ns; without it, one of a history without gaps */
-#define BACKUP_LATE    4u  /* its object time came too late for the object clock */
-#define BACKUP_TRACED  8u  /* a trace context stands behind the content type */
-#define BACKUP_LABELED 16u /* labels stand before the value: their size in 16 bits, then their text */
-#define BACKUP_HELD    32u /* only a hold needs it; a later version of its key follows */
-#define BACKUP_DELAYED 64u /* with LATE: only because its pipeline lagged, so windows include it */
-#define BACKUP_FLAGS   127u
+#define BACKUP_DELETED 1u   /* a tombstone: there is no value */
+#define BACKUP_CUT     2u   /* the key's newest version at BEGIN's cut_ns; without it, one of a history without gaps */
+#define BACKUP_LATE    4u   /* its object time came too late for the object clock */
+#define BACKUP_TRACED  8u   /* a trace context stands behind the content type */
+#define BACKUP_LABELED 16u  /* labels stand before the value: their size in 16 bits, then their text */
+#define BACKUP_HELD    32u  /* only a hold needs it; a later version of its key follows */
+#define BACKUP_DELAYED 64u  /* with LATE: only because its pipeline lagged, so windows include it */
+#define BACKUP_TAGGED  128u /* it has an origin tag of 8 bytes; see protocol/lambda/restored.h */
 
-/* Followed by key, content type, trace context, labels, value, then zeroes up to a multiple of 8. */
+/* Followed by key, content type, trace context, origin tag, labels, value, then zeroes up to a multiple of 8. */
 struct backup_record {
     uint16_t key_size;
     uint8_t content_type_size;
@@ -99,6 +100,7 @@ struct backup_view {
     const struct sluice_trace *trace; /* with BACKUP_TRACED */
     const char *labels;               /* with BACKUP_LABELED */
     uint16_t labels_size;
+    uint64_t tag; /* with BACKUP_TAGGED */
     const void *value;
 };
 /* The records of a checked body; start with *offset = 0. False at the end. */

@@ -73,8 +73,8 @@ struct lambda_call {
     uint64_t deadline_ns; /* clock_monotonic_ns: answer DEADLINE rather than later */
     /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
     uint64_t cut_time, cut_origin;
-    uint64_t cut_event_time; /* not 0: so are the restored versions with this event time */
-    bool without_value;      /* get: the metadata is enough */
+    bool cut_needs_tags; /* see CUT_NEEDS_TAGS */
+    bool without_value;  /* get: the metadata is enough */
     /* Is told of each pool whose past a read of a prefix leaves out, on another thread while the caller waits. False:
      * no memory. If it is NULL, such a read fails. */
     bool (*note_lost)(void *arg, const char *pool);

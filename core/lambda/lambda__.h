@@ -288,7 +288,7 @@ struct lambda_host {
     pthread_mutex_t report_lock;
 
     atomic_uint level;          /* of the cluster */
-    _Atomic uint64_t restored;  /* versions up to this time are from a backup, and have no causes */
+    _Atomic uint64_t restored;  /* versions up to this time are from a backup */
     _Atomic uint64_t map_stamp; /* of the last map; 0 below RUN_LEDGER_LEVEL */
     pthread_mutex_t state_lock; /* held alone */
     struct lambda__cached *cached;

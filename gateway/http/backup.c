@@ -24,6 +24,7 @@ static bool read_backup(struct request *request, struct archive_wanted *out)
                                    .cursor = service_text(call, "cursor"),
                                    .lambdas = service_flag(call, "lambdas"),
                                    .site = service_flag(call, "site"),
+                                   .pipelines = service_flag(call, "pipelines"),
                                    .mirrors = service_flag(call, "mirrors"),
                                    .notes = service_flag(call, "notes")};
     return request__passed(request, service_allow_backup(call, out));

@@ -162,7 +162,7 @@ const struct operation operation_table[] = {
      .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .audited = true,
      .parameters = TAKES(AT, {QUERY("history", FLAG)}, {QUERY("since", TEXT)}, CURSOR, {QUERY("lambdas", FLAG)},
                          {QUERY("notes", FLAG), .field = ""}, {QUERY("site", FLAG), .field = ""},
-                         {QUERY("mirrors", FLAG), .field = ""})},
+                         {QUERY("mirrors", FLAG), .field = ""}, {QUERY("pipelines", FLAG), .field = ""})},
     {"restore", "POST", "/v1/restore", "/sluice.v1.Store/Restore",
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING,
      .parameters = TAKES({QUERY("cut", TEXT), .field = ""},

@@ -27,7 +27,7 @@ struct read_cut lambda_reads__cut(const struct lambda_call *call)
     return (struct read_cut){.time = earlier ? call->cut_time : call->at,
                              .until = call->at,
                              .origin = call->cut_origin,
-                             .event_time = call->cut_event_time};
+                             .needs_tags = call->cut_needs_tags};
 }
 
 void lambda_reads__truncate(struct lambda_page *page, size_t count)

@@ -1,37 +1,46 @@
 /* What unfinished pipelines need to know after a restore; see docs/design/lambdas.md. Frozen from cluster level 6 on.
  *
- * Restored versions have no causes. A backup lists those that matter in a line {"causes": [NUMBER]} among its waiting
- * events. A number below CAUSES_DIGEST_MIN is the end of a backfill's range, and any other is a causes_digest of:
- *
- *   no version, an origin    The list has all writes of that origin.
- *   a version, an origin     The origin has caused the version.
- *   a version, no origin     It is a backfill's put, or a live run's delete.
- *
- * The request `causes` of WIRE_WAITING finds them in a log, like `events`. Its items are [NUMBER, origin's ID or ""];
- * it needs `origins` for the second kind and `backfills` for the third. */
+ * A version takes an *origin tag* through a backup and its restore: a 54-bit hash of its origin's ID, above two flags.
+ * 0 means that it has none. A backup's range or listing asks for tags with a time in the query's `epoch`. Each record
+ * then has a tag in its own `epoch`, or 0 if it is older than that time. */
 #ifndef PROTOCOL_RESTORED_H
 #define PROTOCOL_RESTORED_H
 
 #include "protocol/lambda/waiting.h"
+#include "protocol/wire.h"
 
-/* In every shard: the numbers as ascending little-endian uint64_t. */
-#define CAUSES_KEY        RESUME_PREFIX "+causes/0"
-#define CAUSES_MAX        32768U
-#define CAUSES_DIGEST_MIN (UINT64_C(1) << 62)
+#define ORIGIN_TAG_RUN        1U /* a lambda wrote it */
+#define ORIGIN_TAG_BACKGROUND 2U /* see RUN_ORIGIN_BACKGROUND */
+#define ORIGIN_TAG_FLAGS      UINT64_C(3)
 
-/* A name in WAITING_INPUTS_SPACE. Its value is [[time of a backup, time of its restore]], oldest first. */
+/* In `to` of a range with WIRE_QUERY_CUT: it fails with GONE at a restored version that has no tag. */
+#define CUT_NEEDS_TAGS 1U
+
+/* In every shard: the ends of the unfinished backfills' ranges, as little-endian uint64_t. */
+#define BACKFILL_ENDS_KEY RESUME_PREFIX "+backfills/0"
+#define BACKFILL_ENDS_MAX 32768U
+
+/* In the state of a lambda with a fan-in: [[time of a backup, time of its restore]], oldest first. A backup names the
+ * prefix of each such state in a line {"fan_in": PREFIX} among its waiting events. */
+#define RESTORED_SPACE  "i"
 #define RESTORED_PAUSES "pauses"
 
-/* FNV-1a */
-static inline uint64_t causes_digest(const char *key, size_t key_size, uint64_t time, uint64_t origin)
+/* Without flags. */
+static inline uint64_t origin_tag(uint64_t id)
 {
-    const uint64_t head[] = {time, origin};
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
-    for (size_t i = 0; i < sizeof(head) + key_size; i++) {
-        hash ^= i < sizeof(head) ? head[i / 8] >> (i % 8 * 8) & 0xff : (uint64_t)(uint8_t)key[i - sizeof(head)];
-        hash *= UINT64_C(0x100000001b3);
-    }
-    return hash % CAUSES_DIGEST_MIN + CAUSES_DIGEST_MIN;
+    return (id * UINT64_C(0x9e3779b97f4a7c15) >> 8) & ~ORIGIN_TAG_FLAGS;
+}
+
+/* A tag takes `reserved` and the upper 24 bits of `flags`. */
+static inline uint64_t restored_tag(const struct wire_restored *head)
+{
+    return (uint64_t)(head->flags >> 8) << 32 | head->reserved;
+}
+
+static inline void restored_set_tag(struct wire_restored *head, uint64_t tag)
+{
+    head->flags |= (uint32_t)(tag >> 32) << 8;
+    head->reserved = (uint32_t)tag;
 }
 
 /* A fan-in's timeout does not run between a backup and its restore. */

@@ -36,10 +36,6 @@
 /* The key of LAMBDAS records in a backup. Each has lines of JSON: events with their `lambda`. */
 #define WAITING_RECORD_KEY "_sluice/waiting"
 
-/* Restored versions have no causes, so a backup lists the inputs of each unfinished fan-in. Such a line is {"state":
- * KEY, "inputs": [EVENT]}. A restore stores the array in the lambda's state, under this letter and the origin's ID. */
-#define WAITING_INPUTS_SPACE "i"
-
 /* A restore queues an event by writing RESUME_PREFIX LAMBDA/TIME.INDEX, with the backup's time, into the shard of the
  * event's key. Every shard accepts these keys. */
 #define RESUME_PREFIX     "_sluice/resumed/"

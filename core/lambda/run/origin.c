@@ -12,8 +12,6 @@ void lambda__origin_cut(struct lambda_call *call, const struct lambda__event *ev
         return;
     call->cut_time = event->origin.time;
     call->cut_origin = event->origin.id;
-    call->cut_event_time =
-        event->origin.time <= atomic_load(&event->lambda->host->restored) ? event->origin.object_time : 0;
 }
 
 void lambda__origin_inherit(const struct lambda__event *event, struct lambda__effect *effect)

@@ -14,8 +14,9 @@
 
 /* The origin's first version below one prefix. */
 struct input {
-    const struct run_origin *origin;
-    uint64_t time, version; /* 0: there is none */
+    const struct run_origin *origin; /* NULL: the cut shows only its versions */
+    bool by_key;                     /* keys break ties, because a restore changes the shards */
+    uint64_t time, version;          /* 0: there is none */
     uint32_t shard, operation;
     char key[WIRE_KEY_BYTES_MAX + 1];
 };
@@ -24,6 +25,8 @@ static bool precedes(const struct input *a, const struct input *b)
 {
     if (a->time != b->time)
         return a->time < b->time;
+    if (a->by_key)
+        return strcmp(a->key, b->key) < 0;
     return a->shard != b->shard ? a->shard < b->shard : a->operation < b->operation;
 }
 
@@ -32,7 +35,7 @@ static bool belongs(const struct lambda_object *object, const struct run_origin 
 {
     const struct wire_command plain = {.version = 1};
     const struct run_place place = {.shard = object->shard, .operation = object->operation, .time = object->time};
-    return object->time > origin->time || run_origin_of(&plain, &place).id == origin->id ||
+    return origin == NULL || object->time > origin->time || run_origin_of(&plain, &place).id == origin->id ||
            call_origin_id(&place) == origin->id;
 }
 
@@ -40,14 +43,14 @@ static bool take_first(void *arg, const struct lambda_object *object)
 {
     struct input *self = arg;
     struct input found = {.origin = self->origin,
+                          .by_key = self->by_key,
                           .time = object->time,
                           .version = object->version,
                           .shard = object->shard,
                           .operation = object->operation};
-    if (belongs(object, self->origin) && (self->time == 0 || precedes(&found, self))) {
-        memcpy(found.key, object->key, object->key_size);
+    memcpy(found.key, object->key, object->key_size);
+    if (belongs(object, self->origin) && (self->time == 0 || precedes(&found, self)))
         *self = found;
-    }
     return true;
 }
 
@@ -58,52 +61,20 @@ struct inputs {
     struct input each[LAMBDA__INPUTS_MAX];
 };
 
-static void take_restored(struct inputs *self, json_t *event, uint64_t until)
-{
-    json_int_t time, version, shard, number;
-    const char *key;
-    size_t size;
-    if (json_unpack(event, "{s:s%, s:I, s:I, s:I, s:I}", "key", &key, &size, "time_ns", &time, "version", &version,
-                    "shard", &shard, "number", &number) != 0 ||
-        size > WIRE_KEY_BYTES_MAX || (uint64_t)time > until)
-        return;
-    struct input found = {
-        .time = (uint64_t)time, .version = (uint64_t)version, .shard = (uint32_t)shard, .operation = (uint32_t)number};
-    memcpy(found.key, key, size);
-    for (uint32_t i = 0; i < self->count; i++)
-        if (pattern_match(self->prefixes[i].pattern, key, size) &&
-            (self->each[i].time == 0 || precedes(&found, &self->each[i])))
-            self->each[i] = found;
-}
-
-/* The inputs that the origin had at the time of the backup; see WAITING_INPUTS_SPACE. */
-static int inputs_restore(struct sluice_context *context, const struct run_origin *origin, struct inputs *self)
-{
-    char name[32];
-    struct sluice_lambda_object stored = {0};
-    (void)snprintf(name, sizeof(name), WAITING_INPUTS_SPACE "%llu", (unsigned long long)origin->id);
-    const int result = lambda__state_load(context, name, &stored);
-    if (result != 0 || stored.size == 0)
-        return result;
-    json_auto_t *events = json_loadb(stored.value, stored.size, 0, NULL);
-    for (size_t i = 0; i < json_array_size(events); i++)
-        take_restored(self, json_array_get(events, i), context->call.at);
-    return events != NULL ? 0 : SLUICE_LAMBDA_MEMORY;
-}
-
 static int inputs_read(struct sluice_context *context, const struct run_origin *origin, struct inputs *self)
 {
     struct lambda_call call = context->call;
-    const uint64_t restored = atomic_load(&context->host->restored);
-    const uint64_t from = origin->time > restored ? origin->time : restored + 1;
-    int result = origin->time > restored ? 0 : inputs_restore(context, origin, self);
-    call.cut_time = origin->time > restored ? origin->time : restored;
+    int result = 0;
+    /* A restored origin has a new place in the logs, so only its tag identifies it. */
+    call.cut_needs_tags = origin->time <= atomic_load(&context->host->restored);
+    call.cut_time = origin->time - call.cut_needs_tags;
     call.cut_origin = origin->id;
     for (uint32_t i = 0; result == 0 && i < self->count; i++) {
         struct input *input = &self->each[i];
         const struct lambda_query query = {
-            .kind = LAMBDA_QUERY_RANGE, .key = self->prefixes[i].text, .prefix = true, .from = from};
-        input->origin = origin;
+            .kind = LAMBDA_QUERY_RANGE, .key = self->prefixes[i].text, .prefix = true, .from = origin->time};
+        input->origin = call.cut_needs_tags ? NULL : origin;
+        input->by_key = atomic_load(&context->host->level) >= WAITING_LEVEL;
         result = lambda__timed_query(context, &call, &query, take_first, input);
         if (input->time == 0)
             continue;
@@ -122,11 +93,8 @@ static int inputs_load(struct sluice_context *context, const struct inputs *self
     for (uint32_t i = 0; i < self->count; i++) {
         const struct input *input = &self->each[i];
         objects[i] = (struct sluice_lambda_object){.key = self->prefixes[i].text, .content_type = ""};
-        const uint64_t cut_origin = context->call.cut_origin;
-        context->call.cut_origin = 0; /* that cut can hide a restored input */
         int result =
             input->time == 0 ? 0 : lambda__host_interface.get_version(context, input->key, input->version, &objects[i]);
-        context->call.cut_origin = cut_origin;
         if (result != 0 && !objects[i].deleted)
             return result == SLUICE_LAMBDA_NOT_FOUND ? SLUICE_LAMBDA_GONE : result;
     }
@@ -161,7 +129,7 @@ static int skip_pauses(struct sluice_context *context, struct lambda__timer_head
     struct sluice_lambda_object stored = {0};
     if (head->since > atomic_load(&context->host->restored))
         return 0;
-    const int result = lambda__state_load(context, WAITING_INPUTS_SPACE RESTORED_PAUSES, &stored);
+    const int result = lambda__state_load(context, RESTORED_SPACE RESTORED_PAUSES, &stored);
     if (result != 0 || stored.size == 0)
         return result;
     json_auto_t *pauses = json_loadb(stored.value, stored.size, 0, NULL);
@@ -219,6 +187,10 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
         result = SLUICE_LAMBDA_GONE;
     else if (result == 0 && inputs.present < inputs.count)
         result = inputs_load(context, &inputs, view);
+    if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->restored))
+        (void)snprintf(context->error, sizeof(context->error),
+                       "the restored inputs of the fan-in are incomplete: the backup lacked their history or origins, "
+                       "or retention has dropped them");
     if (result != 0)
         return lambda__timed_fail(context, "reading the inputs of the fan-in", result);
     return view->inputs != NULL ? LAMBDA__CALL : LAMBDA__SKIP;

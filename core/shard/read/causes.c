@@ -1,32 +1,48 @@
 #include "core/shard/read/causes.h"
 
-enum sluice_status causes__next(struct versions *versions, uint64_t least, uint64_t *out)
+#include "core/versions/trim/body.h"
+#include "core/versions/walk/outline.h"
+#include "protocol/lambda/run.h"
+
+uint64_t causes__tag(uint32_t shard, const struct wire_command *command, const struct wire_operation_view *view,
+                     const struct version *version)
+{
+    if (command->kind == WIRE_COMMAND_RESTORE)
+        return restored_tag(wire_restored(view));
+    const struct run_place place = {shard, version->operation, version->time, version->object_time};
+    const struct run_origin origin = run_origin_of(command, &place);
+    return origin_tag(origin.id) | (wire_run_of(command) != NULL ? ORIGIN_TAG_RUN : 0) |
+           (run_origin_in_background(&origin) ? ORIGIN_TAG_BACKGROUND : 0);
+}
+
+enum sluice_status causes__read(struct versions *versions, const struct version *version, struct entry *entry,
+                                struct wire_operation_view *view)
+{
+    const enum sluice_status status = versions_outline(versions, version->revision, entry);
+    if (status != SLUICE_OK)
+        return status;
+    const struct wire_command *command = trim_command_of(entry);
+    for (size_t offset = 0, i = 0; command != NULL && wire_operation_next(command, &offset, view); i++)
+        if (i == version->operation)
+            return SLUICE_OK;
+    buf_unref(entry->body);
+    return SLUICE_CORRUPT;
+}
+
+enum sluice_status causes__backfill_end(struct versions *versions, uint64_t least, uint64_t *out)
 {
     struct version list;
     const enum sluice_status status =
-        versions_latest(versions, (struct slice){CAUSES_KEY, strlen(CAUSES_KEY)}, true, &list);
+        versions_latest(versions, (struct slice){BACKFILL_ENDS_KEY, strlen(BACKFILL_ENDS_KEY)}, true, &list);
     *out = UINT64_MAX;
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
-    for (size_t low = 0, high = list.value_size / sizeof(uint64_t); low < high;) {
-        const size_t middle = (low + high) / 2;
-        uint64_t number;
-        memcpy(&number, (const uint8_t *)list.value + middle * sizeof(number), sizeof(number));
-        if (number < least) {
-            low = middle + 1;
-        } else {
-            high = middle;
-            *out = number;
-        }
+    for (size_t at = 0; at + sizeof(*out) <= list.value_size; at += sizeof(*out)) {
+        uint64_t end;
+        memcpy(&end, (const uint8_t *)list.value + at, sizeof(end));
+        if (end >= least && end < *out)
+            *out = end;
     }
     version_release(&list);
     return SLUICE_OK;
-}
-
-enum sluice_status causes__has(struct versions *versions, uint64_t digest, bool *out)
-{
-    uint64_t next;
-    const enum sluice_status status = causes__next(versions, digest, &next);
-    *out = next == digest;
-    return status;
 }

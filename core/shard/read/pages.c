@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/read/causes.h"
 #include "core/shard/read/list_scopes.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
@@ -21,6 +22,8 @@ struct page {
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
     bool replaced_only; /* see protocol/retained.h */
+    bool tagged;        /* a listing with origin tags */
+    uint64_t tag;       /* of the version that is being visited */
     enum sluice_status status;
     uint64_t damaged;        /* looking for the entry that can't be read: its revision */
     uint32_t skipped;        /* keys */
@@ -66,7 +69,10 @@ static bool page_visit(void *arg, const struct version *version)
         page->more = true;
         return false;
     }
+    const size_t at = page->body.size;
     page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
+    if (page->tagged && page->status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->epoch = page->tag;
     page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
     return page->status == SLUICE_OK;
 }
@@ -128,7 +134,23 @@ static enum sluice_status was_replaced(const struct page *page, const struct ver
     return SLUICE_OK;
 }
 
-/* For a query with a cut or a label filter, whose walk has no values: only those of visible versions are read. */
+/* A backdated version stands for its key's current value, which has another origin. */
+static enum sluice_status find_tag(struct page *page, const struct version *version)
+{
+    struct entry entry;
+    struct wire_operation_view view;
+    page->tag = 0;
+    if (version->time < page->query->epoch || version_is_backdated(version))
+        return SLUICE_OK;
+    const enum sluice_status status = causes__read(page->replica->versions, version, &entry, &view);
+    if (status != SLUICE_OK)
+        return status;
+    page->tag = causes__tag(page->replica->group, (const void *)entry.body->data, &view, version);
+    buf_unref(entry.body);
+    return SLUICE_OK;
+}
+
+/* For a query with a cut, tags or a filter, whose walk has no values: only those of visible versions are read. */
 static bool sparse_visit(void *arg, const struct version *version)
 {
     struct page *page = arg;
@@ -145,6 +167,8 @@ static bool sparse_visit(void *arg, const struct version *version)
         page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
     else if (seen && page->replaced_only)
         page->status = was_replaced(page, version, &seen);
+    if (seen && page->tagged && page->status == SLUICE_OK)
+        page->status = find_tag(page, version);
     if (page->status != SLUICE_OK)
         return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
     if (!seen)
@@ -296,8 +320,9 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .flags = header->flags,
                         .waited = tries > 0,
                         .replaced_only = query->object_version != 0,
+                        .tagged = causes__wanted(query),
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
-    const bool sparse = query->filter_size > 0 || page.replaced_only;
+    const bool sparse = query->filter_size > 0 || page.replaced_only || (page.tagged && query->epoch <= query->at);
     page.visit = sparse ? sparse_visit : page_visit;
     struct versions_range range = {
         .prefix = {wire_query_key(query), query->key_size},

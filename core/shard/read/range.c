@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "core/shard/machine/machine_scopes.h"
+#include "core/shard/read/causes.h"
 #include "core/shard/read/entry_reader.h"
 #include "core/shard/read/gaps.h"
 #include "core/shard/read/range_walks.h"
@@ -44,6 +45,7 @@ struct range {
     size_t head;         /* bytes of the body that report a gap */
     uint64_t held_until; /* a backup leaves out the versions up to this time that only other holds keep */
     bool internal, values, restored, unordered;
+    bool untagged;              /* see CUT_NEEDS_TAGS */
     bool prepared;              /* the index walk has advanced, though the position has not */
     bool full, end;             /* the page; the run, within the times that were asked for */
     uint64_t corrupt;           /* the revision whose repair it waits for */
@@ -144,6 +146,8 @@ static enum sluice_status take_version(struct range *self, const struct version 
     if (status != SLUICE_OK)
         return status;
     struct wire_record *record = (struct wire_record *)(void *)(self->body.data + at);
+    if (causes__wanted(self->query))
+        record->epoch = causes__tag(self->replica->group, self->log.command, &self->log.view, version);
     if (!ordered)
         record->flags |= WIRE_RECORD_UNORDERED;
     if (held)
@@ -223,12 +227,9 @@ static enum sluice_status take_entry(struct range *self)
             !check_time(self, time, in_order(self)) ||
             !stored_type_matches(self->query, view->content_type, view->operation->content_type_size))
             continue;
-        struct version version = {.key = view->key,
-                                  .key_size = view->operation->key_size,
-                                  .time = time,
-                                  .object_time = view->operation->object_time};
+        struct version version;
         bool seen;
-        enum sluice_status status = read_cut__sees(self->replica->versions, self->query, &version, log->command, &seen);
+        enum sluice_status status = read_cut__sees(self->query, time, log->command, view, &seen);
         if (status != SLUICE_OK)
             return status;
         if (!seen)
@@ -252,14 +253,16 @@ static enum sluice_status take_indexed(struct range *self, const struct version 
 {
     const bool in_cut = self->restored && version->time <= machine_restored(self->replica->machine)->cut;
     const bool by_origin = (self->query->flags & WIRE_QUERY_CUT) != 0 && version->time > self->query->offset;
-    enum sluice_status status = in_cut || by_origin ? entry_reader__find(&self->log, version) : SLUICE_OK;
+    enum sluice_status status =
+        in_cut || by_origin || causes__wanted(self->query) ? entry_reader__find(&self->log, version) : SLUICE_OK;
     self->corrupt = self->log.corrupt;
     if (status != SLUICE_OK)
         return status;
     const bool ordered = !in_cut || in_order(self);
     bool seen = check_time(self, version->time, ordered);
     if (seen && by_origin)
-        status = read_cut__sees(self->replica->versions, self->query, version, self->log.command, &seen);
+        status = read_cut__sees(self->query, version->time, self->log.command, &self->log.view, &seen);
+    self->untagged = status == SLUICE_GONE;
     return status == SLUICE_OK && seen ? take_found(self, version, ordered) : status;
 }
 
@@ -382,7 +385,7 @@ static enum sluice_status step_in_index(struct range *self, uint64_t last)
     if (status != SLUICE_OK)
         return status;
     status = take_indexed(self, &version);
-    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE)
+    if (self->untagged || (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE))
         return status;
     self->skip += !self->full;
     return SLUICE_OK;

@@ -75,8 +75,8 @@ static enum sluice_status find_range_end(struct versions *versions, const struct
 {
     uint64_t listed = UINT64_MAX;
     const enum sluice_status status =
-        query->time_to == query->time_from ? causes__next(versions, query->time_from, &listed) : SLUICE_OK;
-    *out = listed < CAUSES_DIGEST_MIN ? listed : query->time_to;
+        query->time_to == query->time_from ? causes__backfill_end(versions, query->time_from, &listed) : SLUICE_OK;
+    *out = listed != UINT64_MAX ? listed : query->time_to;
     return status;
 }
 
@@ -91,17 +91,14 @@ static enum sluice_status is_newer(struct replica *self, const struct wire_query
     enum sluice_status status = find_range_end(self->versions, query, &end);
     if (status != SLUICE_OK || version->time <= end || version_is_backdated(version))
         return status;
-    if ((version->flags & VERSION_RESTORED) != 0) {
-        bool listed;
-        status = causes__has(self->versions, causes_digest(wire_query_key(query), query->key_size, version->time, 0),
-                             &listed);
-        *out = listed == ((version->flags & VERSION_TOMBSTONE) != 0);
-        return status;
-    }
     status = logged_read(self->versions, version->revision, version->operation, &logged, damaged);
     const struct wire_run *run = status == SLUICE_OK ? wire_run_of(logged.command) : NULL;
+    const bool restored = status == SLUICE_OK && logged.command->kind == WIRE_COMMAND_RESTORE;
+    const uint64_t tag = restored ? restored_tag(wire_restored(&logged.view)) : 0;
     if (run != NULL)
         *out = run->origin.time > (run_origin_in_background(&run->origin) ? end : query->time_from);
+    else if ((tag & ORIGIN_TAG_RUN) != 0)
+        *out = (tag & ORIGIN_TAG_BACKGROUND) == 0;
     else
         *out = (version->flags & VERSION_TOMBSTONE) == 0;
     buf_unref(logged.entry.body);

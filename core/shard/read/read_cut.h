@@ -5,10 +5,9 @@
 #include "core/versions/versions.h"
 #include "protocol/wire.h"
 
-/* Does the query see the version, which this command made? Only its key and times are used. */
-enum sluice_status read_cut__sees(struct versions *versions, const struct wire_query *query,
-                                  const struct version *version, const struct wire_command *command,
-                                  bool *seen) SLUICE_MUST_CHECK;
+/* Does the query see the version of this time, which this operation made? */
+enum sluice_status read_cut__sees(const struct wire_query *query, uint64_t time, const struct wire_command *command,
+                                  const struct wire_operation_view *view, bool *seen) SLUICE_MUST_CHECK;
 /* The same for a stored version. Reads its log entry only if the timestamp does not decide. */
 enum sluice_status read_cut__sees_version(struct versions *versions, const struct wire_query *query,
                                           const struct version *version, bool *seen) SLUICE_MUST_CHECK;

@@ -8,6 +8,7 @@
 #include "core/base/crc.h"
 #include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_runs.h"
+#include "core/shard/read/causes.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/missed.h"
@@ -255,25 +256,14 @@ static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
            !resume_is_obsolete(key, size, self->map->history.restore.until_ns);
 }
 
-/* Has the event's key changed between these times? */
-static bool has_changed(struct inquiry *self, const struct version *event, uint64_t after, uint64_t until)
+/* As a later stage assumes it: the earliest end of a range that may hold the origin. 1: none is known. */
+static uint64_t backfill_end(struct inquiry *self, uint64_t origin)
 {
-    struct version newest;
-    const enum sluice_status status =
-        versions_here(self->replica->versions, (struct slice){event->key, event->key_size}, 0, until, &newest);
+    const struct map *map = self->map;
+    uint64_t end;
+    const enum sluice_status status = causes__backfill_end(self->replica->versions, origin, &end);
     if (status == SLUICE_MEMORY || status == SLUICE_CORRUPT)
         self->status = status;
-    if (status != SLUICE_OK)
-        return false;
-    const bool changed = newest.time > after;
-    version_release(&newest);
-    return changed;
-}
-
-/* As a later stage assumes it: the earliest end of a range that may hold the origin. 1: none is known. */
-static uint64_t backfill_end(const struct map *map, uint64_t origin)
-{
-    uint64_t end = UINT64_MAX;
     for (size_t i = 0; i < map->lambda_count; i++)
         if (map->lambdas[i].background.to_ns >= origin)
             end = MIN(end, map->lambdas[i].background.to_ns);
@@ -304,12 +294,11 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
     set(self, event, "origin",
         json_sprintf("%llu %llu %llu", (unsigned long long)origin.time, (unsigned long long)origin.object_time,
                      (unsigned long long)origin.id));
-    if (background != NULL ? has_changed(self, version, background->to_ns, asked(self, "background"))
-                           : run_origin_in_background(&origin) && version_is_backdated(version))
+    if (background == NULL && run_origin_in_background(&origin) && version_is_backdated(version))
         set(self, event, "yields", json_true());
     if (background != NULL || (run_origin_in_background(&origin) && version->time > in_order_to))
         set(self, event, "backfill_to",
-            json_integer((json_int_t)(background != NULL ? background->to_ns : backfill_end(self->map, origin.time))));
+            json_integer((json_int_t)(background != NULL ? background->to_ns : backfill_end(self, origin.time))));
     if (type.labels_size > 0)
         set(self, event, "labels", json_stringn(type.labels, type.labels_size));
     return event;
@@ -333,42 +322,6 @@ static void find_events(struct inquiry *self, const struct entry *entry, const s
         }
         set(self, event, "number", json_integer((json_int_t)run_event(entry->index, i)));
         add(self, event);
-    }
-}
-
-static void add_cause(struct inquiry *self, uint64_t number, uint64_t origin)
-{
-    add(self, json_pack("[I, o]", (json_int_t)number,
-                        origin != 0 ? json_sprintf("%llu", (unsigned long long)origin) : json_string("")));
-}
-
-static void add_restored_causes(struct inquiry *self, const struct wire_operation_view *view)
-{
-    uint64_t number;
-    for (size_t at = 0; at + sizeof(number) <= view->operation->value_size; at += sizeof(number)) {
-        memcpy(&number, (const uint8_t *)view->value + at, sizeof(number));
-        add_cause(self, number, 0);
-    }
-}
-
-static void find_causes(struct inquiry *self, const struct entry *entry, const struct wire_command *command)
-{
-    const struct wire_run *run = wire_run_of(command);
-    struct wire_operation_view view;
-    struct version version;
-    size_t offset = 0;
-    for (uint32_t i = 0; command->kind == WIRE_COMMAND_WRITE && wire_operation_next(command, &offset, &view); i++) {
-        const size_t size = view.operation->key_size;
-        if (size == strlen(CAUSES_KEY) && memcmp(view.key, CAUSES_KEY, size) == 0)
-            add_restored_causes(self, &view);
-        if (run == NULL || wire_key_internal(view.key, size))
-            continue;
-        if (asked(self, "origins") != 0)
-            add_cause(self, causes_digest(view.key, size, entry->time, run->origin.id), run->origin.id);
-        if (asked(self, "backfills") != 0 &&
-            run_origin_in_background(&run->origin) != (view.operation->kind == WIRE_DELETE) &&
-            made(self, entry, &view, i, &version) && !has_changed(self, &version, version.time, asked(self, "to")))
-            add_cause(self, causes_digest(view.key, size, entry->time, 0), 0);
     }
 }
 
@@ -490,8 +443,6 @@ static void tell(struct inquiry *self, const char *ask, const char *lambda)
         tell_marks(self);
     else if (strcmp(ask, "outbox") == 0)
         tell_outbox(self);
-    else if (strcmp(ask, "causes") == 0)
-        tell_log(self, 0, find_causes);
     else if (strcmp(ask, "events") != 0)
         self->status = SLUICE_INVALID;
     else if (select_lambda(self, map_lambda_find(self->map, lambda)))

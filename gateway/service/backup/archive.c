@@ -144,7 +144,7 @@ static void give_up_large(struct archive_writer *self)
                                        .late = (view.record.flags & BACKUP_LATE) != 0,
                                        .lost = true};
     archive__note_unreadable(self, &lost);
-    archive__put_record(&lost, view.record.flags & (BACKUP_CUT | BACKUP_HELD), &records);
+    archive__put_record(&lost, view.record.flags & (BACKUP_CUT | BACKUP_HELD), view.tag, &records);
     emit_bytes(&records, page->records.data + next, page->records.size - next);
     self->plan.sent += chunks_of(&view) - page->chunk;
     bytes_free(&page->records);
@@ -234,7 +234,8 @@ static void hold_page(struct archive_writer *self, const struct sluice_answer *a
 {
     struct emit records = {0};
     for (size_t i = 0; i < answer->object_count; i++)
-        archive__put_record(&answer->objects[i], archive__record_flags(&self->plan), &records);
+        archive__put_record(&answer->objects[i], archive__record_flags(&self->plan),
+                            archive__tag(&self->plan, &answer->objects[i]), &records);
     self->page = (struct held_page){.records = records.out,
                                     .skip = self->plan.sent,
                                     .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
@@ -313,7 +314,7 @@ static void ask_range(struct archive_writer *self, const struct sluice_range *ra
 {
     bool incremental = self->plan.cut == 0 && self->plan.after != 0;
     if (self->plan.site.wanted)
-        sluice__site_range(self->client, range, incremental, done, self);
+        sluice__site_range(self->client, range, incremental, self->plan.site.tags_from != 0, done, self);
     else
         (incremental ? sluice__stored_range : sluice_backup_range)(self->client, range, done, self);
 }
@@ -344,10 +345,12 @@ void archive__ask_page(struct archive_writer *self)
                                          .deleted = true,
                                          .gaps = plan->by_pool && plan->notes,
                                          .pool = plan->pool};
-        if (plan->phase == PHASE_HELD)
-            sluice__replaced_list(self->client, &list, plan->site.listed, cut, on_page, self);
-        else
-            sluice_backup_list(self->client, &list, on_page, self);
+        struct site_list site = {.tags_from = plan->site.tags_from};
+        if (plan->phase == PHASE_HELD) {
+            site.written_from = plan->site.listed + 1;
+            site.replaced_by = cut;
+        }
+        sluice__site_list(self->client, &list, site, on_page, self);
         return;
     }
     const struct sluice_range range = {.call = self->call,
@@ -683,6 +686,8 @@ static void on_founded(void *arg, const struct sluice_answer *answer)
     const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
     (void)answer;
     self->plan.site.wanted = self->plan.site.wanted && !self->given_up && sluice__retains(self->client);
+    if (!self->plan.site.wanted)
+        self->plan.site.tags_from = 0;
     if (self->given_up)
         writer_free(self);
     else if (sluice__retains(self->client))

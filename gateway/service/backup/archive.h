@@ -16,6 +16,7 @@ struct archive_wanted {
     bool lambdas;       /* include lambdas, graphs and signing keys; the caller has checked for the admin role */
     bool notes;         /* the reader takes NOTE blocks */
     bool site;          /* include the versions that holds and open windows need */
+    bool pipelines;     /* with `site` and `lambdas`: include waiting events and origin tags */
     bool mirrors;       /* include the credentials of mirrors; the caller has checked for the admin role */
 };
 /* NULL, or a static sentence that says what is wrong. */
@@ -41,7 +42,7 @@ struct json_t;
 uint64_t archive_time(const struct json_t *document, const char *name);
 
 /* The versions in a checked RECORDS or CHUNK block, which borrow its bytes; `cut_ns` is what the backup's beginning
- * says. INVALID with a static sentence, MEMORY. Free `out`. */
+ * says. INVALID with a static sentence, MEMORY. Free `out`, which also holds their origin tags. */
 enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
                                     struct sluice_version **out, const char **why) SLUICE_MUST_CHECK;
 /* Gives them to the store. */

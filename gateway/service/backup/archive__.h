@@ -27,6 +27,8 @@ struct site_plan {
     uint64_t window_pools;       /* a Bloom filter of those pools */
     uint64_t waiting_cut;        /* before the oldest waiting event; 0: there is none */
     uint64_t waiting_pools;      /* a Bloom filter of the pools that their lambdas may read */
+    uint64_t tags_from;          /* listings have origin tags from this time on, and ranges all; 0: neither */
+    bool fans_in;                /* a lambda has a fan-in, so the writes of clients need tags too */
     /* Of the current pool: */
     uint64_t cut;
     uint64_t hold, listed; /* the time that is being listed, and the last one that was listed completely */
@@ -100,6 +102,8 @@ void archive__begin_stream(struct archive_writer *self);
 /* archive_waiting.c. The first continues with archive__pin, the second with archive__begin_stream. */
 void archive__prepare_waiting(struct archive_writer *writer);
 void archive__find_waiting(struct archive_writer *writer);
+/* Keeps the history for the fan-in whose timeout has this key, and an origin of this time. */
+void archive__note_timeout(struct archive_writer *writer, struct slice key, uint64_t origin);
 /* False: no memory. */
 bool archive__describe_waiting(const struct archive_waiting *self, json_t *content);
 /* Writes the next block of events. False: there is none. */
@@ -155,7 +159,9 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
 size_t archive__block_open(struct emit *out);
 void archive__block_close(struct archive_writer *self, struct emit *out, size_t at, enum backup_kind kind,
                           uint32_t count);
-void archive__put_record(const struct sluice_object *object, uint8_t flags, struct emit *out);
+/* The origin tag that a version of a listing or a range needs in the backup, or 0. */
+uint64_t archive__tag(const struct plan *plan, const struct sluice_object *object);
+void archive__put_record(const struct sluice_object *object, uint8_t flags, uint64_t tag, struct emit *out);
 void archive__put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,
                           struct emit *out);
 void archive__put_begin(struct archive_writer *self, const char *pools, struct emit *out);

@@ -4,6 +4,7 @@
 
 #include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/large.h"
 #include "protocol/map/shared_pools.h"
 
@@ -64,12 +65,19 @@ static struct sluice_object placeholder_of(const struct sluice_object *lost)
                                   .labels_size = sizeof(label) - 1};
 }
 
-void archive__put_record(const struct sluice_object *object, uint8_t flags, struct emit *out)
+uint64_t archive__tag(const struct plan *plan, const struct sluice_object *object)
+{
+    const bool needed = plan->site.fans_in || (object->epoch & ORIGIN_TAG_RUN) != 0;
+    return plan->site.tags_from != 0 && needed ? object->epoch : 0;
+}
+
+void archive__put_record(const struct sluice_object *object, uint8_t flags, uint64_t tag, struct emit *out)
 {
     const struct sluice_object placeholder = placeholder_of(object);
     flags |= (object->ranged & RANGE_UNORDERED) != 0 ? BACKUP_CUT : 0;
     flags |= (object->ranged & RANGE_HELD) != 0 ? BACKUP_HELD : 0;
     flags |= (object->ranged & RANGE_DELAYED) != 0 ? BACKUP_DELAYED : 0;
+    flags |= tag != 0 ? BACKUP_TAGGED : 0;
     object = object->lost ? &placeholder : object;
     char type[UINT8_MAX];
     size_t type_size = object->content_type_size;
@@ -92,6 +100,7 @@ void archive__put_record(const struct sluice_object *object, uint8_t flags, stru
         .trace = object->trace,
         .labels = object->labels,
         .labels_size = (uint16_t)object->labels_size,
+        .tag = tag,
         .value = object->data,
     };
     out->failed = out->failed || backup_record_append(&out->out, &view) != SLUICE_OK;
@@ -106,7 +115,8 @@ void archive__put_objects(struct archive_writer *self, const struct sluice_answe
     size_t at = archive__block_open(out);
     for (size_t i = 0; i < answer->object_count; i++)
         if (versions || !answer->objects[i].lost)
-            archive__put_record(&answer->objects[i], versions ? archive__record_flags(&self->plan) : 0, out);
+            archive__put_record(&answer->objects[i], versions ? archive__record_flags(&self->plan) : 0,
+                                versions ? archive__tag(&self->plan, &answer->objects[i]) : 0, out);
     archive__block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
 }
 

@@ -45,9 +45,10 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
                  (unsigned long long)plan->gap, plan->notes ? "n" : "", plan->past ? "t" : "");
     const uint64_t *const site[] = SITE_NUMBERS(plan->site);
     size_t size = 0;
-    if (plan->site.waiting_cut != 0)
-        size = (size_t)snprintf(out, MARK_BYTES_MAX, "q%llx.%llx.", (unsigned long long)plan->site.waiting_cut,
-                                (unsigned long long)plan->site.waiting_pools);
+    if (plan->site.tags_from != 0)
+        size = (size_t)snprintf(out, MARK_BYTES_MAX, "q%llx.%llx.%llx.%s", (unsigned long long)plan->site.waiting_cut,
+                                (unsigned long long)plan->site.waiting_pools, (unsigned long long)plan->site.tags_from,
+                                plan->site.fans_in ? "i" : "");
     for (size_t i = 0; plan->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
         size += (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "%s%llx.", i == 0 ? "w" : "",
                                  (unsigned long long)*site[i]);
@@ -83,8 +84,10 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     uint64_t phase, ranges, pool;
     *out = (struct plan){0};
     if (take_letter(&text, 'q') &&
-        !(take_number(&text, &out->site.waiting_cut) && take_number(&text, &out->site.waiting_pools)))
+        !(take_number(&text, &out->site.waiting_cut) && take_number(&text, &out->site.waiting_pools) &&
+          take_number(&text, &out->site.tags_from)))
         return false;
+    out->site.fans_in = take_letter(&text, 'i');
     out->site.wanted = take_letter(&text, 'w');
     uint64_t *const site[] = SITE_NUMBERS(out->site);
     for (size_t i = 0; out->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
@@ -126,6 +129,9 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
     *cursor = "";
     since[0] = '\0';
     plan->site.wanted = wanted->site;
+    plan->site.tags_from = wanted->pipelines;
+    if (wanted->pipelines && !(wanted->site && wanted->lambdas))
+        return "pipelines=true needs site=true and lambdas=true";
     if (wanted->site && !wanted->notes)
         return "site=true needs notes=true";
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_large.h"
+#include "client/admin/retained.h"
 #include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive.h"
@@ -14,9 +15,10 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
     struct backup_view view;
     size_t offset = 0, count = 0;
     const size_t records = block->kind == BACKUP_CHUNK ? 1 : block->count;
-    struct sluice_version *versions = calloc(records + 1, sizeof(*versions));
+    struct sluice_version *versions = calloc(records + 1, sizeof(*versions) + sizeof(uint64_t));
     if (versions == NULL)
         return SLUICE_MEMORY;
+    uint64_t *tags = (uint64_t *)(versions + records);
     while (count < records && backup_record_next(body, block->body_size, &offset, &view)) {
         bool of_cut = (view.record.flags & BACKUP_CUT) != 0;
         if (of_cut && cut_ns < view.record.time) {
@@ -24,6 +26,7 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
             free(versions);
             return SLUICE_INVALID;
         }
+        tags[count] = view.tag;
         versions[count++] = (struct sluice_version){.key = view.key,
                                                     .key_size = view.record.key_size,
                                                     .content_type = view.content_type,
@@ -53,7 +56,8 @@ void archive_restore(struct sluice_client *client, const struct sluice_call *cal
     if (block->kind == BACKUP_CHUNK)
         sluice_restore_chunk(client, call, versions, (versions->version - 1) * SLUICE_CHUNK_BYTES, done, arg);
     else
-        sluice_restore(client, call, versions, block->count, done, arg);
+        sluice__restore_tagged(client, call, versions, (const uint64_t *)(versions + block->count), block->count, done,
+                               arg);
 }
 
 const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES])

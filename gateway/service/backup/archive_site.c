@@ -106,8 +106,11 @@ void archive__find_windows(struct archive_writer *self, const struct sluice_answ
     for (size_t i = 0; i < state->object_count; i++) {
         const struct sluice_object *object = &state->objects[i];
         struct timer_view timer;
-        if (!timer_view_read(object->key, object->key_size, object->data, object->data_size, &timer) ||
-            !timer_view_is(&timer, "window"))
+        if (!timer_view_read(object->key, object->key_size, object->data, object->data_size, &timer))
+            continue;
+        if (self->waiting != NULL && timer_view_is(&timer, "fan-in"))
+            archive__note_timeout(self, (struct slice){object->key, object->key_size}, timer.head.origin.time);
+        if (!timer_view_is(&timer, "window"))
             continue;
         const struct map_pool *pool = map_pool_of(sluice__map(self->client), timer.key, timer.head.key_size);
         if (pool == NULL || pool->shard_count == 0)
@@ -127,7 +130,8 @@ static const struct map_pool *current_pool(const struct archive_writer *self)
 
 static bool has_open_windows(const struct archive_writer *self, const struct map_pool *pool)
 {
-    return pool->lateness_ns != 0 && (self->plan.site.window_pools & archive__pool_bit(self->plan.pool)) != 0;
+    return (pool->lateness_ns != 0 || self->plan.site.fans_in) &&
+           (self->plan.site.window_pools & archive__pool_bit(self->plan.pool)) != 0;
 }
 
 /* Where the current pool's history starts; UINT64_MAX: it needs none. */

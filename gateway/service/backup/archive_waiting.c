@@ -7,7 +7,7 @@
 #include "client/admin/mirror.h"
 #include "client/lambda/waiting.h"
 #include "core/base/clock.h"
-#include "gateway/service/backup/archive_fan_in__.h"
+#include "gateway/service/backup/archive__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/parked.h"
@@ -15,6 +15,7 @@
 
 #define EVENTS_MAX       100000U /* of one lambda */
 #define OUTBOX_BYTES_MAX (128U << 20)
+#define EAGER_REQUESTS   64U /* for an entry that is being read from disk */
 #define BLOCK_BYTES      (1U << 20)
 #define SEARCH_TIMEOUTS  12U /* for the events of all lambdas */
 #define SEARCH_NS_MAX    (240 * NS_PER_S)
@@ -41,7 +42,8 @@ struct archive_waiting {
     json_t *shards; /* by ID: `epoch`, `next`, `age` and `cursors` */
     json_t *runs;   /* by client ID and event number: the bytes of a struct run */
     json_t *summary;
-    struct fan_in_search fan_ins;
+    uint64_t timeout_origin; /* the earliest of a fan-in that has begun; 0: none */
+    uint32_t timeout_shard;  /* of one of its inputs */
     struct emit lines;
     size_t lines_sent, outbox_bytes;
     bool broken;                             /* memory ran out */
@@ -189,6 +191,26 @@ static uint64_t readable_pools(const struct map *map, const struct map_lambda *l
     return pools;
 }
 
+static bool fans_in(const struct map_lambda *lambda)
+{
+    for (; lambda != NULL; lambda = lambda->canary)
+        for (size_t i = 0; i < lambda->watch_count; i++)
+            if (map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern))
+                return true;
+    return false;
+}
+
+/* The pools that a later stage may read at the time of an unfinished origin. */
+static uint64_t downstream_pools(const struct map *map)
+{
+    uint64_t pools = 0;
+    for (size_t i = 0; i < map->lambda_count; i++)
+        for (const struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
+            if (lambda->options.cut == LAMBDA_CUT_ORIGIN || fans_in(lambda))
+                pools |= readable_pools(map, lambda);
+    return pools;
+}
+
 /* The pools share one cut, so each that a lambda may read limits it. */
 static void take_limits(struct archive_writer *writer, const json_t *response)
 {
@@ -207,9 +229,14 @@ static uint64_t origin_time(const json_t *event)
     return origin != NULL ? strtoull(origin, NULL, 10) : number_of(event, "time_ns");
 }
 
-static void keep_history(struct archive_writer *writer, const json_t *event)
+static void keep_tags(struct archive_writer *writer, uint64_t time)
 {
-    const uint64_t time = origin_time(event);
+    if (time != 0)
+        writer->plan.site.tags_from = MIN(writer->plan.site.tags_from, time);
+}
+
+static void keep_history(struct archive_writer *writer, uint64_t time)
+{
     struct site_plan *site = &writer->plan.site;
     if (writer->plan.ranges || time <= MAX(writer->waiting->after, 1) || time > writer->plan.at)
         return;
@@ -234,42 +261,14 @@ static void write_event(struct archive_writer *writer, json_t *event)
     json_object_del(event, "skips");
     write_line(self, event);
     count(self, lambda_name(writer), "events");
-    keep_history(writer, event);
-    fan_in_search__add(&self->fan_ins, event);
-    cause_search__add(&self->fan_ins, lambda_name(writer), event);
-}
-
-void archive__write_causes(struct archive_writer *writer, const char *name, const json_t *line)
-{
-    if (line != NULL)
-        write_line(writer->waiting, line);
-    else
-        count(writer->waiting, name, "causes");
+    keep_history(writer, origin_time(event));
+    keep_tags(writer, origin_time(event));
 }
 
 static uint64_t history_limit(const struct archive_writer *writer)
 {
     const uint64_t at = writer->plan.at, oldest = at - MIN(at, number_of(shard_facts(writer->waiting), "age"));
     return writer->plan.ranges ? 0 : MIN(MAX(oldest, writer->waiting->floor), at);
-}
-
-void archive__write_inputs(struct archive_writer *writer, const char *name, json_t *line)
-{
-    struct archive_waiting *self = writer->waiting;
-    const struct map *map = sluice__map(writer->client);
-    const struct map_lambda *lambda = map_lambda_find(map, name);
-    const json_t *input = json_array_get(json_object_get(line, "inputs"), 0);
-    const json_t *key = json_object_get(input, "key");
-    if (lambda == NULL || !json_is_string(key)) {
-        count(self, name, "fan_in");
-        return;
-    }
-    const struct map_pool *pool = map_pool_of(map, json_string_value(key), json_string_length(key));
-    self->shard = pool != NULL && pool->shard_count > 0 ? pool->shards[0] : 0;
-    self->after = history_limit(writer);
-    self->pools = readable_pools(map, lambda);
-    keep_history(writer, input);
-    write_line(self, line);
 }
 
 static void take_event(struct archive_writer *writer, json_t *event)
@@ -341,7 +340,7 @@ static void begin_feed(struct archive_writer *writer)
     self->ordered = strcmp(map_lambda_order(lambda), "free") != 0;
     self->deterministic = lambda->options.deterministic != 0;
     self->covered = self->stalls = 0;
-    self->pools = readable_pools(sluice__map(writer->client), lambda);
+    self->pools = readable_pools(sluice__map(writer->client), lambda) | downstream_pools(sluice__map(writer->client));
     self->after = history_limit(writer);
     review_runs(self, self->feed);
     review_runs(self, run_own_client(self->feed));
@@ -402,6 +401,71 @@ static void allot_time(struct archive_writer *writer)
     self->lambda_ends_ns = (now + self->search_ends_ns) / 2;
 }
 
+/* --- Fan-ins --- */
+
+static void keep_inputs(struct archive_writer *writer, const char *prefix, uint64_t origin)
+{
+    struct archive_waiting *self = writer->waiting;
+    const struct map *map = sluice__map(writer->client);
+    const struct map_pool *own = map_pool_of(map, prefix, strlen(prefix));
+    for (const struct map_pool *pool = map->pools; pool < map->pools + map->pool_count; pool++) {
+        if (pool->shard_count == 0 || (pool != own && strncmp(pool->prefix, prefix, strlen(prefix)) != 0))
+            continue;
+        writer->plan.site.window_pools |= archive__pool_bit(pool->shards[0]);
+        writer->plan.site.windows_cut = MIN(writer->plan.site.windows_cut, MAX(origin, 2) - 1);
+        if (self->timeout_origin == 0 || origin < self->timeout_origin) {
+            self->timeout_origin = origin;
+            self->timeout_shard = pool->shards[0];
+        }
+    }
+}
+
+struct state_prefix {
+    char text[MAP_LAMBDA_NAME_BYTES_MAX + 48];
+};
+
+static struct state_prefix state_prefix_of(const struct map_lambda *lambda)
+{
+    struct state_prefix prefix;
+    (void)snprintf(prefix.text, sizeof(prefix.text), RUN_STATE_POOL "/%s.%llx/", lambda->name,
+                   (unsigned long long)lambda->identity);
+    return prefix;
+}
+
+void archive__note_timeout(struct archive_writer *writer, struct slice key, uint64_t origin)
+{
+    const struct map *map = sluice__map(writer->client);
+    keep_tags(writer, origin);
+    for (size_t i = 0; i < map->lambda_count; i++) {
+        const struct state_prefix prefix = state_prefix_of(&map->lambdas[i]);
+        if (key.size < strlen(prefix.text) || memcmp(key.data, prefix.text, strlen(prefix.text)) != 0)
+            continue;
+        for (const struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
+            for (size_t k = 0; k < lambda->watch_count; k++)
+                if (lambda->watches[k].kind == WIRE_PATTERN_PREFIX)
+                    keep_inputs(writer, lambda->watches[k].pattern, origin);
+    }
+}
+
+/* What their handlers read beside the inputs has the limits of a backlog. */
+static void write_fan_ins(struct archive_writer *writer)
+{
+    struct archive_waiting *self = writer->waiting;
+    const struct map *map = sluice__map(writer->client);
+    for (size_t i = 0; i < map->lambda_count; i++) {
+        if (!fans_in(&map->lambdas[i]))
+            continue;
+        json_auto_t *line = json_pack("{s:s}", "fan_in", state_prefix_of(&map->lambdas[i]).text);
+        write_line(self, line);
+    }
+    if (self->timeout_origin == 0)
+        return;
+    self->shard = self->timeout_shard;
+    self->after = history_limit(writer);
+    self->pools = downstream_pools(map);
+    keep_history(writer, MAX(self->timeout_origin, self->after + 1));
+}
+
 /* --- Parked events --- */
 
 static void list_parked(struct archive_writer *writer, const char *cursor);
@@ -419,13 +483,14 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
         (void)snprintf(name, sizeof(name), "%.*s", (int)(record->key_size - strlen(PARKED_PREFIX)),
                        record->key + strlen(PARKED_PREFIX));
         *strchrnul(name, '/') = '\0';
+        keep_tags(writer, origin_time(event));
         if (number_of(event, "version") != 0 && map_lambda_find(sluice__map(writer->client), name) != NULL)
             count(writer->waiting, name, "parked");
     }
     if (answer->cursor != NULL)
         list_parked(writer, answer->cursor);
     else
-        fan_in_search__start(&writer->waiting->fan_ins, writer, writer->waiting->search_ends_ns);
+        archive__begin_stream(writer);
 }
 
 static void list_parked(struct archive_writer *writer, const char *cursor)
@@ -549,6 +614,7 @@ void archive__find_waiting(struct archive_writer *writer)
     }
     if (self->step == STEP_PARKED) {
         json_object_clear(self->runs);
+        write_fan_ins(writer);
         list_parked(writer, NULL);
     } else if (self->from != 0) {
         ask(writer, asks[self->step], self->shard, self->from);
@@ -561,12 +627,17 @@ void archive__find_waiting(struct archive_writer *writer)
 void archive__prepare_waiting(struct archive_writer *writer)
 {
     const struct map *map = sluice__map(writer->client);
-    if (!writer->lambdas || !writer->plan.site.wanted || writer->plan.at != 0 || map->level < WAITING_LEVEL ||
-        map->lambda_count == 0) {
+    struct site_plan *site = &writer->plan.site;
+    if (map->level < WAITING_LEVEL || map->lambda_count == 0)
+        site->tags_from = 0;
+    for (size_t i = 0; site->tags_from != 0 && i < map->lambda_count; i++)
+        site->fans_in |= fans_in(&map->lambdas[i]);
+    if (site->tags_from == 0 || writer->plan.at != 0) {
         archive__pin(writer);
     } else if ((writer->waiting = malloc(sizeof(*writer->waiting))) == NULL) {
         (void)archive__over(writer, &(struct sluice_answer){.status = SLUICE_MEMORY});
     } else {
+        site->tags_from = writer->plan.ranges ? 1 : UINT64_MAX;
         *writer->waiting = (struct archive_waiting){.shards = json_object(),
                                                     .runs = json_object(),
                                                     .summary = json_object(),
@@ -609,7 +680,6 @@ void archive__free_waiting(struct archive_waiting *self)
     json_decref(self->shards);
     json_decref(self->runs);
     json_decref(self->summary);
-    fan_in_search__deinit(&self->fan_ins);
     json_decref(self->keys);
     json_decref(self->unsent);
     emit_free(&self->lines);

@@ -41,8 +41,14 @@ class Origin:
     hops: int = 0
     write: tuple[str, int] | None = None
     """The key and version, if they are known. The writes of a batch have the same times."""
+    restored: bool = False
+
+    def require_known(self) -> None:
+        if self.restored:
+            raise ValueError("this run needs the origin of a restored version, which only the nodes can match; replay the event in the store")
 
     def matches(self, other: Origin) -> bool:
+        self.require_known()
         return ((self.time_ns, self.object_time_ns) == (other.time_ns, other.object_time_ns)
                 and (self.write == other.write or None in (self.write, other.write)))
 
@@ -107,7 +113,7 @@ class Reader:
         if write not in self._origins:
             cause = self._cause(facts)
             if cause.get("origin") is None:
-                self._origins[write] = Origin(committed(facts), happened(facts), 0, write)
+                self._origins[write] = Origin(committed(facts), happened(facts), 0, write, cause["written_by"] == "unknown")
             else:
                 self._origins[write] = Origin(committed(cause["origin"]), happened(cause["origin"]), cause["hops"] or 0, self._first_write(cause))
         return self._origins[write]

@@ -71,6 +71,8 @@ class Finder:
         found.attempt, found.hops, found.origin_time_ns, found.origin_object_time_ns = 1, origin.hops, origin.time_ns, origin.object_time_ns
         found.traceparent = found.run_traceparent = facts.get("traceparent")
         found.id = _event_id(found, _registration(handlers[0]) if is_timer else "", window[1] or at)
+        if self._options.get("cut") == "origin":
+            origin.require_known()
         cut = Cut(self._reader, min(origin.time_ns, at) if self._options.get("cut") == "origin" else at, at, origin)
         return Event(found, cut, handlers, window, [each for handler in handlers for each in _inputs(handler, cut)])
 

@@ -53,6 +53,11 @@ def await_value(store, key, value):
     store.wait_for(lambda: store.client.get(key).body == value.encode(), 60, f"{key} does not become {value}")
 
 
+def restart(store):
+    store.nodes[1].kill(signal.SIGTERM)
+    store.nodes[1].start()
+
+
 def restore(store, *arguments):
     done = store.run("restore", *arguments)
     assert done.returncode == 0, done.stderr.decode()
@@ -256,6 +261,8 @@ def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(store, targ
                 each.works("lambda", "enable", name)
             await_handled(each, "join", 7)
             assert sorted(values(each, "out/a")) == ["000", "111", "222", "333"], status(each, "join")
+            state = each.client.call("GET", "/v1/objects?prefix=_sluice/state/").json["objects"]
+            assert [item["key"].rsplit("/", 1)[1] for item in state if "/i/" in item["key"]] == ["pauses"]
 
 
 @pytest.mark.long
@@ -305,6 +312,95 @@ def test_an_origins_cut_does_not_depend_on_event_times(store, target, tmp_path):
             each.works("lambda", "enable", "one")
             await_handled(each, "two", 3)
             assert values(each, "out/a") == ["111", "222", "333"], status(each, "two")
+
+
+@pytest.mark.parametrize("kind", ["chain", pytest.param("cold", marks=pytest.mark.long), pytest.param("plain", marks=pytest.mark.long)])
+def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_path, kind):
+    broken, backup = tmp_path / "broken", tmp_path / "b"
+    broken.touch()
+    install(store, tmp_path, "side", target="side", extra='context.put("timed/a", value, event_time=1.7e9 + int(value) % 2)')
+    install(store, tmp_path, "one", target="mid")
+    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra=f'assert not os.path.exists("{broken}"); name, value = value, context.get("timed/a").value; '
+            'assert [each.version for each in context.list("side/")] == [int(name)]')
+    disable(store, "one")
+    if kind == "chain":
+        store.backup(backup)
+    with sluice.Client(store.url) as client:
+        for value in "123":
+            client.put("in/a", value, event_time=1.7e9)
+    await_value(store, "side/a", "3")
+    store.works("lambda", "enable", "one")
+    store.wait_for(lambda: len(status(store, "two")["parked_events"]) == 3, 30, "they are not parked")
+    if kind == "cold":
+        restart(store)
+    store.backup(*{"chain": ["--since", backup], "cold": ["--history"], "plain": []}[kind], backup)
+    broken.unlink()
+    restore(target, backup)
+    if kind == "cold":
+        restart(target)
+        assert "origin of a restored version" in target.fails("lambda", "run", tmp_path / "two.py", "mid/a")
+    target.works("lambda", "replay", "two")
+    await_handled(target, "two", 3)
+    results = {value: found for value in "123" if (found := values(target, f"out/{value}"))}
+    assert all(found == [value] for value, found in results.items()), results
+    assert len(results) + len(status(target, "two")["parked_events"]) == 3
+    assert len(results) == 3 or kind == "plain"
+
+
+@pytest.mark.long
+def test_an_origins_cut_has_no_limit_of_side_results(store, target, tmp_path):
+    install(store, tmp_path, "side", target="side", extra='[context.put(f"many/{n}", value) for n in range(1000)]')
+    install(store, tmp_path, "one", target="mid")
+    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra='value = context.get("many/999").value')
+    disable(store, "one")
+    expected = [str(number) for number in range(34)]
+    for value in expected:
+        store.put("in/a", value)
+        await_value(store, "side/a", value)
+    assert "lacks" not in store.cli("backup", "--timeout", "60", tmp_path / "b").stderr
+    restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "one")
+    await_handled(target, "two", len(expected))
+    assert values(target, "out/a") == expected
+
+
+@pytest.mark.long
+def test_a_replay_completes_fan_ins_that_began_in_one_batch_before_the_backlog_limit(store, target, tmp_path):
+    broken = tmp_path / "broken"
+    broken.touch()
+    store.put_pool("in", shards=1)
+    install_fan_in(store, tmp_path, 3600)
+    install(store, tmp_path, "right", target="right", extra=f'assert not os.path.exists("{broken}")')
+    batch = {"operations": [{"op": "put", "key": f"in/{key}", "data": value} for key, value in (("a", "MQ=="), ("b", "Mg=="))]}
+    assert store.client.call("POST", "/v1/batch", json.dumps(batch)).status == 200
+    await_handled(store, "join", 4)
+    store.wait_for(lambda: len(status(store, "right")["parked_events"]) == 2, 30, "they are not parked")
+    for pool in "/", "in":
+        store.works("pool", "set", pool, "--backlog-age", "1s")
+    time.sleep(1)
+    store.backup(tmp_path / "b")
+    broken.unlink()
+    restore(target, tmp_path / "b")
+    target.works("lambda", "replay", "right")
+    await_handled(target, "join", 2)
+    assert [values(target, f"out/{key}") for key in "ab"] == [["111"], ["222"]]
+
+
+@pytest.mark.long
+def test_a_fan_in_parks_an_input_whose_origin_the_backup_does_not_identify(store, target, tmp_path):
+    broken, backup = tmp_path / "broken", tmp_path / "b"
+    broken.touch()
+    install_fan_in(store, tmp_path, 3600)
+    install(store, tmp_path, "right", target="right", extra=f'assert not os.path.exists("{broken}")')
+    store.put("in/a", "1")
+    store.wait_for(lambda: status(store, "right")["parked_events"], 30, "nothing is parked")
+    store.backup("--history", "--no-lambdas", backup)
+    store.backup("--since", backup, backup)
+    broken.unlink()
+    restore(target, backup)
+    target.works("lambda", "replay", "right")
+    (event,) = target.wait_for(lambda: status(target, "join")["parked_events"], 30, "nothing is parked")
+    assert "restored inputs" in event["error"] and not values(target, "out/a")
 
 
 @pytest.mark.long
