@@ -641,3 +641,18 @@ def test_queued_events_need_an_admin_and_malformed_ones_are_parked(store, tmp_pa
         target.wait_for(lambda: values(target, "out/b"), 30, "the valid effect is not sent")
         assert gate.root.call("POST", "/v1/restore?waiting=true", page | {"first": -1}).status == 400
         assert not values(target, "out/a")
+
+
+@pytest.mark.long
+def test_only_a_reader_that_asks_gets_origins_also_after_it_resumes(store, tmp_path):
+    def records(query):
+        found = list(blocks(store.client.call("GET", "/v1/backup?" + query).body))
+        return [block for kind, block in found if kind == 2], next(block[64:].decode() for kind, block in found if kind == 3)
+
+    install(store, tmp_path, "copy")
+    store.put("in/a", "1")
+    await_value(store, "out/a", "1")
+    for pipelines, version in ("false", 1), ("true", 8):
+        whole, mark = records(f"history=true&notes=true&site=true&lambdas=true&pipelines={pipelines}")
+        assert [block[4] for block in whole] == [version] and records(f"cursor={mark}")[0] == whole
+    assert store.client.call("GET", "/v1/backup?pipelines=true").status == 400
