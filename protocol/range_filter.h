@@ -15,6 +15,8 @@ _Static_assert(sizeof(struct range_filter) == 24, "frozen layout");
 /* The prefix is a whole key, and the range has the versions of that key's history. */
 #define RANGE_FILTER_EXACT       1u
 #define RANGE_FILTER_EXACT_LEVEL 6u
+/* The reader is no backup, even if it asks for the values of all keys. */
+#define RANGE_FILTER_READINGS 2u
 
 static inline struct range_filter range_filter_of(const struct wire_query *query)
 {

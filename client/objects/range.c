@@ -372,7 +372,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
                                         &(struct slice){self->filter, self->filter_size}, sizeof(self->where), &size);
     if (run->query == NULL)
         return false;
-    if (range_filter_is_bounded(&self->where) || range_filter_is_exact(&self->where))
+    if (range_filter_is_bounded(&self->where) || self->where.flags != 0)
         size = query__set_after(run->query, (const char *)&self->where, sizeof(self->where));
     run->query->flags = (uint16_t)(WIRE_QUERY_RANGE | WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
                                    (restored ? WIRE_QUERY_RESTORED : 0u));
@@ -517,7 +517,11 @@ static void range_begin(struct range_job *self, const struct sluice_range *reque
 
 void sluice_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
-    sluice__range_where(client, request, &(struct range_filter){0}, done, arg);
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->strict = true;
+    range_begin(self, request, &(struct read_cut){0});
 }
 
 void sluice__range_where(struct sluice_client *client, const struct sluice_range *request,
@@ -528,6 +532,7 @@ void sluice__range_where(struct sluice_client *client, const struct sluice_range
         return;
     self->strict = true;
     self->where = *filter;
+    self->where.flags |= request->prefix_size == 0 ? RANGE_FILTER_READINGS : 0;
     range_begin(self, request, &(struct read_cut){0});
 }
 
@@ -538,6 +543,7 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
     if (self == NULL)
         return;
     self->names_shared = true;
+    self->where.flags = request->prefix_size == 0 ? RANGE_FILTER_READINGS : 0;
     range_begin(self, request, cut);
 }
 

@@ -97,10 +97,14 @@ static bool is_stray(const struct range *self, const struct version *version, bo
     return stray;
 }
 
-/* Backups and mirrors need every version as it is stored. */
+/* Backups and mirrors need every version as it is stored. Programs and earlier gateways make an incremental backup with
+ * a plain range over the values of all keys. */
 static bool copies(const struct range *self)
 {
-    return self->query->object_version != 0 || (self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
+    const struct wire_query *query = self->query;
+    const bool incremental = query->key_size == 0 && query->filter_size == 0 && query->after_size == 0 &&
+                             self->values && (query->flags & WIRE_QUERY_CUT) == 0;
+    return incremental || query->object_version != 0 || (query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
 }
 
 static enum sluice_status check_repeated(const struct range *self, const struct version *version, bool *out)

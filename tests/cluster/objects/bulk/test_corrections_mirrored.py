@@ -9,7 +9,7 @@ import time
 import numpy
 import pytest
 import sluice
-from harness import Cluster
+from harness import Cluster, Empty
 from mixed import Mixed
 
 pytestmark = pytest.mark.deep
@@ -121,6 +121,24 @@ def test_a_target_of_level_5_gets_no_withdrawal_and_the_status_says_so(cluster, 
             assert exported(target, f"{name}/a", build=released_5) == [0, 1, 2, 10, 9]
         assert "could not apply corrections" in cluster.cli("mirror", "show", "push").stdout
         assert [each["prefix"] for each in client.request("GET", "/v1/mirrors")["mirrors"] if "warning" in each] == ["old/"] * 2
+
+
+def test_the_incremental_backup_of_a_level_5_gateway_has_every_version(released_5, tmp_path):
+    with Mixed(nodes=1) as store, sluice.Client(store.url, timeout=60) as client:
+        replace(client, "a", {5: 5})
+        store.cli("backup", "--history", tmp_path)
+        for value in 1, 2:
+            replace(client, "a", {1: value})
+        assert [each.version for each in client.history(prefix="") if each.key == "a"] == [1, 2, 4]
+        store.gateway.kill()
+        store.gateway.command[0] = str(released_5 / "sluice-gateway")
+        store.gateway.start()
+        store.wait_ready()
+        store.cli("backup", "--since", tmp_path, tmp_path, build=released_5)
+    with Empty(nodes=1) as restored, sluice.Client(restored.url, timeout=60) as client:
+        restored.cli("restore", tmp_path)
+        assert (exported(restored, "a"), client.get("a").version) == ([5, 2], 5)
+        assert "sluice/superseded" not in client.get("a", version=2).labels
 
 
 def test_the_export_and_python_of_level_5_leave_out_superseded_readings(cluster, client, released_5):
