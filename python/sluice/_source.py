@@ -128,10 +128,11 @@ def time_of(found: Any, clock: Clock) -> int:
 
 
 def consecutive(versions: Sequence[Object]) -> Iterator[Sequence[Object]]:
-    """Splits versions into runs of consecutive numbers."""
+    """Splits versions into runs of consecutive numbers. A history has a restatement only if it is asked for alone."""
     start = 0
     for i in range(1, len(versions) + 1):
-        if i == len(versions) or versions[i].version != versions[i - 1].version + 1:
+        if i == len(versions) or versions[i].version != versions[i - 1].version + 1 or \
+                "sluice/restated" in versions[i].labels or "sluice/restated" in versions[i - 1].labels:
             yield versions[start:i]
             start = i
 

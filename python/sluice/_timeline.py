@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import contextlib
 import dataclasses
 import itertools
@@ -19,6 +20,7 @@ from .video import _groups
 ROWS_MAX = 10_000_000
 STRIDE_MAX = 999_999  # a larger whole number is probably meant as nanoseconds
 SEEKS_MAX = 8  # up to this many times are looked up one by one
+BACKDATED = "sluice/backdated"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -78,6 +80,18 @@ class Timeline:
     def _rows(self, versions: Sequence[Object]) -> Rows:
         return Rows([time_of(each, self.clock) for each in versions], [None if each.deleted else each for each in versions])
 
+    def _as_of(self, versions: Sequence[Object], times: Sequence[int]) -> Rows:
+        """By commit timestamp, an imported row or a withdrawal stands for the value that the key had then."""
+        if self.clock != "commit" or not any(BACKDATED in each.labels for each in versions):
+            return self._rows(versions).as_of(times)
+        committed = [each.time_ns for each in versions]
+        shown = [None if each.deleted else each for each in versions]
+        for index in {bisect.bisect_right(committed, time) - 1 for time in times} - {-1}:
+            if BACKDATED in versions[index].labels:
+                current = next(iter(self.source.listing(self.key, "commit", committed[index])), None)
+                shown[index] = current if current is not None and current.key == self.key else None
+        return Rows(committed, shown).as_of(times)
+
     def _changes(self, start: int | None, end: int | None, cut: int) -> Iterator[Object]:
         cut = self.source.horizon(self.clock, cut)
         if self.clock == "commit":
@@ -132,7 +146,8 @@ class Timeline:
     def _has_every_state(self, rows: Rows, before: list[Object], end: int, cut: int) -> bool:
         """A scan leaves out superseded readings, which were still the key's value at their own commit timestamps."""
         first, last = before[0] if before else self.edge(end, cut, last=False), self.edge(end, cut, last=True)
-        return first is None or last is None or len(rows.times) == last.version - first.version + 1
+        return first is None or last is None or (len(rows.times) == last.version - first.version + 1 and
+                                                 {BACKDATED, "sluice/restated"}.isdisjoint([*first.labels, *last.labels]))
 
     def at(self, times: Sequence[int], cut: int) -> Rows:
         seeks = sorted(times) if len(times) <= SEEKS_MAX else [min(times)]
@@ -146,7 +161,7 @@ class Timeline:
                 if self.clock == "event" or self._has_every_state(rows, found, max(times), cut):
                     return rows.as_of(times)
             found += self._changes(seeks[0] + 1, max(times), cut)
-        return self._rows(found).as_of(times)
+        return self._as_of(found, times)
 
     def on_grid(self, instants: range, cut: int, *, from_oldest: bool = False) -> Rows:
         """With `from_oldest`, the grid shows the versions that retention has left instead of failing."""
@@ -157,10 +172,10 @@ class Timeline:
         except LookupError:
             if not from_oldest:
                 raise
-            return self._rows(list(self._changes(None, instants[-1], cut))).as_of(instants)
+            return self._as_of(list(self._changes(None, instants[-1], cut)), instants)
         found = self.source.as_known(cut).sample(self.key, self.clock, instants)
         # By event time, a version that arrived after the cut can hide the one that the cut shows.
-        return self.at(instants, cut) if any(each.time_ns > cut for each in found) else self._rows(found).as_of(instants)
+        return self.at(instants, cut) if any(each.time_ns > cut for each in found) else self._as_of(found, instants)
 
     def instants(self, start: int | None, end: int | None, step_ns: int, cut: int) -> range:
         """Without bounds, a grid runs from the first version to the cut, or to the last event time."""
