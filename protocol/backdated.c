@@ -8,17 +8,21 @@
 
 #define CLOCK_ERROR_NS UINT64_C(60000000000)
 
-static uint64_t number_of(const char *labels, size_t size, const char *name)
+/* Reads up to `count` numbers into `out`, which is all zero. Returns how many, or 0 if the label is missing or invalid.
+ */
+static size_t numbers_of(const char *labels, size_t size, const char *name, uint64_t *out, size_t count)
 {
     struct sluice_label label;
-    uint64_t number = 0;
+    size_t i = 0;
     if (!sluice_labels_find(labels, size, name, &label))
         return 0;
     for (const char *at = label.value; at < label.value + label.value_size; at++)
-        if (*at < '0' || *at > '9' || __builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, *at - '0', &number))
+        if (*at == '-' && i + 1 < count)
+            i++;
+        else if (*at < '0' || *at > '9' || __builtin_mul_overflow(out[i], 10, &out[i]) ||
+                 __builtin_add_overflow(out[i], *at - '0', &out[i]))
             return 0;
-    return number;
+    return i + 1;
 }
 
 bool labels_backdated(const char *labels, size_t size)
@@ -27,14 +31,18 @@ bool labels_backdated(const char *labels, size_t size)
     return sluice_labels_find(labels, size, BACKDATED_LABEL, &label);
 }
 
-uint64_t labels_backdated_until(const char *labels, size_t size)
+struct coverage labels_coverage(const char *labels, size_t size)
 {
-    return number_of(labels, size, BACKDATED_LABEL);
+    uint64_t numbers[4] = {0};
+    const size_t count = numbers_of(labels, size, BACKDATED_LABEL, numbers, 4);
+    return count == 0 ? (struct coverage){0}
+                      : (struct coverage){numbers[0], numbers[count > 1], numbers[2], numbers[3]};
 }
 
 bool labels_restated(const char *labels, size_t size, uint64_t event_time)
 {
-    return event_time != 0 && number_of(labels, size, RESTATED_LABEL) == event_time;
+    uint64_t time = 0;
+    return event_time != 0 && numbers_of(labels, size, RESTATED_LABEL, &time, 1) == 1 && time == event_time;
 }
 
 static bool is_named(const struct sluice_label *label, const char *name)
@@ -61,14 +69,30 @@ const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labe
     return scratch->text;
 }
 
-bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out)
+static bool mark(const char *labels, size_t size, const char *name, const char *value, struct sluice_labels *out)
 {
-    char digits[24];
     struct sluice_labels scratch;
-    const size_t length = value == 0 ? 0 : (size_t)snprintf(digits, sizeof(digits), "%" PRIu64, value);
     const char *others = labels_unmarked(labels, &size, &scratch);
     return sluice_labels_read(others, size, out) == NULL &&
-           sluice_labels_add(out, &(struct sluice_label){name, strlen(name), digits, length}) == NULL;
+           sluice_labels_add(out, &(struct sluice_label){name, strlen(name), value, strlen(value)}) == NULL;
+}
+
+bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out)
+{
+    char digits[24] = "";
+    if (value != 0)
+        (void)snprintf(digits, sizeof(digits), "%" PRIu64, value);
+    return mark(labels, size, name, digits, out);
+}
+
+bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out)
+{
+    char text[96];
+    if (coverage->end == coverage->span_end && coverage->flags == 0 && coverage->lead == 0)
+        return labels_mark(labels, size, BACKDATED_LABEL, coverage->end, out);
+    (void)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64, coverage->span_end,
+                   coverage->end, coverage->flags, coverage->lead);
+    return mark(labels, size, BACKDATED_LABEL, text, out);
 }
 
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time)

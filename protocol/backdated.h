@@ -6,8 +6,7 @@
 #include "api/sluice_labels.h"
 
 #define BACKDATED_LEVEL 6U
-/* The version is a reading, but not the key's current value. The label's value is empty, or the event time before which
- * the import stands in for readings that retention has removed. */
+/* The version is a reading, but not the key's current value. The label's value is empty, or its coverage. */
 #define BACKDATED_LABEL "sluice/backdated"
 /* The version is the key's current value, but not a new reading. The label's value is the version's event time. */
 #define RESTATED_LABEL "sluice/restated"
@@ -17,15 +16,31 @@
 /* A live writer's event times lag by less than this. */
 #define BACKDATED_LIVE_NS UINT64_C(3600000000000)
 
+/* The event times whose readings are all retained as long as this version is, because none was committed before it.
+ * The label has these numbers with hyphens between them, or only the first if the others are that one, 0 and 0. */
+struct coverage {
+    uint64_t span_end; /* of its import, if the version precedes the key's history; otherwise 0 */
+    uint64_t end;      /* it covers the times from its own until before this one */
+    uint64_t flags;
+    uint64_t lead; /* and those less than this before its own */
+};
+#define COVERAGE_TIED   1U /* it does not cover its own time */
+#define COVERAGE_CLOSED 2U /* an earlier version follows soon, so the pause after `end` is not covered */
+#define COVERAGE_SOLE   4U /* the time `end` had one reading */
+/* Otherwise, a pause of so many sampling intervals between two imports is no gap. */
+#define COVERAGE_SEAM_INTERVALS 4U
+
 bool labels_backdated(const char *labels, size_t size);
-/* The value of BACKDATED_LABEL, or 0. */
-uint64_t labels_backdated_until(const char *labels, size_t size);
+/* All zero if they have none. */
+struct coverage labels_coverage(const char *labels, size_t size);
 bool labels_restated(const char *labels, size_t size, uint64_t event_time);
 /* Valid labels without those two and those of corrections.h, so that a write which passes labels on is an ordinary
  * one. Updates `*size`, and returns `labels` or the text of `scratch`. */
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch);
 /* The labels with only this one of them, which is empty for the value 0. False: it does not fit. */
 bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out);
+/* The same for BACKDATED_LABEL. */
+bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out);
 
 /* Given the times of a key's current value: the event time below which a record is backdated. */
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time);

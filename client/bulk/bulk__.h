@@ -11,15 +11,19 @@
 #define BULK_BATCH_MAX 256U /* records in one command */
 #define BULK_READERS   16U
 
-#define BULK_EVICTS_TEXT     "would push newer readings out; raise the limit, or allow that with the option evict"
+#define BULK_EVICTS_TEXT "would push newer readings out; raise the limit, or allow that with the option evict"
+#define BULK_LABELS_TEXT                                                                                               \
+    "a record that is older than the key's current value, and that value, may each have at most 31 labels with 948 "   \
+    "bytes"
 #define BULK_OVERLOADED_TEXT "the client is overloaded or closing; try again"
 
 enum bulk_state { BULK_PENDING, BULK_DONE, BULK_OMITTED /* a duplicate within this call, or left out */ };
 
 struct bulk_record {
     const struct sluice_operation *put;
-    uint64_t time;  /* its event time; 0: none */
-    uint64_t until; /* BACKDATED_LABEL's value in the readings that it replaces */
+    uint64_t time;                   /* its event time; 0: none */
+    struct coverage coverage;        /* if it is backdated */
+    const struct bulk_record *bound; /* see coverage.c */
     struct bulk_key *key;
     struct bulk_record *next;                   /* in its lane */
     struct bulk_record *later;                  /* of its key */
@@ -35,34 +39,51 @@ struct bulk_record {
     bool conflicts; /* it is counted in the losses */
 };
 
-/* What plan.c and room.c know about a key. */
+/* Of backdated records. */
+struct bulk_span {
+    uint64_t last, interval; /* the highest event time, and the longest interval */
+};
+
+/* The stored reading that a walk back through event times has met last. */
+struct bulk_neighbor {
+    uint64_t time; /* UINT64_MAX: none */
+    bool backdated, tied;
+};
+
+/* What plan.c, room.c and coverage.c know about a key. */
 struct bulk_plan {
     uint64_t oldest, latest; /* version numbers; 0: none */
     uint64_t oldest_time;
-    uint64_t until;                  /* BACKDATED_LABEL's value for the records before oldest_time */
     uint64_t arriving;               /* pending records that count toward the limit */
     uint64_t live_from;              /* the earliest backdated record, if all are live; else 0 */
     uint64_t unread;                 /* the highest version number that has not been read */
     uint64_t counted, earliest_time; /* of the versions that have */
     uint64_t replaced_time;          /* of the last current value among them, if that is a replacement */
     uint64_t used;                   /* uncounted versions from the oldest needed reading on */
+    bool has_needed;                 /* there is such a reading */
+    uint64_t weighted, weightless;   /* versions that are known to take room, and to take none */
     uint64_t room;                   /* for further backdated records */
-    uint64_t ceiling;                /* the highest version number for a backdated record; 0: any */
+    uint64_t ceiling;                /* the highest version number for a record that takes room; 0: any */
+    struct bulk_span spans[2];       /* from oldest_time on, and before it */
+    size_t covered, lowest;          /* sorted records: the next one without coverage, and the earliest backdated one */
+    const struct bulk_record *above, *beyond; /* the first records at the last two event times with coverage */
+    uint64_t read_from;                       /* the event time at which the walk began */
+    struct bulk_neighbor equal, later;        /* at the last event time met, and at the one before */
 };
 
 struct bulk_key {
     struct bulk *bulk;
     struct bulk_lane *lane;
-    struct bulk_record *records;  /* in their order */
-    size_t first, end;            /* of the sorted records */
-    uint64_t count_limit;         /* of its pool; 0: none */
-    uint64_t batch;               /* the latest command that has the key */
-    uint64_t sent_time;           /* the event time in that command */
-    uint64_t stored, stored_past; /* records; those that are not live and not yet counted as displacing */
-    uint64_t written;             /* the number of the last one, less `uncounted` */
-    uint64_t backdated;           /* the number of the last backdated one; 0: no restatement is due */
-    uint64_t uncounted;           /* stored records that are backdated or supersede others */
-    bool has_planned;             /* its room, once */
+    struct bulk_record *records;   /* in their order */
+    size_t first, end;             /* of the sorted records */
+    uint64_t count_limit;          /* of its pool; 0: none */
+    uint64_t batch;                /* the latest command that has the key */
+    uint64_t sent_time;            /* the event time in that command */
+    uint64_t stored, stored_past;  /* records; those that are not live and not yet counted as displacing */
+    uint64_t written;              /* the number of the last one, less `uncounted` */
+    uint64_t backdated;            /* the number of the last backdated one; 0: no restatement is due */
+    uint64_t uncounted;            /* stored records that are backdated or supersede others */
+    bool has_planned, has_covered; /* its room and its coverage, once */
     struct bulk_plan plan;
 };
 
@@ -86,7 +107,6 @@ struct bulk_reader {
     size_t at, end;
     uint32_t ties;         /* versions seen so far at the event time of sorted[at] */
     bool surplus, differs; /* one of them stands for no record; it also equals none */
-    uint64_t until;        /* see bulk_record */
 };
 
 struct bulk {
@@ -110,11 +130,11 @@ struct bulk {
     struct bulk_key *keys;
     size_t key_count, visited;
     bool (*visit)(struct bulk_key *key);
-    uint64_t largest_current;  /* value, in bytes */
-    struct sluice_labels mark; /* of the last backdated record */
-    uint64_t mark_until;       /* its value; UINT64_MAX: the record has other labels too */
-    struct bytes labels;       /* of the batch */
-    size_t compared;           /* sorted records that have been given to a reader */
+    uint64_t largest_current;      /* value, in bytes */
+    struct sluice_labels mark;     /* of the last backdated record */
+    struct coverage mark_coverage; /* its value; all zero: the record has other labels too */
+    struct bytes labels;           /* of the batch */
+    size_t compared;               /* sorted records that have been given to a reader */
     struct bulk_reader readers[BULK_READERS];
     struct sluice_operation batch[BULK_BATCH_MAX];
     enum sluice_status status;
@@ -137,9 +157,6 @@ size_t bulk__ties_end(const struct bulk *self, size_t first);
  * Returns their end. */
 size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored, bool replaces);
 bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, struct slice labels);
-/* The labels with this one of protocol/backdated.h, which is empty for the value 0. Returns an error message or NULL.
- */
-const char *bulk__mark(struct slice labels, const char *name, uint64_t value, struct sluice_labels *out);
 
 /* keys.c. Starts a round. If `visit` returns true, it has begun work that ends with bulk__key_done. */
 void bulk__each_key(struct bulk *self, bool (*visit)(struct bulk_key *key));
@@ -153,12 +170,20 @@ static inline bool bulk__is_pending_past(const struct bulk_record *record)
     return record->state == BULK_PENDING && record->backdated;
 }
 
-/* plan.c. Omits the backdated records before this event time. */
+static inline bool bulk__supersedes(const struct bulk_record *record)
+{
+    return record->state == BULK_PENDING && record->replaces && record->ties > 0;
+}
+
+/* plan.c. Does a pending record supersede the readings of this event time? */
+bool bulk__will_replace(const struct bulk_key *key, uint64_t time);
+/* Omits the backdated records before this event time. */
 void bulk__leave_out_below(struct bulk_key *key, uint64_t time);
 /* False: the key's turn has ended. One that has changed meanwhile is planned again. */
 bool bulk__has_versions(struct bulk_key *key, const struct sluice_answer *answer);
-/* room.c. Completes the plan, and ends the key's turn. */
+/* room.c, and then coverage.c. They complete the plan, and end the key's turn. */
 void bulk__plan_room(struct bulk_key *key);
+void bulk__plan_coverage(struct bulk_key *key);
 
 /* plan.c and finish.c, for bulk__each_key. */
 bool bulk__plan(struct bulk_key *key);

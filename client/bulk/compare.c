@@ -122,7 +122,6 @@ static void store_again(struct bulk_reader *reader, struct bulk_record *record)
         --*(record->stored ? &result->stored : &result->skipped);
     record->state = BULK_PENDING;
     record->stored = false;
-    record->until = reader->until;
     reader->bulk->must_plan = true;
 }
 
@@ -162,8 +161,6 @@ static void merge_page(struct bulk *self, struct bulk_reader *reader, const stru
         advance_to(reader, version->object_time_ns);
         if (reader->at < reader->end && self->sorted[reader->at]->time == version->object_time_ns) {
             reader->ties++;
-            if (self->replaces)
-                reader->until = MAX(reader->until, labels_backdated_until(version->labels, version->labels_size));
             match(reader, version);
         }
     }

@@ -7,8 +7,9 @@ const char *bulk__restated_labels(const struct sluice_object *current, struct sl
 {
     if (current->large != NULL)
         return "the record is older than the key's current value, which has over 64 MiB; import into another key";
-    return bulk__mark((struct slice){current->labels, current->labels_size}, RESTATED_LABEL, current->object_time_ns,
-                      out);
+    return labels_mark(current->labels, current->labels_size, RESTATED_LABEL, current->object_time_ns, out)
+               ? NULL
+               : BULK_LABELS_TEXT;
 }
 
 struct bulk_condition bulk__restatement(const struct sluice_object *current)

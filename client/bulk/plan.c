@@ -6,8 +6,6 @@
 
 #include "client/bulk/bulk__.h"
 
-#define OVERHANG_NS_MAX (24 * BACKDATED_LIVE_NS)
-
 /* Follows the key's current value through its pending records. Returns the first backdated one, or NULL. */
 static const struct bulk_record *mark_backdated(struct bulk_key *key, const struct sluice_object *current, uint64_t now)
 {
@@ -31,19 +29,18 @@ static const struct bulk_record *mark_backdated(struct bulk_key *key, const stru
     return first;
 }
 
-/* The records before the key's history cover the time up to where the next one was due. */
-static void find_span(struct bulk_key *key)
+bool bulk__will_replace(const struct bulk_key *key, uint64_t time)
 {
-    uint64_t last = 0, previous = 0, interval = 1;
-    for (size_t i = key->first; i < key->end; i++) {
-        const struct bulk_record *record = key->bulk->sorted[i];
-        if (!bulk__is_pending_past(record) || record->time >= key->plan.oldest_time)
-            continue;
-        last = MAX(last, record->time);
-        interval = previous == 0 ? interval : MAX(interval, previous - record->time);
-        previous = record->time;
+    struct bulk_record *const *sorted = key->bulk->sorted;
+    size_t low = key->first;
+    for (size_t high = key->end; key->bulk->replaces && low < high;) {
+        const size_t middle = (low + high) / 2;
+        if (sorted[middle]->time > time)
+            low = middle + 1;
+        else
+            high = middle;
     }
-    key->plan.until = last + MIN(interval, OVERHANG_NS_MAX);
+    return low < key->end && sorted[low]->time == time && bulk__supersedes(sorted[low]);
 }
 
 void bulk__leave_out_below(struct bulk_key *key, uint64_t time)
@@ -75,7 +72,6 @@ static void on_oldest(void *arg, const struct sluice_answer *answer)
         return;
     key->plan.oldest = answer->objects->version;
     key->plan.oldest_time = answer->objects->object_time_ns;
-    find_span(key);
     if (key->lane->refusals + key->lane->refused > 1 && key->plan.oldest > 1)
         bulk__leave_out_below(key, key->plan.oldest_time);
     bulk__plan_room(key);
@@ -91,9 +87,11 @@ static void on_current(void *arg, const struct sluice_answer *answer)
     const struct bulk_record *first = mark_backdated(key, current, key->bulk->task.client->seen_time);
     key->bulk->largest_current = MAX(key->bulk->largest_current, current != NULL ? current->size : 0);
     const char *why = first != NULL && current != NULL ? bulk__restated_labels(current, &labels) : NULL;
+    const bool replaces_current =
+        key->count_limit > 1 && current != NULL && bulk__will_replace(key, current->object_time_ns);
     if (why != NULL) {
         (void)bulk__fail(key->bulk, first, SLUICE_UNPROCESSABLE, why);
-    } else if (first != NULL && answer->status != SLUICE_NOT_FOUND) {
+    } else if (replaces_current || (first != NULL && answer->status != SLUICE_NOT_FOUND)) {
         bulk__read_history(key, (struct sluice_history){.limit = 1}, on_oldest);
         return;
     } else if (first != NULL) {

@@ -34,14 +34,6 @@ static bool read_unmarked(struct slice labels, struct sluice_labels *out)
     return sluice_labels_read(text, labels.size, out) == NULL;
 }
 
-const char *bulk__mark(struct slice labels, const char *name, uint64_t value, struct sluice_labels *out)
-{
-    if (labels_mark(labels.data, labels.size, name, value, out))
-        return NULL;
-    return "a record that is older than the key's current value, and that value, may each have at most 31 labels with "
-           "986 bytes";
-}
-
 bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, struct slice labels)
 {
     const struct sluice_operation *put = record->put;

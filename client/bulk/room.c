@@ -1,9 +1,9 @@
-/* Decides which backdated records fit under their key's count limit.
+/* Decides which backdated records and replacements fit under their key's count limit.
  *
  * Imports and corrections do not count toward the limit, but a key keeps at most twice the limit in all. So a reading
  * keeps its full life as long as no more uncounted versions follow it than the limit. The history is read backward to
  * see how many do. Another import can take the rest, so the shard refuses a record above a ceiling of version numbers,
- * and the key is planned again. */
+ * and the key is planned again. Withdrawals take no room. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
@@ -13,9 +13,10 @@
 #define PAGE_FIRST 32U
 #define PAGE_MAX   4096U
 
-static bool supersedes(const struct bulk_record *record)
+/* Does it replace the current value? */
+static bool replaces_current(const struct bulk_record *record)
 {
-    return record->state == BULK_PENDING && record->replaces && record->ties > 0;
+    return bulk__supersedes(record) && !record->backdated;
 }
 
 /* --- Admitting records --- */
@@ -26,7 +27,7 @@ static uint64_t count_overhead(const struct bulk_key *key)
     uint64_t replacements = 0;
     bool restates = false;
     for (const struct bulk_record *record = key->records; record != NULL; record = record->later) {
-        replacements += supersedes(record) && !record->backdated;
+        replacements += replaces_current(record);
         restates = record->state == BULK_PENDING ? record->backdated : restates;
     }
     return replacements + restates;
@@ -40,14 +41,14 @@ static void handle_no_room(struct bulk_key *key, size_t at)
     bool refuses = plan->latest != 0 && plan->latest - plan->oldest + 1 < key->count_limit && key->stored == 0;
     char why[CLIENT_DETAIL_BYTES];
     for (; at < key->end; at++)
-        refuses |= supersedes(key->bulk->sorted[at]);
+        refuses |= bulk__supersedes(key->bulk->sorted[at]);
     if (!refuses) {
         bulk__leave_out_below(key, record->time + 1);
         return;
     }
     (void)snprintf(why, sizeof(why),
                    "the pool keeps %" PRIu64 " versions of %.*s and has room for %" PRIu64
-                   " older records, so more " BULK_EVICTS_TEXT,
+                   " older records or replacements, so more " BULK_EVICTS_TEXT,
                    key->count_limit, (int)MIN(record->put->key_size, 80), record->put->key, plan->room);
     (void)bulk__fail(key->bulk, record, SLUICE_UNPROCESSABLE, why);
 }
@@ -65,7 +66,7 @@ static void admit_newest(struct bulk_key *key)
         }
     for (const struct bulk_record *record = key->records; record != NULL && plan->latest != 0; record = record->later) {
         number += record->state == BULK_PENDING;
-        if (bulk__is_pending_past(record))
+        if (bulk__is_pending_past(record) || replaces_current(record))
             plan->ceiling = MIN(number + MIN(spare, BULK_CEILING_SPAN), plan->latest + BULK_CEILING_SPAN);
     }
 }
@@ -76,9 +77,14 @@ static void end_plan(struct bulk_key *key)
     const uint64_t allowance = key->count_limit > 1 ? key->count_limit : 0, used = plan->used + count_overhead(key);
     plan->room = allowance - MIN(allowance, used);
     key->has_planned = true;
-    if (!key->bulk->evicts)
+    size_t at = key->first;
+    while (at < key->end && !replaces_current(key->bulk->sorted[at]))
+        at++;
+    if (!key->bulk->evicts && at < key->end && plan->has_needed && used > allowance)
+        handle_no_room(key, at);
+    else if (!key->bulk->evicts)
         admit_newest(key);
-    bulk__key_done(key);
+    bulk__plan_coverage(key);
 }
 
 /* --- Reading the history --- */
@@ -86,23 +92,6 @@ static void end_plan(struct bulk_key *key)
 static bool has_label(const struct sluice_object *version, const char *name)
 {
     return labels_have(version->labels, version->labels_size, name);
-}
-
-/* Is it a reading that neither an earlier correction nor a pending one supersedes? */
-static bool is_needed(const struct bulk_key *key, const struct sluice_object *version)
-{
-    if (version->deleted || has_label(version, SUPERSEDED_LABEL))
-        return false;
-    struct bulk_record *const *sorted = key->bulk->sorted;
-    size_t low = key->first;
-    for (size_t high = key->end; key->bulk->replaces && low < high;) {
-        const size_t middle = (low + high) / 2;
-        if (sorted[middle]->time > version->object_time_ns)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low == key->end || sorted[low]->time != version->object_time_ns || !supersedes(sorted[low]);
 }
 
 /* False: earlier versions do not matter. The numbers that a history skips are restatements, which do not count. */
@@ -117,13 +106,20 @@ static bool step_back(struct bulk_key *key, const struct sluice_object *version)
         plan->counted += plan->replaced_time == 0 || time < plan->replaced_time;
         plan->replaced_time = has_label(version, REPLACES_LABEL) ? time : 0;
     }
+    /* The restatement after a withdrawal takes no room either. */
+    if (time == WITHDRAWAL_TIME || has_label(version, REINSTATED_LABEL))
+        plan->weightless += time == WITHDRAWAL_TIME && version->version < plan->unread ? 2 : 1;
+    else
+        plan->weighted += !has_label(version, RESTATED_LABEL) && !has_label(version, SLUICE_SOURCE_TIME_LABEL);
     plan->unread = version->version - 1;
     if (time != WITHDRAWAL_TIME)
         plan->earliest_time = MIN(plan->earliest_time, time);
-    if (is_needed(key, version))
-        plan->used = versions - plan->counted;
+    if (!version->deleted && !has_label(version, SUPERSEDED_LABEL) && !bulk__will_replace(key, time)) {
+        plan->used = versions - plan->counted - plan->weightless;
+        plan->has_needed = true;
+    }
     if (plan->counted + plan->arriving < key->count_limit)
-        return versions / 2 < key->count_limit;
+        return plan->weighted / 2 < key->count_limit;
     /* A repeated import must not bring back the rows that the limit has removed. */
     if (!key->bulk->evicts)
         bulk__leave_out_below(key, plan->earliest_time);
@@ -165,7 +161,7 @@ static void on_latest(void *arg, const struct sluice_answer *answer)
         return;
     for (const struct bulk_record *record = key->records; record != NULL; record = record->later) {
         pending += record->state == BULK_PENDING;
-        plan->arriving += record->state == BULK_PENDING && !record->backdated && !supersedes(record);
+        plan->arriving += record->state == BULK_PENDING && !record->backdated && !bulk__supersedes(record);
         earliest = bulk__is_pending_past(record) ? MIN(earliest, record->time) : earliest;
     }
     plan->latest = plan->unread = answer->objects->version;
@@ -185,7 +181,7 @@ static void on_latest(void *arg, const struct sluice_answer *answer)
 void bulk__plan_room(struct bulk_key *key)
 {
     if (key->count_limit == 0)
-        bulk__key_done(key);
+        bulk__plan_coverage(key);
     else if (key->plan.oldest == 0)
         end_plan(key);
     else

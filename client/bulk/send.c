@@ -10,7 +10,7 @@
 #define WINDOW       1024U /* records in flight to one shard */
 #define FALL_COST    16U   /* a record that goes back in time counts as so many: the shard must search its index */
 #define WINDOW_BYTES (1U << 20)
-#define MARK_BYTES   56U   /* of BACKDATED_LABEL and REPLACES_LABEL */
+#define MARK_BYTES   128U  /* of BACKDATED_LABEL and REPLACES_LABEL */
 #define CALLS_MAX    2048U /* of the whole client; beyond that, each shard gets one command at a time */
 
 static size_t record_bytes(const struct bulk_record *record)
@@ -85,14 +85,11 @@ static bool drop_marks(struct bulk *self, const struct bulk_record *record, stru
 static bool mark_backdated(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
 {
     struct bulk_key *key = record->key;
-    const uint64_t until = MAX(record->until, record->time < key->plan.oldest_time ? key->plan.until : 0);
-    const bool is_ready = put->labels_size == 0 && self->mark.size > 0 && self->mark_until == until;
-    const char *why =
-        is_ready ? NULL
-                 : bulk__mark((struct slice){put->labels, put->labels_size}, BACKDATED_LABEL, until, &self->mark);
-    self->mark_until = put->labels_size == 0 ? until : UINT64_MAX;
-    if (why != NULL)
-        return bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
+    const bool is_ready = put->labels_size == 0 && self->mark_coverage.end != 0 &&
+                          memcmp(&self->mark_coverage, &record->coverage, sizeof(record->coverage)) == 0;
+    self->mark_coverage = put->labels_size == 0 ? record->coverage : (struct coverage){0};
+    if (!is_ready && !labels_backdate(put->labels, put->labels_size, &record->coverage, &self->mark))
+        return bulk__fail(self, record, SLUICE_UNPROCESSABLE, BULK_LABELS_TEXT);
     key->backdated = MAX(key->backdated, 1);
     self->must_restate = true;
     return record->replaces ? mark_replacement(self, record, self->mark.text, self->mark.size, put)
@@ -110,7 +107,8 @@ static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
     do {
         const struct bulk_record *record = lane->unsent;
         struct sluice_operation *put = &self->batch[first->sent_count++];
-        const uint64_t ceiling = record->backdated ? record->key->plan.ceiling : 0;
+        const uint64_t ceiling =
+            record->backdated || (record->guarded && bulk__supersedes(record)) ? record->key->plan.ceiling : 0;
         *put = *record->put;
         put->if_version =
             bulk_condition_pack((struct bulk_condition){.follows = MIN(follows, BULK_FOLLOWS_MAX),

@@ -2,8 +2,8 @@
  *
  * 1. Count them.
  * 2. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows.
- * 3. Restate the current value. If that is withdrawn, reinstate the newest remaining reading, or delete the key.
- *    The leader does the same, so the key is right even if this client dies. */
+ * 3. Store what reads now show: a restatement of the current value, a reinstatement or a tombstone. The leader does the
+ *    same if this client dies or fails. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,7 +18,8 @@ struct withdrawal {
     struct withdrawn_range range;
     bool backfill;
     uint64_t count;
-    uint64_t number, latest; /* of the withdrawal's version, and of the key's latest one */
+    bool hits_current;
+    uint64_t number; /* of the withdrawal's version */
     size_t key_size;
     char key[WIRE_KEY_BYTES_MAX];
 };
@@ -55,15 +56,14 @@ static void read_current(struct withdrawal *self, sluice_done done)
     sluice_get(self->task.client, &get, done, self);
 }
 
-static void read_last(struct withdrawal *self, bool by_event_time, sluice_done done)
+static void read_last(struct withdrawal *self, sluice_done done)
 {
     const struct sluice_history history = {.call = self->task.call,
                                            .key = self->key,
                                            .key_size = self->key_size,
                                            .limit = 1,
                                            .descending = true,
-                                           .values = by_event_time,
-                                           .by_object_time = by_event_time};
+                                           .by_object_time = true};
     sluice_history(self->task.client, &history, done, self);
 }
 
@@ -80,8 +80,6 @@ static void put_copy(struct withdrawal *self, const struct sluice_object *source
 
 /* --- The current value --- */
 
-static void on_latest(void *arg, const struct sluice_answer *answer);
-
 /* The leader restates the value if this has failed. */
 static void on_restated(void *arg, const struct sluice_answer *answer)
 {
@@ -89,39 +87,18 @@ static void on_restated(void *arg, const struct sluice_answer *answer)
     succeed(arg);
 }
 
-static void on_reinstated(void *arg, const struct sluice_answer *answer)
+static void delete_key(struct withdrawal *self)
 {
-    struct withdrawal *self = arg;
-    const bool overtaken = answer->status == BULK_NOT_CURRENT || answer->status == SLUICE_CONDITION_FAILED;
-    if (overtaken && clock_monotonic_ns() < self->task.deadline_ns)
-        read_last(self, false, on_latest);
-    else if (overtaken)
-        fail(self, SLUICE_BUSY, "an import keeps changing the key");
-    else if (answer->status == SLUICE_GONE || passed(self, answer))
-        succeed(self);
-}
-
-static void on_remaining(void *arg, const struct sluice_answer *answer)
-{
-    struct withdrawal *self = arg;
-    if (!passed(self, answer))
-        return;
-    if (answer->object_count > 0 && !answer->objects->deleted) {
-        const struct bulk_condition condition = {
-            .guarded = true, .restates = true, .follows = self->latest, .backfill = true};
-        put_copy(self, answer->objects, REINSTATED_LABEL, condition, on_reinstated);
-        return;
-    }
     /* At any other event time, the tombstone would hide readings that are imported later. */
     const struct sluice_operation delete = {.kind = SLUICE_DELETE,
                                             .key = self->key,
                                             .key_size = self->key_size,
                                             .if_match = true,
-                                            .if_version = self->latest,
+                                            .if_version = self->number,
                                             .has_object_time = true,
                                             .object_time_ns = WITHDRAWAL_TIME};
     const struct sluice_write write = {.call = self->task.call, .operations = &delete, .operation_count = 1};
-    sluice_write(self->task.client, &write, on_reinstated, self);
+    sluice_write(self->task.client, &write, on_restated, self);
 }
 
 static void on_current(void *arg, const struct sluice_answer *answer)
@@ -130,21 +107,16 @@ static void on_current(void *arg, const struct sluice_answer *answer)
     const struct sluice_object *current = answer->objects;
     if (answer->status != SLUICE_DELETED && !passed(self, answer))
         return;
-    if (answer->status == SLUICE_DELETED || current->version > self->number)
+    const struct bulk_condition reinstatement = {
+        .guarded = true, .restates = true, .follows = self->number, .backfill = true};
+    if (answer->status == SLUICE_DELETED)
+        delete_key(self);
+    else if (current->version > self->number)
         succeed(self);
-    else if (withdrawn_range_has(self->range, current->object_time_ns))
-        read_last(self, true, on_remaining);
+    else if (self->hits_current)
+        put_copy(self, current, REINSTATED_LABEL, reinstatement, on_restated);
     else
         put_copy(self, current, RESTATED_LABEL, bulk__restatement(current), on_restated);
-}
-
-static void on_latest(void *arg, const struct sluice_answer *answer)
-{
-    struct withdrawal *self = arg;
-    if (!passed(self, answer))
-        return;
-    self->latest = answer->object_count > 0 ? answer->objects->version : self->number;
-    read_current(self, on_current);
 }
 
 /* --- The withdrawal --- */
@@ -196,9 +168,9 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
     } else if (answer->status == BULK_TIME_TAKEN) {
         fail(self, SLUICE_UNPROCESSABLE, "the key's history has reached its limit of 1024 withdrawals");
     } else if (answer->status == BULK_NOT_CURRENT) {
-        read_last(self, true, store_tombstone);
+        read_last(self, store_tombstone);
     } else if (passed(self, answer)) {
-        self->number = self->latest = answer->objects->version;
+        self->number = answer->objects->version;
         task__renew(&self->task);
         read_current(self, on_current);
     }
@@ -219,6 +191,8 @@ static void store(void *arg, const struct sluice_answer *answer)
     if (answer->status != SLUICE_DELETED && !passed(self, answer))
         return;
     const char *why = answer->status == SLUICE_OK ? bulk__restated_labels(answer->objects, &labels) : NULL;
+    self->hits_current =
+        answer->status == SLUICE_OK && withdrawn_range_has(self->range, answer->objects->object_time_ns);
     labels_of_withdrawal(self->range, &labels);
     if (why != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);

@@ -4,10 +4,6 @@
 #include "core/versions/corrections.h"
 #include "core/versions/versions__.h"
 
-#define SPANS_MAX  4096U /* of imports that one range may cross */
-#define SEAM_STEPS 4U    /* a pause of so many sampling intervals between two spans is no gap */
-#define LEAD_NS    (24 * BACKDATED_LIVE_NS)
-
 /* --- The current value --- */
 
 struct finding {
@@ -56,21 +52,71 @@ enum sluice_status versions_current(struct versions *self, struct slice key, uin
     return versions_by_version(self, key, found.number == 0 || found.deleted ? number : found.number, with_value, out);
 }
 
+/* The present stays readable, and so does a key of which a mirror's filter has passed only backdated versions. */
+static enum sluice_status check_stand_in(struct versions *self, struct slice key, uint64_t number)
+{
+    struct version other;
+    enum sluice_status status = versions_latest(self, key, false, &other);
+    if (status == SLUICE_OK && other.version != number) {
+        version_release(&other);
+        status = versions_by_version(self, key, 1, false, &other);
+    }
+    if (status == SLUICE_OK)
+        version_release(&other);
+    return status;
+}
+
+static enum sluice_status find_shown(struct versions *self, struct slice key, const struct version *backdated,
+                                     bool with_value, bool backs_up, struct version *out)
+{
+    enum sluice_status status = versions_current(self, key, backdated->version, false, out);
+    if (status != SLUICE_OK)
+        return status;
+    uint64_t number = out->version;
+    if (version_is_backdated(out) && !backs_up)
+        status = check_stand_in(self, key, number);
+    if (status == SLUICE_OK && (backdated->flags & VERSION_CORRECTED) != 0)
+        status = corrections__current(self, key, backdated, out, backs_up, &number);
+    version_release(out);
+    if (status == SLUICE_GONE && backs_up) { /* a hold has kept no reading, which must not fail every backup */
+        status = SLUICE_OK;
+        number = 0;
+    }
+    if (status == SLUICE_OK)
+        status =
+            versions_by_version(self, key, number != 0 ? number : backdated->version, with_value && number != 0, out);
+    if (status == SLUICE_OK && number == 0) {
+        out->flags |= VERSION_TOMBSTONE;
+        out->value_size = out->content_type_size = 0;
+        out->object_time = WITHDRAWAL_TIME;
+    }
+    return status;
+}
+
+enum sluice_status versions_shown(struct versions *self, struct slice key, const struct version *backdated,
+                                  bool with_value, struct version *out)
+{
+    return find_shown(self, key, backdated, with_value, false, out);
+}
+
 enum sluice_status versions_to_current(struct versions *self, struct slice key, bool with_value,
                                        struct version *version)
 {
     if (!version_is_backdated(version))
         return SLUICE_OK;
-    const uint64_t number = version->version;
-    version_release(version);
-    return versions_current(self, key, number, with_value, version);
+    struct version backdated = *version;
+    const enum sluice_status status = versions_shown(self, key, &backdated, with_value, version);
+    version_release(&backdated);
+    if (status != SLUICE_OK)
+        *version = backdated;
+    return status;
 }
 
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
                                        struct version *out)
 {
-    const enum sluice_status status = versions_current(self, (struct slice){backdated->key, backdated->key_size},
-                                                       backdated->version, with_value, out);
+    const enum sluice_status status =
+        find_shown(self, (struct slice){backdated->key, backdated->key_size}, backdated, with_value, true, out);
     if (status != SLUICE_OK || large_find(out->content_type, out->content_type_size) != NULL)
         return status;
     out->version = backdated->version;
@@ -78,22 +124,6 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
     out->revision = backdated->revision;
     out->operation = backdated->operation;
     return SLUICE_OK;
-}
-
-enum sluice_status versions_check_current(struct versions *self, struct version *current)
-{
-    const struct slice key = {current->key, current->key_size};
-    struct version other;
-    if (!version_is_backdated(current))
-        return SLUICE_OK;
-    enum sluice_status status = versions_latest(self, key, false, &other);
-    /* The present stays readable, and so does a key of which a mirror's filter has passed only backdated versions. */
-    if (status == SLUICE_OK && other.version != current->version) {
-        version_release(&other);
-        status = versions_by_version(self, key, 1, false, &other);
-    }
-    version_release(status == SLUICE_OK ? &other : current);
-    return status;
 }
 
 /* --- Repetitions --- */
@@ -142,84 +172,4 @@ enum sluice_status versions_count_readings(struct versions *self, struct slice k
     corrections_destroy(readings.corrections);
     *out = readings.count;
     return status == SLUICE_OK || status == SLUICE_GONE ? readings.status : status;
-}
-
-/* --- The event times that imports cover --- */
-
-struct row {
-    uint64_t number, time;
-    uint64_t until; /* it covers the times before this one; 0: none */
-};
-
-static enum sluice_status find_row(struct versions *self, struct slice key, uint64_t time, enum nearest side,
-                                   uint64_t known, struct row *out)
-{
-    struct version version;
-    *out = (struct row){0};
-    const enum sluice_status status = backdated__nearest(self, key, time, side, known, &version);
-    if (status != SLUICE_OK)
-        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-    const struct stored_type type = stored_type_read(version.content_type, version.content_type_size);
-    *out = (struct row){version.version, version.object_time, labels_backdated_until(type.labels, type.labels_size)};
-    version_release(&version);
-    return SLUICE_OK;
-}
-
-/* GONE while retention is in the middle of an import, whose rows may have come in any order. */
-static enum sluice_status check_intact(struct versions *self, struct slice key)
-{
-    struct version oldest;
-    uint64_t first = 0, gone_until = 0;
-    enum sluice_status status = versions__kept_from(self, key, UINT64_MAX, &first, &gone_until);
-    if (status == SLUICE_OK)
-        status = versions_by_version(self, key, first, false, &oldest);
-    if (status != SLUICE_OK)
-        return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
-    status = version_is_backdated(&oldest) ? SLUICE_GONE : SLUICE_OK;
-    version_release(&oldest);
-    return status;
-}
-
-enum sluice_status backdated__at(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                 bool with_value, struct version *out)
-{
-    struct row row;
-    enum sluice_status status = find_row(self, key, time, NEAREST_READING, known, &row);
-    if (status == SLUICE_OK)
-        status = time < row.until ? check_intact(self, key) : SLUICE_GONE;
-    return status == SLUICE_OK ? versions_by_version(self, key, row.number, with_value, out) : status;
-}
-
-/* No row covers `time`, and `*row` is the last one before it. Moves on to the next row, if that one continues the span
- * or is less than one of its sampling intervals away. */
-static enum sluice_status cross_seam(struct versions *self, struct slice key, uint64_t time, struct row *row)
-{
-    const struct row last = *row;
-    struct row second;
-    enum sluice_status status = find_row(self, key, time, NEAREST_AFTER, UINT64_MAX, row);
-    if (status != SLUICE_OK || row->until <= row->time)
-        return status != SLUICE_OK ? status : SLUICE_GONE;
-    if (last.until > last.time && (row->time - last.time) / SEAM_STEPS <= last.until - last.time)
-        return SLUICE_OK;
-    status = find_row(self, key, row->time + 1, NEAREST_AFTER, UINT64_MAX, &second);
-    const uint64_t lead = row->time - time;
-    const bool near = second.until == row->until && lead < second.time - row->time && lead < LEAD_NS;
-    return status != SLUICE_OK || near ? status : SLUICE_GONE;
-}
-
-enum sluice_status backdated__covers(struct versions *self, struct slice key, uint64_t from, uint64_t to)
-{
-    for (uint32_t spans = 0; spans < SPANS_MAX; spans++) {
-        struct row row;
-        enum sluice_status status = find_row(self, key, from, NEAREST_BEFORE, UINT64_MAX, &row);
-        if (status == SLUICE_OK && row.until <= from)
-            status = cross_seam(self, key, from, &row);
-        if (status != SLUICE_OK)
-            return status;
-        ASSERT(row.until > from);
-        if (row.until > to)
-            return check_intact(self, key);
-        from = row.until;
-    }
-    return SLUICE_GONE;
 }

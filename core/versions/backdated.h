@@ -35,16 +35,17 @@ static inline bool version_is_restated(const struct version *version)
  * `number` itself if that value is no longer retained. */
 enum sluice_status versions_current(struct versions *self, struct slice key, uint64_t number, bool with_value,
                                     struct version *out) SLUICE_MUST_CHECK;
-/* Replaces a version that has been read by that current value. On failure, `version` is released. */
+/* What reads show while a backdated version is its key's latest: that value or, if a correction has superseded it, the
+ * newest remaining reading or else a tombstone. GONE: retention has removed the value. */
+enum sluice_status versions_shown(struct versions *self, struct slice key, const struct version *backdated,
+                                  bool with_value, struct version *out) SLUICE_MUST_CHECK;
+/* Replaces a version that has been read by what reads show. On failure, `version` is released. */
 enum sluice_status versions_to_current(struct versions *self, struct slice key, bool with_value,
                                        struct version *version) SLUICE_MUST_CHECK;
 /* What a backup stores for a backdated version that stands for its key's state: the current value, under that version's
  * number, from which the next incremental backup continues. A large value keeps its own number. */
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
                                        struct version *out) SLUICE_MUST_CHECK;
-/* Takes a current value, for a read of the past. GONE: it only stands in for a value that retention has removed.
- * On failure, `current` is released. */
-enum sluice_status versions_check_current(struct versions *self, struct version *current) SLUICE_MUST_CHECK;
 /* Has the key's current value this event time? It costs less than versions_current during a long import. */
 enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time,
                                           bool *out) SLUICE_MUST_CHECK;
@@ -54,15 +55,14 @@ enum sluice_status versions_repeats(struct versions *self, const struct version 
 enum sluice_status versions_count_readings(struct versions *self, struct slice key, uint64_t time, uint32_t limit,
                                            uint32_t *out) SLUICE_MUST_CHECK;
 
-/* --- Between backdated.c and object_time.c --- */
+/* --- Between coverage.c and object_time.c --- */
 
 /* For event times at which retention may have removed versions. GONE, unless imports cover the time or the range. */
-enum sluice_status backdated__at(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                 bool with_value, struct version *out);
-enum sluice_status backdated__covers(struct versions *self, struct slice key, uint64_t from, uint64_t to);
-enum nearest { NEAREST_AFTER, NEAREST_BEFORE, NEAREST_READING /* before, and not withdrawn */ };
-/* The nearest retained version at the time or to one side of it, without its value. GONE: there is none nearby. */
-enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, enum nearest side,
-                                      uint64_t known, struct version *out);
+enum sluice_status coverage__read(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+                                  bool with_value, struct version *out);
+enum sluice_status coverage__check(struct versions *self, struct slice key, uint64_t from, uint64_t to, uint64_t known);
+/* The number and event time of the last retained reading up to `time`. GONE: there is none nearby. */
+enum sluice_status coverage__nearest(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+                                     uint64_t *number, uint64_t *found);
 
 #endif

@@ -15,6 +15,7 @@
 #define WINDOW_GROWTH    16U
 #define SPANS_PACE       16U /* versions that replaced.c may read for each time of a window */
 #define REMAINING_STEPS  1024U
+#define RECENT_VERSIONS  1024U
 
 struct withdrawal {
     struct withdrawn_range range;
@@ -67,9 +68,17 @@ bool version_is_replacement(const struct version *version)
     return is_marked(version, REPLACES_LABEL);
 }
 
+bool version_ends_withdrawal(const struct version *version)
+{
+    const uint32_t deleted = VERSION_TOMBSTONE | VERSION_CORRECTED;
+    return (version->flags & deleted) == deleted ? version->object_time == WITHDRAWAL_TIME
+                                                 : is_marked(version, REINSTATED_LABEL);
+}
+
 bool type_corrects(const char *field, size_t size)
 {
-    return type_has(field, size, REPLACES_LABEL) || type_has(field, size, WITHDRAWS_LABEL);
+    return type_has(field, size, REPLACES_LABEL) || type_has(field, size, WITHDRAWS_LABEL) ||
+           type_has(field, size, REINSTATED_LABEL);
 }
 
 bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out)
@@ -221,13 +230,13 @@ static enum sluice_status is_replaced(struct corrections *self, const struct ver
 
 static bool note_found(void *arg, const struct version *version)
 {
-    (void)version;
-    *(bool *)arg = true;
+    *(uint64_t *)arg = version->version;
     return false;
 }
 
-/* A reinstated version copies the last one with its event time, which retention removes after the others. */
-static enum sluice_status has_original(const struct corrections *self, const struct version *reinstated, bool *out)
+/* A reinstated version copies the last one with its event time, which retention removes after the others.
+ * `*out` is unchanged if that is gone. */
+static enum sluice_status find_original(const struct corrections *self, const struct version *reinstated, uint64_t *out)
 {
     const struct versions_timeline span = {.from = reinstated->object_time,
                                            .to = reinstated->object_time,
@@ -283,20 +292,29 @@ enum sluice_status corrections_hide(struct corrections *self, const struct versi
         *out = corrections__withdrawal(self, time, version->version) != NULL || version_is_withdrawal(version);
         status = *out ? SLUICE_OK : is_replaced(self, version, out);
     }
-    return status == SLUICE_OK && !*out && is_marked(version, REINSTATED_LABEL) ? has_original(self, version, out)
-                                                                                : status;
+    uint64_t original = 0;
+    if (status == SLUICE_OK && !*out && is_marked(version, REINSTATED_LABEL))
+        status = find_original(self, version, &original);
+    *out |= original != 0;
+    return status;
 }
 
 /* --- The current value --- */
+
+static enum sluice_status is_superseded(struct corrections *self, const struct version *current, bool *out)
+{
+    *out = corrections__withdrawal(self, current->object_time, current->version) != NULL;
+    return *out ? SLUICE_OK : is_replaced(self, current, out);
+}
 
 enum sluice_status versions_superseded(struct versions *self, const struct version *current, bool *out)
 {
     struct corrections *corrections = NULL;
     enum sluice_status status =
         corrections_create(self, (struct slice){current->key, current->key_size}, UINT64_MAX, &corrections);
-    *out = corrections != NULL && corrections__withdrawal(corrections, current->object_time, current->version) != NULL;
-    if (corrections != NULL && !*out)
-        status = is_replaced(corrections, current, out);
+    *out = false;
+    if (corrections != NULL)
+        status = is_superseded(corrections, current, out);
     corrections_destroy(corrections);
     return status;
 }
@@ -339,4 +357,96 @@ enum sluice_status versions_remaining(struct versions *self, struct slice key, s
     *search = walk.at;
     *out = walk.found;
     return walk.steps == REMAINING_STEPS ? SLUICE_AGAIN : SLUICE_OK;
+}
+
+/* --- Between a withdrawal and its reinstatement --- */
+
+/* The versions from `recent` on are read by number, so the walk by event time can jump over their withdrawals. */
+struct newest {
+    const struct corrections *corrections;
+    uint64_t recent;
+    uint64_t time, number; /* the best so far */
+    bool deleted;
+    uint64_t below; /* not 0: the walk continues below this time */
+};
+
+static bool consider(void *arg, const struct version *version)
+{
+    struct newest *self = arg;
+    if ((version->flags & VERSION_LATE) == 0 && version->object_time > self->time &&
+        corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL) {
+        self->time = version->object_time;
+        self->number = version->version;
+        self->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
+    }
+    return version->version > self->recent;
+}
+
+static bool consider_older(void *arg, const struct version *version)
+{
+    struct newest *self = arg;
+    const struct withdrawn_range *range =
+        corrections__withdrawal(self->corrections, version->object_time, self->recent - 1);
+    if (range != NULL && withdrawn_range_has(*range, version->object_time)) {
+        self->below = range->from;
+        return false;
+    }
+    if (version->version < self->recent)
+        (void)consider(self, version);
+    return version->object_time > self->time;
+}
+
+/* Among the versions up to number `latest`. */
+static enum sluice_status find_newest(const struct corrections *self, uint64_t latest, uint64_t *out)
+{
+    struct newest walk = {
+        .corrections = self, .recent = latest - MIN(latest, RECENT_VERSIONS) + 1, .below = UINT64_MAX};
+    const struct versions_span recent = {.version_to = latest, .time_to = UINT64_MAX, .descending = true};
+    enum sluice_status status = versions_history(self->versions, self->key, &recent, consider, &walk);
+    while (status == SLUICE_OK && walk.below > walk.time) {
+        const struct versions_timeline span = {.to = walk.below - 1, .descending = true, .retained = true};
+        walk.below = 0;
+        status = versions_object_history(self->versions, self->key, &span, consider_older, &walk);
+    }
+    *out = walk.deleted ? 0 : walk.number;
+    return status;
+}
+
+/* Takes the result from the next version. NOT_FOUND: that is no reinstatement or deletion after a withdrawal. */
+static enum sluice_status find_reinstated(const struct corrections *self, uint64_t latest, bool prefers_copy,
+                                          uint64_t *out)
+{
+    struct version next;
+    enum sluice_status status = versions_by_version(self->versions, self->key, latest + 1, false, &next);
+    if (status != SLUICE_OK)
+        return status;
+    *out = (next.flags & VERSION_TOMBSTONE) == 0 ? next.version : 0;
+    if (!version_ends_withdrawal(&next))
+        status = SLUICE_NOT_FOUND;
+    else if (*out != 0 && !prefers_copy)
+        status = find_original(self, &next, out);
+    version_release(&next);
+    return status;
+}
+
+enum sluice_status corrections__current(struct versions *self, struct slice key, const struct version *latest,
+                                        const struct version *current, bool prefers_copy, uint64_t *out)
+{
+    struct corrections *corrections = NULL;
+    struct withdrawn_range range;
+    enum sluice_status status = corrections_create(self, key, latest->time, &corrections);
+    /* A withdrawal that only a hold keeps is not among the corrections. */
+    bool superseded = type_withdraws(latest->content_type, latest->content_type_size, &range) &&
+                      withdrawn_range_has(range, current->object_time);
+    *out = current->version;
+    if (corrections == NULL)
+        return status;
+    if (!superseded)
+        status = is_superseded(corrections, current, &superseded);
+    if (status == SLUICE_OK && superseded)
+        status = find_reinstated(corrections, latest->version, prefers_copy, out);
+    if (status == SLUICE_NOT_FOUND)
+        status = find_newest(corrections, latest->version, out);
+    corrections_destroy(corrections);
+    return status;
 }

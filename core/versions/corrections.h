@@ -29,6 +29,10 @@ struct remaining_search {
 /* That reading's number, or 0 if there is none or a deletion follows it. AGAIN: call it again. */
 enum sluice_status versions_remaining(struct versions *self, struct slice key, struct remaining_search *search,
                                       uint64_t *out) SLUICE_MUST_CHECK;
+/* The number of the key's value while `latest` was its latest version: that of `current`, unless it was superseded
+ * then. 0: no reading remained. It is that of the reinstatement if the original is gone, or with `prefers_copy`. */
+enum sluice_status corrections__current(struct versions *self, struct slice key, const struct version *latest,
+                                        const struct version *current, bool prefers_copy, uint64_t *out);
 /* The range that hides the version with this event time and number, or NULL. */
 const struct withdrawn_range *corrections__withdrawal(const struct corrections *self, uint64_t time, uint64_t number);
 
@@ -37,6 +41,8 @@ bool type_corrects(const char *field, size_t size);
 bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out);
 
 bool version_is_replacement(const struct version *version);
+/* Is it a reinstatement, or the tombstone of a key without remaining readings? */
+bool version_ends_withdrawal(const struct version *version);
 
 static inline bool version_is_withdrawal(const struct version *version)
 {

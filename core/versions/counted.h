@@ -7,7 +7,7 @@
 
 #include "core/versions/versions.h"
 
-/* Frozen. Above this limit, counting could stall a shard, so no version with the flag counts. */
+/* Frozen. Above this limit, counting could stall a shard, so versions with the flag are only sampled at first. */
 #define COUNTED_KEEP_MAX 65536U
 
 /* Does the version push out the one that is 2 * keep numbers before it? */

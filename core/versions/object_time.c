@@ -413,26 +413,21 @@ enum sluice_status versions_by_object_time(struct versions *self, struct slice k
                                            bool with_value, struct version *out)
 {
     const enum sluice_status status = read_point(self, key, time, known, with_value, out);
-    return status == SLUICE_GONE ? backdated__at(self, key, time, known, with_value, out) : status;
+    return status == SLUICE_GONE ? coverage__read(self, key, time, known, with_value, out) : status;
 }
 
-enum sluice_status backdated__nearest(struct versions *self, struct slice key, uint64_t time, enum nearest side,
-                                      uint64_t known, struct version *out)
+enum sluice_status coverage__nearest(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+                                     uint64_t *number, uint64_t *found)
 {
-    const bool forward = side == NEAREST_AFTER;
     struct versions_search search = {.steps = NEAREST_STEPS};
-    struct walk walk = {.versions = self,
-                        .key = key,
-                        .forward = forward,
-                        .skips_withdrawn = side == NEAREST_READING,
-                        .search = &search};
-    enum sluice_status status = walk_open(&walk, (struct hot_instant){time, forward ? 0 : UINT64_MAX}, time, known);
+    struct walk walk = {.versions = self, .key = key, .skips_withdrawn = true, .search = &search};
+    const enum sluice_status status = walk_open(&walk, (struct hot_instant){time, UINT64_MAX}, time, known);
     const struct run *nearest = walk_current(&walk);
-    const uint64_t number = nearest != NULL && is_there(&walk, &nearest->at) ? nearest->at.number : 0;
-    status = walk_close(&walk, status);
-    if (status != SLUICE_OK)
-        return status;
-    return number == 0 ? SLUICE_GONE : versions_by_version(self, key, number, false, out);
+    if (status != SLUICE_OK || nearest == NULL || !is_there(&walk, &nearest->at))
+        return walk_close(&walk, status == SLUICE_OK || status == SLUICE_NOT_FOUND ? SLUICE_GONE : status);
+    *number = nearest->at.number;
+    *found = nearest->at.time;
+    return walk_close(&walk, SLUICE_OK);
 }
 
 /* No version of the key, kept or removed, is on the object clock after `*out`. */
@@ -560,7 +555,8 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
     if (status == SLUICE_OK && !span->retained && span->behind != 0 && span->behind < walk.first)
         status = SLUICE_GONE;
     if (status == SLUICE_OK && walk.first > 1 && begins && span->from <= walk.gone_until)
-        status = backdated__covers(self, key, span->from, span->to < walk.gone_until ? span->to : walk.gone_until);
+        status = coverage__check(self, key, span->from, span->to < walk.gone_until ? span->to : walk.gone_until,
+                                 span->known != 0 ? span->known : UINT64_MAX);
     while (status == SLUICE_OK && more && !nowait_missed() && (next = next_of(&walk, &delayed)) != NULL) {
         const struct hot_instant at = walk_current(next)->at;
         struct version version;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/versions/backdated.h"
+#include "core/versions/corrections.h"
 #include "core/versions/versions__.h"
 
 void versions_retain(struct versions *self, const struct versions_retention *retention)
@@ -288,6 +289,21 @@ static enum sluice_status check_held(struct versions *self, struct slice key, co
     return SLUICE_OK;
 }
 
+/* Does it complete a withdrawal that a hold keeps? */
+static enum sluice_status check_held_reinstatement(struct versions *self, struct slice key,
+                                                   const struct version *version, bool *held)
+{
+    struct version before;
+    if (self->retention.hold_count == 0 || !version_ends_withdrawal(version))
+        return SLUICE_OK;
+    const enum sluice_status status = versions__by_version(self, key, version->version - 1, false, &before);
+    if (status != SLUICE_OK)
+        return status;
+    *held = retention__holds_between(&self->retention, before.time, version->time);
+    version_release(&before);
+    return SLUICE_OK;
+}
+
 /* Is it the current value behind a backdated version that a hold keeps? Its successor may have gone, so a read by time
  * must not ask this. */
 static enum sluice_status check_held_current(struct versions *self, struct slice key, const struct version *version,
@@ -302,6 +318,8 @@ static enum sluice_status check_held_current(struct versions *self, struct slice
     if (status == SLUICE_OK && newest.backdated)
         status = current__find(self, key, newest.number, newest.time, &place);
     *held = status == SLUICE_OK && place.number == version->version;
+    if (status == SLUICE_OK && !*held)
+        status = check_held_reinstatement(self, key, version, held);
     return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
 }
 

@@ -292,8 +292,9 @@ struct versions_timeline {
     uint64_t from, to; /* object times, inclusive */
     /* Goes on behind this version: the walk's first object time is its own (`from`, or descending `to`). 0: begins. */
     uint64_t behind;
-    bool delayed;  /* includes versions with VERSION_DELAYED */
-    bool retained; /* visits what is left of the span, instead of GONE */
+    uint64_t known; /* not 0: later commits do not make up for removed versions */
+    bool delayed;   /* includes versions with VERSION_DELAYED */
+    bool retained;  /* visits what is left of the span, instead of GONE */
     bool descending;
     bool values;
 };

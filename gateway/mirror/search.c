@@ -85,10 +85,9 @@ static bool resolve_backdated(struct local_store *store, struct search *searches
             continue;
         local__get(store, each->latest, (struct sluice_get){.at_ns = each->found->time_ns, .head = true},
                    &each->pending);
-        if (!local__await(store, &each->pending)) {
-            sluice_answer_free(each->pending);
-            return false;
-        }
+        sluice_await(store->client, &each->pending);
+        if (each->pending->status != SLUICE_OK && each->pending->status != SLUICE_DELETED)
+            return local__finish(store, &each->pending);
         raise_low(each, &each->pending->objects[0], each->pending);
     }
     return true;

@@ -41,9 +41,9 @@ static bool condition_holds(const struct wire_operation *operation, const struct
     if ((operation->flags & WIRE_IF_VERSION) &&
         (!live || (named != latest->version && (current == 0 || named != current))))
         why = "If-Match names a version that is not the latest one; read the object again";
-    else if ((operation->flags & WIRE_IF_PRESENT) && !live)
+    else if ((operation->flags & WIRE_IF_PRESENT) && (!live || current == MACHINE_NO_VALUE))
         why = "If-Match: * requires that the object exists, but it does not";
-    else if ((operation->flags & WIRE_IF_ABSENT) && live)
+    else if ((operation->flags & WIRE_IF_ABSENT) && live && current != MACHINE_NO_VALUE)
         why = "If-None-Match: * requires that the object does not exist, but it does";
     else if (operation->kind != WIRE_PUT && !live && (latest->version == 0 || !(operation->flags & WIRE_PURGE))) {
         status = latest->version != 0 ? SLUICE_DELETED : SLUICE_NOT_FOUND;
@@ -120,7 +120,8 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         }
         const struct slice key = {view.key, operation->key_size};
         uint64_t current = 0;
-        if (wire_is_chained(operation) || (operation->flags & WIRE_IF_VERSION) != 0) {
+        if (wire_is_chained(operation) ||
+            (operation->flags & (WIRE_IF_VERSION | WIRE_IF_PRESENT | WIRE_IF_ABSENT)) != 0) {
             enum sluice_status checked = wire_is_chained(operation)
                                              ? machine__bulk_check(self, entry, command, &view, number, facts, outcome)
                                              : machine__current_number(self, key, &current);

@@ -125,7 +125,12 @@ static enum sluice_status check_current(const struct machine *self, const struct
         version_release(&current);
         return SLUICE_OK;
     }
-    status = backdated ? SLUICE_OK : versions_to_current(self->versions, key, false, &current);
+    if (condition.restates) {
+        version_release(&current);
+        status = versions_current(self->versions, key, latest, false, &current);
+    } else if (!backdated) {
+        status = versions_to_current(self->versions, key, false, &current);
+    }
     if (status != SLUICE_OK)
         return status;
     bool withdrawn = false;
@@ -178,7 +183,7 @@ enum sluice_status machine__current_number(const struct machine *self, struct sl
         status = versions_to_current(self->versions, key, false, &current);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-    *out = current.version;
+    *out = (current.flags & VERSION_TOMBSTONE) != 0 ? MACHINE_NO_VALUE : current.version;
     version_release(&current);
     return SLUICE_OK;
 }

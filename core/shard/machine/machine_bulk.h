@@ -28,6 +28,9 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
                                        uint32_t number, struct facts *facts, struct machine_outcome *outcome);
 /* Makes those reads of that check which may need the disk. */
 void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view);
+/* In place of the current value's number: reads show the key as deleted, even if a withdrawal still awaits its
+ * tombstone. */
+#define MACHINE_NO_VALUE UINT64_MAX
 /* The number of the key's current value, which a condition may name instead of the latest version's; 0: none. */
 enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out);
 /* Is it this file's fact? */

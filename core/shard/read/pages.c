@@ -202,13 +202,12 @@ static bool current_visit(void *arg, const struct version *latest)
         !version_is_backdated(latest))
         return page->visit(page, latest);
     page->status = backs_up ? versions_current_as(page->replica->versions, latest, with_value, &current)
-                            : versions_current(page->replica->versions, (struct slice){latest->key, latest->key_size},
-                                               latest->version, with_value, &current);
-    if (page->status == SLUICE_OK && !backs_up)
-        page->status = versions_check_current(page->replica->versions, &current);
+                            : versions_shown(page->replica->versions, (struct slice){latest->key, latest->key_size},
+                                             latest, with_value, &current);
     if (page->status != SLUICE_OK)
         return false;
-    const bool more = page->visit(page, &current);
+    const bool omitted = (current.flags & VERSION_TOMBSTONE) != 0 && (page->query->flags & WIRE_QUERY_TOMBSTONES) == 0;
+    const bool more = omitted || page->visit(page, &current);
     version_release(&current);
     return more;
 }

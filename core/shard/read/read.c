@@ -230,10 +230,8 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
     } else {
         status = versions_latest(self->versions, key, with_value, version);
     }
-    if (status == SLUICE_OK && (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0) {
-        status = versions_to_current(self->versions, key, with_value, version);
-        return status == SLUICE_OK ? versions_check_current(self->versions, version) : status;
-    }
+    if (status == SLUICE_OK && (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0)
+        return versions_to_current(self->versions, key, with_value, version);
     return status == SLUICE_NOT_FOUND && read__before_restored(self, query) ? SLUICE_GONE : status;
 }
 

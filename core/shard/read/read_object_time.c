@@ -1,6 +1,7 @@
 /* Reads by the object clock. What it shows at a time is fixed once nothing that is still to come can be put there; the
  * pool's lateness tells when that is. Until then the answer is what is known, and says that it may change. */
 #include "core/shard/read/read__.h"
+#include "core/shard/read/superseded.h"
 #include "core/shard/replication/replication__.h"
 
 /* The latest object time that the answer depends on; false: on none. */
@@ -55,6 +56,7 @@ enum sluice_status object_time__history(struct replica *self, const struct wire_
         .from = query->time_from,
         .to = query->time_to,
         .behind = query->object_version,
+        .known = superseded__known(query),
         .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
         .values = values,
         /* A lambda's read has a cut, so its result cannot change. Without a lateness, no version is delayed. */

@@ -365,6 +365,7 @@ static enum sluice_status walk(struct scan *self)
         const struct versions_timeline span = {.from = position->version != 0 ? position->time : query->time_from,
                                                .to = query->time_to,
                                                .behind = position->version,
+                                               .known = superseded__known(query),
                                                .values = self->with_values,
                                                .delayed = sees_delayed(self)};
         return versions_object_history(self->replica->versions, key, &span, visit, self);

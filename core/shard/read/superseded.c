@@ -17,7 +17,7 @@ struct corrected_key {
 
 /* A read by commit timestamp shows what was known at its end, so its result never changes. Lambdas write no
  * corrections, so a cut's origin does not matter. */
-static uint64_t known_time(const struct wire_query *query)
+uint64_t superseded__known(const struct wire_query *query)
 {
     const uint64_t cut = (query->flags & WIRE_QUERY_CUT) != 0  ? query->offset
                          : (query->flags & WIRE_QUERY_AT) != 0 ? query->at
@@ -32,7 +32,7 @@ enum sluice_status superseded__open(const struct replica *replica, const struct 
     if (!machine_has_corrections(replica->machine))
         return SLUICE_OK;
     return corrections_create(replica->versions, (struct slice){wire_query_key(query), query->key_size},
-                              known_time(query), out);
+                              superseded__known(query), out);
 }
 
 /* A hold can keep a version for longer than its correction. It is then no reading of a key that has had corrections. */
@@ -91,11 +91,12 @@ enum sluice_status superseded__check(struct corrected_key **keys, const struct r
     *out = false;
     if (!machine_has_corrections(replica->machine))
         return SLUICE_OK;
-    enum sluice_status status = find_corrections(keys, replica->versions, version, known_time(query), &corrections);
+    enum sluice_status status =
+        find_corrections(keys, replica->versions, version, superseded__known(query), &corrections);
     if (corrections == NULL)
         return status;
     status = corrections_hide(corrections, version, out);
     if (status != SLUICE_OK || *out || version->time > versions_cutoffs(replica->versions, UINT64_MAX).time)
         return status;
-    return check_held(replica->versions, version, known_time(query), out);
+    return check_held(replica->versions, version, superseded__known(query), out);
 }

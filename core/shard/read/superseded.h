@@ -5,6 +5,8 @@
 #include "core/shard/host__.h"
 #include "core/versions/corrections.h"
 
+/* The commit timestamp after which the query ignores corrections. */
+uint64_t superseded__known(const struct wire_query *query);
 /* The corrections that a history or a series of one key sees. */
 enum sluice_status superseded__open(const struct replica *replica, const struct wire_query *query,
                                     struct corrections **out) SLUICE_MUST_CHECK;

@@ -71,7 +71,7 @@ static bool may_displace(struct replica *self, const struct wire_command *comman
             owner_of(self, &view) != owner)
             continue;
         const struct stored_type type = stored_type_read(view.content_type, view.operation->content_type_size);
-        if (labels_backdated_until(type.labels, type.labels_size) != 0)
+        if (labels_coverage(type.labels, type.labels_size).span_end != 0)
             return false; /* it is older than its own key's history */
         const bool past = time >= BACKDATED_ABSOLUTE_NS && time < room->since && time + BACKDATED_LIVE_NS < now;
         if (past && (condition.room == BULK_ROOM_FREE || time + BACKDATED_LIVE_NS < newest))

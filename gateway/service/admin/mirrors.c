@@ -23,8 +23,9 @@ static void get_found(struct handover *self)
 {
     const struct sluice_object *found = &self->task.answer.objects[0];
     self->get.key = found->key;
-    self->get.version = found->version;
-    self->get.at_ns = 0;
+    /* A withdrawal that leaves no reading is a deletion only to a read by time. */
+    self->get.version = found->deleted ? 0 : found->version;
+    self->get.at_ns = found->deleted ? found->time_ns : 0;
     self->get.stable = false;
     if (found->version != 0)
         sluice_get(self->service->client, &self->get, self->done, self->arg);

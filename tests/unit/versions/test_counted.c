@@ -98,9 +98,9 @@ Test(counted, a_limit_keeps_as_many_live_versions_within_twice_as_many_in_all, .
         twin_close(&shard.replicas[i]);
 }
 
-/* An endless history with one withdrawal. */
+/* An endless history with one run of withdrawals. */
 struct history {
-    uint64_t withdrawal;
+    uint64_t withdrawal, more;
     uint64_t reads, fails_at;
 };
 
@@ -110,10 +110,11 @@ static enum sluice_status walk(void *arg, uint64_t from, uint64_t to, versions_v
     for (uint64_t number = from; number <= to; number++) {
         if (++self->reads == self->fails_at)
             return SLUICE_AGAIN;
-        (void)visit(visit_arg, &(struct version){.version = number,
-                                                 .time = number,
-                                                 .object_time = number == self->withdrawal,
-                                                 .flags = number >= self->withdrawal ? VERSION_IMPORTED : 0});
+        const bool withdraws = number >= self->withdrawal && number <= self->withdrawal + self->more;
+        const uint32_t flags =
+            (number >= self->withdrawal ? VERSION_IMPORTED : 0) | (withdraws ? VERSION_TOMBSTONE : 0);
+        (void)visit(visit_arg,
+                    &(struct version){.version = number, .time = number, .object_time = withdraws, .flags = flags});
     }
     return SLUICE_OK;
 }
@@ -146,6 +147,23 @@ Test(counted, a_high_limit_doubles_from_the_import_on_without_counting)
     cr_assert_eq(first_at(&key, keep, 3 * keep), 2 * keep);
     cr_assert_eq(first_at(&key, keep, 4 * keep - 2), 2 * keep);
     cr_assert_eq(first_at(&key, keep, 4 * keep), 2 * keep + 1);
-    cr_assert_leq(history.reads, 40);
+    cr_assert_leq(history.reads, 300);
     counted_cache_destroy(cache);
+}
+
+Test(counted, no_number_of_withdrawals_displaces_a_live_version)
+{
+    const uint64_t limits[] = {2, 1000, COUNTED_KEEP_MAX + 1};
+    for (size_t i = 0; i < 3; i++) {
+        const uint64_t keep = limits[i];
+        struct history history = {.withdrawal = 3 * keep, .more = 5 * keep, .fails_at = 5 * keep};
+        struct counted_cache *cache = NULL;
+        const struct counted_key key = {&cache, 0, slice_of("a"), walk, &history};
+        cr_assert_eq(first_at(&key, keep, 8 * keep), 0);
+        cr_assert_eq(first_at(&key, keep, 8 * keep), 2 * keep);
+        cr_assert_eq(first_at(&key, keep, 9 * keep - 1), 3 * keep - 1);
+        cr_assert_leq(history.reads, 16 * keep + 1);
+        cr_assert_gt(first_at(&key, keep, 9 * keep), 7 * keep);
+        counted_cache_destroy(cache);
+    }
 }

@@ -10,11 +10,12 @@ import numpy
 import pandas
 import pytest
 import sluice
-from harness import Cluster
+from harness import Cluster, Empty
 
 SEED = int(os.environ.get("SLUICE_SEED", "1"))
 START, MINUTE = 1_700_000_000 * 10**9, 60 * 10**9
 KEY, KEPT = "farm/meter", 35
+COPIES = {"sluice/restated", "sluice/reinstated"}
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*replace=True")
 
@@ -49,6 +50,21 @@ def by_time(rows):
     return rows.sort_values("time", kind="stable")
 
 
+def total(cluster, key, start, end, query=""):
+    """The sum over a range of event times, or None if retention has removed a part of it."""
+    found = cluster.http().call("GET", f"/v1/aggregates/{key}?step=1d&clock=object&from={start}&to={end}{query}")
+    return None if found.status == 410 else sum(step["sum"] for series in found.json["series"] for step in series["steps"])
+
+
+def value_of(site, key, query=""):
+    found = site.http().get(key, query)
+    return None if found.status == 404 else int(found.body)
+
+
+def limit(cluster, verb, pool, count, *options):
+    cluster.cli("pool", verb, pool, "--policy", json.dumps({"retention": {"count": count}}), *options)
+
+
 class Run:
     def __init__(self, cluster, client, seed):
         self.cluster, self.client, self.random = cluster, client, random.Random(seed)
@@ -68,7 +84,7 @@ class Run:
             self.model.put_many(file, False)
         elif kind == "withdraw":
             bounds = START + first * MINUTE, START + self.random.choice([last, last, self.minute]) * MINUTE
-            assert self.client.withdraw(KEY, *bounds) == self.model.withdraw(*bounds)
+            self.withdraw(*bounds)
         else:
             self.files.append(self.file(sorted([*range(first, last + 1), self.random.randint(first, last)])))
             file, replace = self.random.choice([self.files[-1], self.random.choice(self.files)]), kind == "replace"
@@ -76,6 +92,15 @@ class Run:
             assert (result.stored, result.replaced, result.conflicts) == self.model.put_many(file, replace)
             assert result.stored + result.skipped == len(file)
         self.cuts.append((self.latest().time_ns, self.model.rows, self.model.current))
+
+    def withdraw(self, start, end):
+        """Returns the withdrawal's own commit timestamp, which precedes that of the new current value."""
+        number = self.latest().version + 1
+        assert self.client.withdraw(KEY, start, end) == self.model.withdraw(start, end)
+        cut = next(each.time_ns for each in self.client.history(KEY, descending=True, limit=2) if each.version == number)
+        self.cuts.append((cut, self.model.rows, self.model.current))
+        self.check_current(cut, self.model.current)
+        return cut
 
     def latest(self):
         return next(self.client.history(KEY, descending=True, limit=1))
@@ -91,16 +116,20 @@ class Run:
         latest = self.latest().version
         if latest <= 2 * KEPT:
             return
-        self.cluster.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": KEPT}}))
+        limit(self.cluster, "set", "farm", KEPT)
         self.cluster.wait_for(lambda: self.cutoff() >= self.cuts[-1][0], 90, "nothing is removed")
-        self.cluster.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": 100_000}}))
+        limit(self.cluster, "set", "farm", 100_000)
         first = next(self.client.history(KEY, limit=1)).version
-        assert latest - 2 * KEPT < first <= latest - KEPT + 1
+        weighted = [each for each in self.client.history(KEY) if each.object_time_ns != 1 and not COPIES & set(each.labels)]
+        assert len(weighted) <= 2 * KEPT and first <= latest - KEPT + 1
         copies = (self.client.request("GET", f"/v1/history/{KEY}", query={"from": number, "to": number})["versions"][0]
                   for number in range(first, latest + 1))
         stored = [(int(each["time_ns"]), int(self.client.get(KEY, version=each["version"]).value)) for each in copies if each["object_time_ns"] != "1"]
         self.cuts = [(cut, rows[rows.value.isin([value for time, value in stored if time <= cut])], current)
                      for cut, rows, current in self.cuts if cut >= stored[0][0]]
+        for first in range(self.minute):
+            bounds = START + first * MINUTE, START + (first + self.random.randrange(6)) * MINUTE
+            assert total(self.cluster, KEY, *bounds) in (None, self.model.rows.value[self.model.rows.time.between(*bounds)].sum())
         self.model.rows, self.trimmed = self.cuts[-1][1], True
 
     def steps(self, query):
@@ -112,10 +141,14 @@ class Run:
                 return
             query = {**query, "cursor": page["cursor"]}
 
+    def check_current(self, cut, current):
+        assert value_of(self.cluster, KEY, f"?at={cut}") == (current and current.value)
+        if not self.trimmed:
+            assert [each.object_time_ns for each in self.client.list(KEY, at=cut)] == ([current.time] if current else [])
+
     def check(self, cut, rows, current):
-        http, ordered = self.cluster.http(), by_time(rows)
-        found = http.get(KEY, f"?at={cut}")
-        assert (int(found.body) if found.status == 200 else None) == (current and current.value)
+        ordered = by_time(rows)
+        self.check_current(cut, current)
         for clock in "object", "platform":
             steps = list(self.steps({"step": "1h", "clock": clock, "at": cut}))
             assert (sum(step["count"] for step in steps), sum(step["sum"] for step in steps)) == (len(rows), rows.value.sum())
@@ -128,6 +161,9 @@ class Run:
     def check_all(self):
         for each in [*self.random.sample(self.cuts, min(5, len(self.cuts))), self.cuts[-1]]:
             self.check(*each)
+        for count in () if self.trimmed else (3, 30):
+            states = {cut: current.value for cut, _, current in self.cuts[-count:] if current}
+            assert numpy.asarray(self.client.tensor(KEY).at(list(states))).tolist() == list(states.values())
         rows = by_time(self.model.rows)
         for source in KEY, "farm/":
             lines = self.cluster.cli("export", source, "--json").stdout.splitlines()
@@ -161,19 +197,121 @@ def test_reads_equal_the_model(kind, rounds):
         assert run.trimmed
 
 
-@pytest.mark.deep
-def test_corrections_cost_a_full_key_no_live_reading():
+@pytest.fixture
+def run():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", "1000")) as cluster, sluice.Client(cluster.url, timeout=60) as client:
-        cluster.cli("pool", "put", "farm", "--shards", 1, "--policy", json.dumps({"retention": {"count": 20}}))
-        run = Run(cluster, client, SEED)
-        for number in range(21):
-            run.step("live")
-            if number % 5 == 4:
-                file = run.file([run.minute - run.random.randint(1, 3), run.minute])
-                client.put_many([(KEY, row.value, row.time) for row in file.itertuples()], replace=True)
-                run.model.put_many(file, True)
-                time = int(file.time[number % 2])
-                assert client.withdraw(KEY, time, time) == run.model.withdraw(time, time)
-        cluster.wait_for(lambda: cluster.http().get(KEY, "?version=1").status == 410, 90, "nothing is removed")
-        assert cluster.http().get(KEY, "?version=2").status == 200
-        run.check(run.latest().time_ns, run.model.rows[1:], run.model.current)
+        yield Run(cluster, client, SEED)
+
+
+def mirror(cluster, pool):
+    cluster.cli("mirror", "add", pool, "--prefix", "farm/", "--to", cluster.url, "--into", f"{pool}/", "--heartbeat", "100ms")
+
+
+def await_retention(run, *pools):
+    """Returns when these pools, which are `farm` or its mirrors, have applied limits of up to 20 to all earlier writes."""
+    run.client.put_many(("farm/probe", number) for number in range(21))
+    for pool in pools:
+        run.cluster.wait_for(lambda pool=pool: run.cluster.http().get(f"{pool}/probe", "?version=1").status == 410, 90, "nothing is removed")
+
+
+@pytest.mark.deep
+def test_corrections_cost_a_full_key_and_its_mirrors_no_live_reading(run):
+    cluster, client, limits = run.cluster, run.client, {"farm": 20, "same": 20, "less": 4}
+    for pool, count in limits.items():
+        limit(cluster, "put", pool, count, "--shards", 1)
+    for pool in "same", "less":
+        mirror(cluster, pool)
+    for _ in range(21):
+        run.step("live")
+    refused = []
+    for number in range(24):
+        file = run.file([run.minute - run.random.choice([0, 0, 1])])
+        try:
+            client.put_many([(KEY, row.value, row.time) for row in file.itertuples()], replace=True)
+            run.model.put_many(file, True)
+        except sluice.Unprocessable as error:
+            refused.append((number, "option evict" in str(error)))
+        if run.random.random() < 0.4:
+            client.withdraw(KEY, START, START)
+    assert len(refused) >= 4 and all(number >= 10 and helps for number, helps in refused)
+    for minute in run.minute, run.minute - run.random.randint(5, 15):
+        assert client.withdraw(KEY, *[START + minute * MINUTE] * 2) == run.model.withdraw(*[START + minute * MINUTE] * 2)
+    await_retention(run, *limits)
+    run.check(run.latest().time_ns, run.model.rows[1:], run.model.current)
+    for pool, count in limits.items():
+        kept = by_time(run.model.rows[run.model.rows.time > START + (run.minute - count) * MINUTE])
+        assert [int(each.value) for each in client.history(f"{pool}/meter", clock="event")] == kept.value.tolist()
+
+
+@pytest.mark.deep
+def test_a_range_of_a_trimmed_import_is_readable_exactly_if_it_is_whole(run):
+    cluster, client, files = run.cluster, run.client, {}
+    cluster.cli("pool", "put", "farm", "--shards", 1)
+    for name in "rising", "falling", "shuffled", "corrected", "parts":
+        key, minutes = f"farm/{name}", list(itertools.accumulate(run.random.choices([1, 1, 2], k=run.random.randint(42, 55))))
+        newest = run.file([minutes[-1] + 1])
+        file = run.file({"falling": minutes[::-1], "shuffled": run.random.sample(minutes, len(minutes))}.get(name, minutes))
+        parts = {"corrected": [run.file(minutes), file], "parts": [file[:20], file[30:], file[20:30]]}.get(name, [file])
+        for part in newest, *parts:
+            client.put_many([(key, row.value, row.time) for row in part.itertuples()], replace=name == "corrected")
+        files[key] = by_time(pandas.concat([file, newest]))
+    limit(cluster, "set", "farm", 20)
+    await_retention(run, "farm")
+    for key, rows in files.items():
+        kept = [int(each.value) for each in client.history(key, clock="event")]
+        assert 30 < len(kept) < len(rows)
+        for first in range(len(rows) - 1):
+            part = rows[first:first + run.random.choice([1, 2, 5, 60])]
+            start, end = part.time.min(), part.time.max()
+            assert total(cluster, key, start, end) == (part.value.sum() if part.value.isin(kept).all() else None), (key, first, len(part))
+            found = cluster.http().get(key, f"?clock=object&at={start + 1}")
+            assert found.body == b"%d" % part.value.iloc[0] if part.value.iloc[0] in kept else found.status == 410
+
+
+@pytest.mark.parametrize(("remain", "options"), [pytest.param(True, ["--history"], marks=pytest.mark.deep),
+                                                 pytest.param(False, ["--history"], marks=pytest.mark.long),
+                                                 pytest.param(True, [], marks=pytest.mark.long),
+                                                 pytest.param(False, [], marks=pytest.mark.long)])
+def test_a_backup_or_a_mirror_at_a_withdrawal_has_no_withdrawn_value(run, remain, options, tmp_path):
+    mirror(run.cluster, "copy")
+    for kind in "live", "import", "replace", "live":
+        run.step(kind)
+    cut = run.withdraw(START + (run.random.randint(41, 42) * MINUTE if remain else 0), START + run.minute * MINUTE)
+    value = run.model.current and run.model.current.value
+    run.cluster.cli("backup", "--at", cut, *options, tmp_path / "chain")
+    assert value_of(run.cluster, "copy/meter", f"?clock=source&at={cut}") == value
+    with Empty(nodes=1) as restored, sluice.Client(restored.url, timeout=60) as client:
+        restored.cli("restore", tmp_path / "chain")
+        assert value_of(restored, KEY) == value
+        assert len(list(client.list("farm/"))) == (value is not None)
+        if value is None:
+            assert restored.http().put(KEY, b"0", If_None_Match="*").status in (200, 201)
+        else:
+            client.put_many([(KEY, 0, run.model.current.time + 1)])
+        assert value_of(restored, KEY) == 0
+    run.step("live")
+    run.cluster.cli("backup", "--since", tmp_path / "chain", tmp_path / "chain")
+    with Empty(nodes=1) as restored:
+        restored.cli("restore", tmp_path / "chain")
+        expected = by_time(run.model.rows).value.tolist()[0 if options else -2:]
+        assert sorted(json.loads(line)["value"] for line in restored.cli("export", KEY, "--json").stdout.splitlines()) == sorted(expected)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["persistent", "volatile"])
+def test_a_hold_at_a_withdrawal_keeps_the_remaining_reading(run, kind, tmp_path):
+    run.cluster.cli("pool", "put", "farm", "--shards", 1, "--kind", kind)
+    for _ in range(3):
+        run.step("live")
+    cut = run.withdraw(*[START + run.minute * MINUTE] * 2)
+    run.cluster.cli("hold", "put", "then", "--at", cut)
+    for _ in range(3):
+        run.step("live")
+    limit(run.cluster, "set", "farm", 1)
+    await_retention(run, "farm")
+    assert value_of(run.cluster, KEY, f"?at={cut}") == 2
+    for name, options in ("state", []), ("history", ["--history"]):
+        run.cluster.cli("backup", *options, tmp_path / name)
+        with Empty(nodes=1) as restored:
+            restored.cli("restore", tmp_path / name)
+            assert [value_of(restored, KEY, query) for query in (f"?at={cut}", "")] == [2, 6]
