@@ -32,7 +32,8 @@ struct walk {
     uint64_t floor;                  /* the caller has no use for versions before this object time */
     bool reimported;                 /* the versions before `first` do not count */
     bool forward;
-    bool delayed; /* walks the index of delayed versions alone */
+    bool ignores_gone; /* the caller has no use for gone_until */
+    bool delayed;      /* walks the index of delayed versions alone */
     /* Of a read at one time: its runs may stop at a version that is not there. `search` NULL: steps are not limited. */
     bool point;
     struct versions_search *search;
@@ -249,7 +250,7 @@ static enum sluice_status narrow_gone(struct walk *self)
 {
     for (uint64_t number = self->first; number <= self->last && number - self->first < ORDER_STEPS_MAX; number++) {
         struct version version;
-        enum sluice_status status = versions_by_version(self->versions, self->key, number, false, &version);
+        enum sluice_status status = versions__by_version(self->versions, self->key, number, false, &version);
         if (status != SLUICE_OK)
             return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
         const uint64_t time = version.object_time;
@@ -287,7 +288,7 @@ static enum sluice_status walk_open(struct walk *self, struct hot_instant start,
         return status;
     self->last = last.version;
     status = versions__kept_from(versions, key, until, &self->first, &self->gone_until);
-    if (status == SLUICE_OK && self->first > 1)
+    if (status == SLUICE_OK && self->first > 1 && !self->ignores_gone)
         status = narrow_gone(self);
     if (status == SLUICE_OK && self->skips_withdrawn && (last.flags & VERSION_CORRECTED) != 0)
         status = open_corrections(self, known);
@@ -536,6 +537,7 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
 {
     bool forward = !span->descending, more = span->from <= span->to;
     struct walk walk = {.versions = self, .key = key, .forward = forward};
+    walk.ignores_gone = span->retained || span->from == 0;
     struct hot_instant from = {forward ? span->from : span->to, forward ? 0 : UINT64_MAX};
     if (span->behind != 0)
         from.number = forward ? span->behind + 1 : span->behind - 1;
