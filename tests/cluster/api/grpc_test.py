@@ -84,6 +84,16 @@ def test_versions_rise_and_old_ones_stay_readable():
         each.get("versions/none")
 
 
+def test_the_clocks_have_the_names_of_the_manual_and_print_as_before():
+    each, taken = client(), now_ns() - 10**9
+    for offset in 1000, 0:
+        each.put("clocks/a", b"", object_time_ns=taken + offset)
+    for name, printed, versions in ("COMMIT", "PLATFORM", [1, 2]), ("EVENT", "OBJECT", [2, 1]):
+        request = json_format.ParseDict({"key": "clocks/a", "clock": name}, pb.HistoryRequest())
+        assert [one.version for one in each.store.History(request, timeout=10)] == versions
+        assert json_format.MessageToDict(request, including_default_value_fields=True)["clock"] == printed
+
+
 def test_the_object_clock_shows_what_the_sensor_saw():
     each, taken = client(), now_ns() - 10**9
     for key in ("sensors/a", "sensors/b"):
