@@ -558,6 +558,7 @@ paths:
               schema: {$ref: "#/components/schemas/History"}
             application/x-ndjson:
               schema: {description: "One version per line. A value over 64 MiB has `truncated: true` and a `url` instead of `data`.", type: string}
+              x-line: {$ref: "#/components/schemas/StreamedVersion"}
             multipart/mixed:
               schema: {description: "One part per version, with Content-Type, Content-Encoding if it has one, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`. A value over 64 MiB is left out, and `Sluice-Truncated-Size` gives its size.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1002,6 +1003,7 @@ paths:
               schema: {$ref: "#/components/schemas/History"}
             application/x-ndjson:
               schema: {description: "One version per line, with `cursor`.", type: string}
+              x-line: {$ref: "#/components/schemas/PrefixHistoryLine"}
             multipart/mixed:
               schema: {description: "One part per version, as in an object's history, plus Content-Location and Sluice-Cursor.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1341,6 +1343,12 @@ paths:
           content:
             text/event-stream:
               schema: {type: string}
+              x-events:
+                put: {oneOf: [{$ref: "#/components/schemas/StreamedVersion"}, {$ref: "#/components/schemas/TriggerEvent"}]}
+                delete: {$ref: "#/components/schemas/Facts"}
+                progress: {$ref: "#/components/schemas/Progress"}
+                gap: {$ref: "#/components/schemas/Gap"}
+                error: {$ref: "#/components/schemas/Problem"}
               example: "event: put\nid: b1.5-42\ndata: {\"key\":\"farm/gate\",\"version\":2}\n\n"
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -2181,7 +2189,14 @@ paths:
         - $ref: "#/components/parameters/LambdaName"
         - $ref: "#/components/parameters/Timeout"
       responses:
-        "200": {description: The stream., content: {text/event-stream: {schema: {type: string}}}}
+        "200":
+          description: The stream.
+          content:
+            text/event-stream:
+              schema: {type: string}
+              x-events:
+                log: {description: "Plain text, not JSON.", type: string}
+                error: {$ref: "#/components/schemas/Problem"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -3283,6 +3298,45 @@ components:
         labels: {$ref: "#/components/schemas/Labels"}
         deleted: {type: boolean}
         data: {description: The value in base64., type: string, contentEncoding: base64}
+        lost: {description: The value is corrupt on all replicas., const: true}
+    StreamedVersion:
+      description: A version in a stream. A stream's `x-line` is the schema of each line, and `x-events` has the schema of each event's data.
+      allOf: [{$ref: "#/components/schemas/Facts"}]
+      properties:
+        truncated: {description: "`data` is left out, because the value is too large or lost.", const: true}
+        url: {description: "With `truncated`: the path of the value.", type: string}
+    PrefixHistoryLine:
+      oneOf:
+        - allOf: [{$ref: "#/components/schemas/StreamedVersion"}]
+          required: [cursor]
+          properties:
+            cursor: {description: Resumes the history after this version., type: string}
+        - type: object
+          required: [gap]
+          properties:
+            gap: {$ref: "#/components/schemas/Gap"}
+    TriggerEvent:
+      type: object
+      required: [key, shard, size, time, time_ns]
+      not: {required: [version]}
+      properties:
+        key: {type: string}
+        shard: {type: integer}
+        size: {type: integer, minimum: 0}
+        content_type: {type: string}
+        content_encoding: {type: string}
+        time: {$ref: "#/components/schemas/Time"}
+        time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        object_time: {$ref: "#/components/schemas/Time"}
+        object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
+        traceparent: {$ref: "#/components/schemas/Traceparent"}
+        labels: {$ref: "#/components/schemas/Labels"}
+        data: {description: The value in base64., type: string, contentEncoding: base64}
+    Progress:
+      type: object
+      required: [closed_ns]
+      properties:
+        closed_ns: {$ref: "#/components/schemas/Nanoseconds"}
     Written:
       allOf: [{$ref: "#/components/schemas/Facts"}]
       required: [object_time, object_time_ns]

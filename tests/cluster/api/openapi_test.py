@@ -16,11 +16,10 @@ import subprocess
 import tempfile
 import time
 
-import jsonschema
 import pycurl
 import yaml
 
-from declared_fields import undeclared
+from declared_fields import mismatches, undeclared
 from harness import BUILD, ROOT, Cluster, Empty, Http, Process, free_ports
 from lambda_upload import lambda_form
 from waiting import wait_for
@@ -62,14 +61,8 @@ def check(operation, status, headers, body, what):
     kind = headers.get("content-type", "").split(";")[0]
     if body and content and kind not in content and "*/*" not in content:
         problems.append(f"{what}: {status} came as {kind}, documented are {list(content)}")
-    schema = (content.get(kind) or {}).get("schema")
-    if body and schema and kind.endswith("json"):
-        try:
-            jsonschema.validate(json.loads(body), {**schema, "components": DOCUMENT["components"]})
-        except jsonschema.ValidationError as error:
-            problems.append(f"{what}: the body does not fit its schema: {error.message[:200]} at {list(error.absolute_path)}")
-        for field in sorted(set(undeclared(json.loads(body), [schema], DOCUMENT))):
-            problems.append(f"{what}: openapi.yaml does not declare {field} in the {status} of {operation['operationId']}")
+    if body and kind in content:
+        problems.extend(f"{what}: {status} of {operation['operationId']}: {each}" for each in sorted(set(mismatches(kind, content[kind], body, DOCUMENT))))
 
 
 def call(port, method, path, expected, body=None, headers=(), form=None, seconds=10, stream=False):
@@ -107,7 +100,7 @@ def call(port, method, path, expected, body=None, headers=(), form=None, seconds
     seen.add((found[1]["operationId"], status))
     if status != expected:
         problems.append(f"{what}: {expected} was expected, came {status}: {out.getvalue()[:200]}")
-    check(found[1], status, received, b"" if method == "HEAD" or stream else out.getvalue(), what)
+    check(found[1], status, received, b"" if method == "HEAD" else out.getvalue(), what)
     return status, received, out.getvalue()
 
 

@@ -4,6 +4,10 @@ The schemas allow such fields, so that a generated client accepts the responses 
 names are data must therefore say so with `additionalProperties`.
 """
 
+import json
+
+import jsonschema
+
 
 def parts_of(schema, document):
     """The schema, and all that it includes or offers as alternatives."""
@@ -33,3 +37,32 @@ def undeclared(value, schemas, document, path=""):
                 yield from undeclared(member, declared, document, f"{path}.{name}")
             else:
                 yield f"{path}.{name}"
+
+
+def values_of(kind, media, body):
+    """The name, text and schema of each value in a body. A stream may be cut off anywhere."""
+    if kind == "text/event-stream":
+        for block in body.split(b"\n\n")[:-1]:
+            fields = dict(line.partition(": ")[::2] for line in block.decode().split("\n"))
+            if "data" in fields:
+                yield f"the event {fields.get('event')}", fields["data"], media.get("x-events", {}).get(fields.get("event"))
+    elif kind == "application/x-ndjson":
+        for line in body.split(b"\n")[:-1]:
+            yield "a line", line, media.get("x-line")
+    elif kind.endswith("json") and media.get("schema"):
+        yield "the body", body, media["schema"]
+
+
+def mismatches(kind, media, body, document):
+    """How a body differs from `media`, the document's entry for its content type."""
+    for name, text, schema in values_of(kind, media, body):
+        if schema is None:
+            yield f"{name} has no schema"
+            continue
+        value = text if kind == "text/event-stream" and schema.get("type") == "string" else json.loads(text)
+        try:
+            jsonschema.validate(value, {**schema, "components": document["components"]})
+        except jsonschema.ValidationError as error:
+            yield f"{name} does not fit its schema: {error.message[:200]} at {list(error.absolute_path)}"
+        for field in undeclared(value, [schema], document):
+            yield f"{name} has the undeclared field {field}"
