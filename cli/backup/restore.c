@@ -202,6 +202,7 @@ static int send_versions(struct restore *self, const struct backup_file *file)
     http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
     int code = http_call(&self->common, &request, &answer);
     http_answer_free(&answer);
+    restore_count_trimmed(self->trimmed, file);
     self->progress.versions += file->block.count;
     self->progress.bytes += whole.size;
     backup_progress(&self->progress, false);
@@ -240,7 +241,8 @@ static int begin_checked(struct restore *self, const json_t *begins, const json_
         return code;
     if (may_finish)
         code = restore_shared_check(&self->chain, begins, early);
-    return code == CLI_OK ? restore_find_trimmed(&self->common, restore_last(begins), self->trimmed) : code;
+    const bool whole = backup_text(first, "since")[0] == '\0';
+    return code == CLI_OK ? restore_find_trimmed(&self->common, restore_last(begins), whole, self->trimmed) : code;
 }
 
 /* Pools of later backups are created first: afterwards the enclosing pool might hold versions under their prefixes. */
@@ -472,13 +474,8 @@ static int finish_only_lambdas(struct restore *self)
 static int finish(struct restore *self, bool deferred)
 {
     printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
-    const bool lacks_history =
-        restore_holds_check(&self->site, self->begins) != CLI_OK || json_object_size(self->trimmed) > 0;
-    for (void *at = json_object_iter(self->trimmed); at != NULL; at = json_object_iter_next(self->trimmed, at))
-        restore_site_omit(&self->site,
-                          "any older versions in the pool %s that an earlier retention of this store has passed; "
-                          "restore into an empty store to get them",
-                          json_object_iter_key(at)[0] != '\0' ? json_object_iter_key(at) : "/");
+    bool lacks_history = restore_holds_check(&self->site, self->begins) != CLI_OK;
+    lacks_history |= restore_report_trimmed(&self->site, self->trimmed);
     int code = restore_site_finish(&self->site, self->begins);
     json_auto_t *deferral = cli_must(json_pack("{s:o, s:O*, s:b}", "of", deferral_of(self), "left_out",
                                                self->site.left_out, "lacks_history", lacks_history));

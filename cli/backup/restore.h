@@ -36,8 +36,12 @@ void restore_shared_compare(const struct backup_chain *chain, const json_t *here
  * cleared. */
 int restore_shared_check(const struct backup_chain *chain, const json_t *begins, json_t *early);
 /* Adds the backup's other pools that such a past cutoff would trim to `trimmed`, by prefix. They are no reason to
- * refuse, because a stream may yet replace them. */
-int restore_find_trimmed(const struct cli_common *common, const json_t *begin, json_t *trimmed);
+ * refuse, because a stream may yet replace them. `whole`: the run begins with a full backup. */
+int restore_find_trimmed(const struct cli_common *common, const json_t *begin, bool whole, json_t *trimmed);
+/* Counts a restored block against the size limits of those pools. */
+void restore_count_trimmed(json_t *trimmed, const struct backup_file *file);
+/* Lists those pools as left out. True if one has a cutoff that its own size limit cannot have set. */
+bool restore_report_trimmed(struct restore_site *site, json_t *trimmed);
 int restore_shared_put(const struct cli_common *common, const char *prefix);
 /* Iterates over the backup's shared pools in `host`, from *index = 0 until it returns NULL. */
 const json_t *restore_shared_next(const json_t *begin, const char *host, size_t *index);

@@ -7,7 +7,8 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-#define CLOCK_ERROR_NS (60 * NS_PER_S) /* between this machine and the store */
+#define VERSION_COST_MAX 256             /* a size limit counts at most this much for a version, beyond its record */
+#define CLOCK_ERROR_NS   (60 * NS_PER_S) /* between this machine and the store */
 
 static const json_t *shared_pools(const json_t *begin)
 {
@@ -264,7 +265,24 @@ int restore_shared_check(const struct backup_chain *chain, const json_t *begins,
     return CLI_OK;
 }
 
-int restore_find_trimmed(const struct cli_common *common, const json_t *begin, json_t *trimmed)
+/* The bytes that the restore can bring before a size limit of either policy may have trimmed a shard. Without the whole
+ * chain, the pool may be at its limit already. */
+static json_int_t bytes_until_limit(const json_t *existing, const json_t *original, bool whole)
+{
+    const json_t *policies[] = {json_object_get(existing, "retention"), json_object_get(original, "retention")};
+    const char *const names[] = {"bytes", "max_bytes"};
+    const uint64_t shards = (uint64_t)json_integer_value(json_object_get(existing, "shards"));
+    uint64_t least = INT64_MAX;
+    for (size_t policy = 0; policy < 2; policy++)
+        for (size_t name = 0; name < 2; name++)
+            if (is_stricter(backup_time(policies[policy], names[name]), least))
+                least = backup_time(policies[policy], names[name]);
+    if (least == INT64_MAX)
+        return INT64_MAX;
+    return whole && shards > 0 ? (json_int_t)(least / shards) : 0;
+}
+
+int restore_find_trimmed(const struct cli_common *common, const json_t *begin, bool whole, json_t *trimmed)
 {
     json_auto_t *here = NULL, *cluster = NULL;
     if (strcmp(backup_text(begin, "kind"), "cut") == 0)
@@ -278,13 +296,39 @@ int restore_find_trimmed(const struct cli_common *common, const json_t *begin, j
         const json_t *pool = json_array_get(backup_pools(begin), i);
         const char *prefix = backup_text(pool, "prefix");
         const json_t *existing = backup_pool(here, prefix);
-        if (strcmp(backup_text(existing, "kind"), "persistent") == 0 &&
+        if (strcmp(backup_text(existing, "kind"), "persistent") == 0 && json_object_get(trimmed, prefix) == NULL &&
             has_stricter_cutoff(cluster, here, prefix, json_object_get(pool, "retention")) &&
             has_stricter_cutoff(cluster, here, prefix, json_object_get(existing, "retention")) &&
-            json_object_set_new(trimmed, prefix, json_true()) != 0)
+            json_object_set_new(trimmed, prefix, json_integer(bytes_until_limit(existing, pool, whole))) != 0)
             cli_must_status(SLUICE_MEMORY);
     }
     return CLI_OK;
+}
+
+void restore_count_trimmed(json_t *trimmed, const struct backup_file *file)
+{
+    for (void *at = json_object_iter(trimmed); at != NULL; at = json_object_iter_next(trimmed, at)) {
+        const char *prefix = json_object_iter_key(at);
+        json_int_t left = json_integer_value(json_object_iter_value(at));
+        struct backup_view view;
+        for (size_t start = 0, end = 0; backup_record_next(file->body.data, file->body.size, &end, &view); start = end)
+            if (text_prefix_holds(prefix, strlen(prefix), view.key, view.record.key_size))
+                left -= (json_int_t)(end - start) + VERSION_COST_MAX;
+        (void)json_integer_set(json_object_iter_value(at), left);
+    }
+}
+
+bool restore_report_trimmed(struct restore_site *site, json_t *trimmed)
+{
+    bool unexplained = false;
+    for (void *at = json_object_iter(trimmed); at != NULL; at = json_object_iter_next(trimmed, at)) {
+        restore_site_omit(site,
+                          "any older versions in the pool %s that this store's retention has already passed; "
+                          "restore into an empty store to get them",
+                          json_object_iter_key(at)[0] != '\0' ? json_object_iter_key(at) : "/");
+        unexplained |= json_integer_value(json_object_iter_value(at)) > 0;
+    }
+    return unexplained;
 }
 
 const json_t *restore_shared_next(const json_t *begin, const char *host, size_t *index)

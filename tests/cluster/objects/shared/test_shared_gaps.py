@@ -146,6 +146,36 @@ def test_a_continued_restore_fails_if_a_lifted_limit_trims_an_ordinary_pool(stor
     assert numbers(target, key) == ([8] if strict else [*range(1, 9)])
 
 
+@pytest.mark.long_variants("existing")
+@pytest.mark.parametrize("exists", [False, True], ids=["missing", "existing"])
+def test_a_restore_succeeds_if_a_pools_own_limits_trim_it(stores, tmp_path, exists):
+    source, target = stores
+    limits = {"age": "1ms", "count": 1, "bytes": 1500, "max_bytes": 2500}
+    keys = [f"{name}/k" for name in limits]
+
+    def set_limits():
+        for name, value in limits.items():
+            pool(target, name, retention={name: value})
+
+    for name in limits:
+        pool(source, name)
+    write(source, *keys, size=1000)
+    source.cli("backup", "--history", tmp_path)
+    write(source, *keys, size=1000)
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    files = sorted(tmp_path.glob("*.sluice"))
+    if exists:
+        set_limits()
+    for count in 1, 1, 2, 2:
+        target.cli("restore", *files[:count])
+        set_limits()
+        wait_for(lambda: all(len(numbers(target, key)) < 4 for key in keys))
+        assert [numbers(target, key)[-1] for key in keys] == [4 * count] * len(keys)
+    (tmp_path / "stream").write_bytes(b"".join(each.read_bytes() for each in files))
+    with (tmp_path / "stream").open("rb") as stream:
+        target.cli("restore", "-", stdin=stream)
+
+
 def test_a_range_of_a_lambda_continues_past_nested_shared_pools_and_names_them(site):
     def ranged(name, prefix):
         site.put(f"ask/{name}", json.dumps({"prefix": prefix, "start": int(start)}).encode())
