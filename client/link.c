@@ -462,8 +462,6 @@ void link__event(void *arg, const struct fabric_event *event)
     case FABRIC_WRITABLE:
         ask__wake_waiting(self);
         break;
-    case FABRIC_COMPLETION:
-        break;
     }
 }
 

@@ -253,8 +253,6 @@ void links__event(void *arg, const struct fabric_event *event)
         if (fabric_link_context(event->link) == NULL)
             host_client_writable(self->host, event->link);
         break;
-    case FABRIC_COMPLETION:
-        break;
     }
 }
 

@@ -109,7 +109,6 @@ enum sluice_status fabric_create(const struct fabric_options *options, struct fa
     fabric__list_init(&self->dirty);
     fabric__list_init(&self->timed);
     fabric__list_init(&self->dead);
-    fabric__list_init(&self->regions);
     fabric__list_init(&self->bulk_waiting);
     fabric__list_init(&self->waking);
     self->bell_fd = self->epoll_fd = self->wake_fd = self->timer_fd = -1;
@@ -139,9 +138,6 @@ void fabric_destroy(struct fabric *self)
         listener->provider->unlisten(listener);
         free(listener);
     }
-    while (!fabric__list_empty(&self->regions))
-        fabric_region_destroy(
-            (struct fabric_region *)(void *)((char *)self->regions.next - offsetof(struct fabric_region, all)));
     fabric__shm_provider.discard(self);
     fabric__tcp_provider.discard(self);
     fabric__verbs_provider.discard(self);
@@ -462,7 +458,6 @@ void fabric__link_free(struct fabric_link *link)
     link->provider->release(link);
     ring__reader_deinit(&link->reader);
     ring__memory_close(&link->ring);
-    free(link->completions.items);
     free(link);
 }
 
@@ -488,7 +483,6 @@ void fabric__bury(struct fabric_link *link)
     fabric__set_state(link, LINK__DOWN);
     fabric__drop_pending(link);
     fabric__bulk_end(link);
-    fabric__drop_grants(link);
     fabric__deactivate(link);
     fabric__list_remove(&link->dirty);
     fabric__list_remove(&link->waking);

@@ -1,6 +1,5 @@
-/* The fabric: registered memory, one-sided ordered writes between processes, rings of messages built on them, and a
- * wake-up for a sleeping receiver. One header, several providers: `shm` (processes of one host), `tcp` (anywhere),
- * `verbs` (RDMA cards).
+/* The fabric: rings of messages between processes, built on one-sided ordered writes, and a wake-up for a sleeping
+ * receiver. One header, several providers: `shm` (processes of one host), `tcp` (anywhere), `verbs` (RDMA cards).
  *
  * A fabric belongs to one thread: create, poll, send and close from it alone. Nothing here blocks but fabric_wait, and
  * fabric_listen on a host name. A child made by fork must not touch its parent's fabrics: their memory is not
@@ -17,9 +16,8 @@
 #include "core/base/memory/buf.h"
 
 struct fabric;
-struct fabric_link;   /* a reliable, ordered connection to one process; the fabric frees it after LINK_DOWN */
-struct fabric_region; /* registered memory */
-struct fabric_tls;    /* a certificate, its key, and whose certificates are accepted */
+struct fabric_link; /* a reliable, ordered connection to one process; the fabric frees it after LINK_DOWN */
+struct fabric_tls;  /* a certificate, its key, and whose certificates are accepted */
 
 /* Who a process is. Exchanged in the handshake and checked on both sides before LINK_UP. */
 struct fabric_identity {
@@ -82,12 +80,11 @@ enum sluice_status fabric_connect(struct fabric *self, const char *address, void
                                   struct fabric_link **out) SLUICE_MUST_CHECK;
 
 enum fabric_event_type {
-    FABRIC_LINK_UP,    /* handshake done; fabric_link_peer is known. For accepted links the context is NULL until set */
-    FABRIC_LINK_DOWN,  /* the last event of a link; `reason`; the pointer is invalid after the callback returns */
-    FABRIC_MESSAGE,    /* data (aligned to 8), size: borrowed during the callback. `payload`: NULL, or what of the
-                          message follows them, of which a reference can be taken (it came in bulk) */
-    FABRIC_WRITABLE,   /* a link that had pending frames has none any more */
-    FABRIC_COMPLETION, /* a signalled fabric_write was placed (or failed: status) */
+    FABRIC_LINK_UP,   /* handshake done; fabric_link_peer is known. For accepted links the context is NULL until set */
+    FABRIC_LINK_DOWN, /* the last event of a link; `reason`; the pointer is invalid after the callback returns */
+    FABRIC_MESSAGE,   /* data (aligned to 8), size: borrowed during the callback. `payload`: NULL, or what of the
+                         message follows them, of which a reference can be taken (it came in bulk) */
+    FABRIC_WRITABLE,  /* a link that had pending frames has none any more */
 };
 enum fabric_down {
     FABRIC_DOWN_CLOSED,   /* closed, reset or timed out: a hint, nothing more */
@@ -105,9 +102,7 @@ struct fabric_event {
                              its padding. `data` then has all of the sender's parts, and there is no payload */
     enum fabric_down reason;
     const char *text;
-    uint64_t cookie;
-    enum sluice_status
-        status; /* COMPLETION; LINK_DOWN: not OK where something that lay in our ring was not handed up */
+    enum sluice_status status; /* LINK_DOWN: not OK where something that lay in our ring was not handed up */
 };
 typedef void (*fabric_handler)(void *arg, const struct fabric_event *event);
 
@@ -177,27 +172,5 @@ void *fabric_link_context(const struct fabric_link *link);
 void fabric_link_set_context(struct fabric_link *link, void *context);
 /* Closes the link. LINK_DOWN is not reported for it; the pointer is invalid afterwards. Pending frames are dropped. */
 void fabric_link_close(struct fabric_link *link);
-
-/* One-sided access below the rings. A region is memory that the named link's peer may write once permitted.
- * Writes on one link are placed in order; a completed write says "placed", never "durable" and never "seen". */
-enum fabric_access { FABRIC_ACCESS_NONE = 0, FABRIC_ACCESS_WRITE = 1 };
-enum sluice_status fabric_region_create(struct fabric *self, size_t bytes,
-                                        struct fabric_region **out) SLUICE_MUST_CHECK;
-void *fabric_region_memory(const struct fabric_region *region);
-void fabric_region_destroy(struct fabric_region *region);
-/* Grants or revokes one peer's right to write the region. Once a revocation has returned, no later-issued write of that
- * peer is placed; on shm, where a mapping can't be taken back, UNPROCESSABLE is returned and the caller must use the
- * ring path. Grants yield a random key, which the caller tells the peer; a new grant has a new one. The right ends with
- * the link. `key` may be NULL when access is NONE. */
-enum sluice_status fabric_region_permit(struct fabric_region *region, struct fabric_link *link,
-                                        enum fabric_access access, uint64_t *key) SLUICE_MUST_CHECK;
-#define FABRIC_WRITE_SIGNAL 1u /* report FABRIC_COMPLETION with cookie */
-#define FABRIC_WRITE_WAKE   2u /* wake the receiver if it sleeps: it looks at its memory between fabric_arm and that */
-/* Writes into a region of the peer's. Ordered among writes, and behind messages that were placed (fabric_pending is 0).
- * A signalled write completes with OK or FORBIDDEN; an unsignalled one that the peer does not permit is lost (verbs:
- * the link ends). FORBIDDEN and RANGE can come at once where this side knows; over tcp a write beyond the region ends
- * the link with PROTOCOL. AGAIN and MEMORY: nothing was taken. */
-enum sluice_status fabric_write(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data,
-                                uint32_t size, unsigned flags, uint64_t cookie) SLUICE_MUST_CHECK;
 
 #endif

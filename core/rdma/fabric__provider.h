@@ -159,36 +159,6 @@ struct fabric__pending {
     uint8_t bytes[];
 };
 
-struct fabric__completion {
-    uint64_t cookie;
-    enum sluice_status status;
-};
-
-/* A queue of completions: those that wait for an answer of the peer first (tcp), then those to report. */
-struct fabric__completions {
-    struct fabric__completion *items;
-    uint32_t count, capacity;
-};
-enum sluice_status fabric__completions_push(struct fabric__completions *self, uint64_t cookie,
-                                            enum sluice_status status) SLUICE_MUST_CHECK;
-
-/* A right to write into a region of ours, held by the peer of one link. */
-struct fabric__grant {
-    struct fabric_region *region;
-    uint64_t key;
-    void *registered;           /* verbs: the memory region by which the peer writes */
-    uint32_t slot;              /* verbs: where the peer finds it */
-    struct fabric__grant *next; /* of the link */
-};
-
-/* shm: a peer's region that is mapped here. */
-struct fabric__window {
-    uint64_t key;
-    uint8_t *memory;
-    uint64_t size;
-    struct fabric__window *next;
-};
-
 struct fabric__shm {
     struct ring__memory peer;  /* the peer's receive ring */
     struct fabric__bell *bell; /* the peer's */
@@ -202,7 +172,6 @@ struct fabric__shm {
     int pid;       /* of the peer */
     bool may_read; /* its memory: it is of our user, and its end can be proved */
     struct fabric__source pidfd_source;
-    struct fabric__window *windows;
     unsigned cold; /* polls in a row that found nothing */
     bool has_slot;
     bool attended; /* our bit is set and the link is in the active list */
@@ -229,15 +198,10 @@ struct fabric__tcp {
     uint8_t header[32];
     uint32_t header_have;
     bool in_payload;
-    uint8_t *into; /* where the payload goes; NULL: nowhere, it was refused */
+    uint8_t *into; /* where the payload goes; NULL: there is none */
     uint64_t left;
-    struct fabric__grant *grant; /* that `into` lies in; cleared by a revocation in mid-write */
-    enum sluice_status write_status;
     uint32_t hello_have;
     uint8_t hello[sizeof(struct fabric__verdict)];
-    uint64_t writes_sent, writes_answered; /* signalled ones */
-    uint32_t unanswered_first;
-    struct fabric__completions unanswered;
 };
 
 struct verbs__queue;
@@ -283,8 +247,6 @@ struct fabric_link {
     struct fabric__pending *pending_first, *pending_last;
     uint64_t pending_bytes;
     struct fabric__bulk bulk;
-    struct fabric__completions completions;
-    struct fabric__grant *grants;
 
     enum fabric_down reason;
     uint64_t timer_at;   /* 0: none */
@@ -312,15 +274,6 @@ struct fabric__listener {
     socklen_t bound_size;
     struct rdma_cm_id *id; /* verbs */
     char address[FABRIC__NAME_BYTES];
-};
-
-struct fabric_region {
-    struct fabric *fabric;
-    struct fabric__node all;
-    uint8_t *memory;
-    size_t size;
-    int fd;
-    bool ever_mapped; /* by a peer on this host */
 };
 
 /* --- the provider table --- */
@@ -366,11 +319,6 @@ struct fabric__provider {
     void (*credit)(struct fabric_link *link);
     /* Bytes that were placed but that the operating system does not take now. */
     uint64_t (*backlog)(const struct fabric_link *link);
-    enum sluice_status (*permit)(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant);
-    /* The grant is taken back. UNPROCESSABLE where the peer could go on writing. */
-    enum sluice_status (*revoke)(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant);
-    enum sluice_status (*write)(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data,
-                                uint32_t size, unsigned flags, uint64_t cookie);
     /* From its return on nothing more of the peer's is placed in our ring. NULL: this provider can't do that, nor tell
      * what was placed. */
     void (*seal)(struct fabric_link *link);
@@ -398,7 +346,7 @@ extern const struct fabric__provider fabric__verbs_provider;
 struct verbs;
 struct fabric {
     struct fabric_options options;
-    struct fabric__node links, active, dirty, timed, dead, regions;
+    struct fabric__node links, active, dirty, timed, dead;
     struct fabric__node waking; /* lanes whose peers sleep on what was placed */
     uint64_t wake_at;           /* when they are woken */
     unsigned active_count;
@@ -522,10 +470,6 @@ bool fabric__place_frame(struct fabric_link *link, enum ring__kind kind,
                          const struct fabric__message *message) SLUICE_MUST_CHECK;
 /* False: the link has failed. */
 bool fabric__refresh_credit(struct fabric_link *link) SLUICE_MUST_CHECK;
-
-/* region.c */
-struct fabric__grant *fabric__grant_find(const struct fabric_link *link, uint64_t key);
-void fabric__drop_grants(struct fabric_link *link);
 
 /* wait.c */
 enum sluice_status fabric__wait_create(struct fabric *self) SLUICE_MUST_CHECK;

@@ -43,7 +43,7 @@ static bool credit_came(const struct fabric_link *link)
 
 bool fabric__link_work(const struct fabric_link *link)
 {
-    if (link->flags || link->state == LINK__ANSWERED || link->state == LINK__ENDING || link->completions.count)
+    if (link->flags || link->state == LINK__ANSWERED || link->state == LINK__ENDING)
         return true;
     if (link->writable_owed && fabric_pending(link) == 0)
         return true;
@@ -119,20 +119,6 @@ static bool deliver_bulk(struct fabric_link *link, unsigned budget)
     return true;
 }
 
-static bool report_completions(struct fabric_link *link)
-{
-    struct fabric__completions taken = link->completions; /* the handler may add to the list */
-    link->completions = (struct fabric__completions){0};
-    bool open = true;
-    for (uint32_t i = 0; i < taken.count && open; i++) {
-        struct fabric_event event = {
-            .type = FABRIC_COMPLETION, .link = link, .cookie = taken.items[i].cookie, .status = taken.items[i].status};
-        open = emit(link, &event);
-    }
-    free(taken.items);
-    return open;
-}
-
 static void report_down(struct fabric_link *link)
 {
     bool known = !link->accepted || link->reported_up;
@@ -180,8 +166,6 @@ void fabric__link_visit(struct fabric_link *link, unsigned budget)
     }
     if (link->state == LINK__UP && link->pending_first)
         fabric__pump(link);
-    if (link->completions.count && link->reported_up && !report_completions(link))
-        return;
     if (link->writable_owed && link->state == LINK__UP && fabric_pending(link) == 0 && !report_writable(link))
         return;
     if (link->state == LINK__ENDING && (deaf(link) || (!unread(link) && !fabric__bulk_next(link)))) {

@@ -10,10 +10,8 @@
 #include "core/base/panic.h"
 #include "core/rdma/tcp/tcp__stream.h"
 
-#define RING_BYTES   (16u << 10)
-#define MESSAGE_MAX  (64u << 10)
-#define REGION_BYTES 256u
-#define REGION_KEY   7u
+#define RING_BYTES  (16u << 10)
+#define MESSAGE_MAX (64u << 10)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -105,9 +103,8 @@ static struct fabric *fabric_of_one(void)
     return fabric;
 }
 
-/* A link that is up, with two signalled writes under way, a region that the peer may write, and a message in bulk that
- * was offered, with one behind it. */
-static struct fabric_link *link_up(struct fabric *fabric, struct fabric_region **region)
+/* A link that is up, with two messages under way, and a message in bulk that was offered, with one behind it. */
+static struct fabric_link *link_up(struct fabric *fabric)
 {
     struct fabric_link *link = fabric__link_create(fabric, &fabric__tcp_provider, false);
     if (!link || !fabric__own_ring(link, FABRIC_ROLE_NODE) || !link->provider->ready(link))
@@ -118,15 +115,9 @@ static struct fabric_link *link_up(struct fabric *fabric, struct fabric_region *
     fabric__set_state(link, LINK__UP);
     fabric__set_timer(link, 0);
     link->reported_up = true;
-    uint64_t key;
-    if (fabric_region_create(fabric, REGION_BYTES, region) != SLUICE_OK ||
-        fabric_region_permit(*region, link, FABRIC_ACCESS_WRITE, &key) != SLUICE_OK)
-        PANIC("no region");
-    link->grants->key = REGION_KEY;
     for (uint64_t i = 0; i < 2; i++) {
         struct slice part = {"moo", 3};
-        if (fabric_write(link, 1, 0, "moo", 3, FABRIC_WRITE_SIGNAL, i) != SLUICE_OK ||
-            fabric_send(link, &part, 1, NULL, 0, 0) != SLUICE_OK)
+        if (fabric_send(link, &part, 1, NULL, 0, 0) != SLUICE_OK)
             PANIC("nothing can be sent");
     }
     static struct buf *payload;
@@ -145,15 +136,12 @@ static struct fabric_link *link_up(struct fabric *fabric, struct fabric_region *
 static void fuzz_stream(const uint8_t *data, size_t size)
 {
     struct fabric *fabric = fabric_of_one();
-    struct fabric_region *region;
-    struct fabric_link *link = link_up(fabric, &region);
+    struct fabric_link *link = link_up(fabric);
     bool open = true;
     while (size > 0 && open) {
-        /* In pieces, with a poll between them, and a revocation in mid-stream. */
+        /* In pieces, with a poll between them. */
         size_t piece = 1 + data[0];
         piece = piece < size - 1 ? piece : size - 1;
-        if (data[0] == 255)
-            (void)!fabric_region_permit(region, link, FABRIC_ACCESS_NONE, NULL);
         open = tcp__feed(link, data + 1, piece) && link->state == LINK__UP;
         data += 1 + piece;
         size -= 1 + piece;
@@ -171,7 +159,6 @@ static void fuzz_stream(const uint8_t *data, size_t size)
         fabric_link_close(link);
     ASSERT(fabric__list_empty(&fabric->links));
     ASSERT(fabric->bulk_bytes[0] == 0 && fabric->bulk_bytes[1] == 0 && fabric__list_empty(&fabric->bulk_waiting));
-    fabric_region_destroy(region);
 }
 
 static void fuzz_handshake(const uint8_t *data, size_t size)

@@ -28,13 +28,11 @@
 #define BACKLOG            4096
 
 /* What goes over the socket once the link is up. */
-enum control_kind { CONTROL_GRANT = 1, CONTROL_REVOKE = 2, CONTROL_BYE = 3 };
+enum control_kind { CONTROL_BYE = 3 }; /* 1 and 2 are reserved */
 struct control {
     uint64_t magic;
     uint32_t kind;
-    uint32_t unused;
-    uint64_t key;
-    uint64_t size;
+    uint32_t unused[5];
 };
 _Static_assert(sizeof(struct control) == 32, "frozen layout");
 #define CONTROL_MAGIC UINT64_C(0x3143454349554c53) /* "SLUICEC1" */
@@ -336,25 +334,12 @@ static enum sluice_status adopt(struct fabric_link *link, const struct fabric__h
     return SLUICE_OK;
 }
 
-static void on_control(struct fabric_link *link, const struct control *control, int fd)
+static void on_control(struct fabric_link *link, const struct control *control)
 {
-    struct fabric__window **at;
-    switch (control->kind) {
-    case CONTROL_GRANT:
-        if (shm__window_open(link, control->key, control->size, fd) != SLUICE_OK)
-            fabric__fail(link, FABRIC_DOWN_PROTOCOL, "a region was granted that can't be mapped");
-        return;
-    case CONTROL_REVOKE:
-        at = shm__window(link, control->key);
-        if (*at)
-            shm__window_close(at);
-        return;
-    case CONTROL_BYE:
+    if (control->kind == CONTROL_BYE)
         fabric__fail(link, FABRIC_DOWN_CLOSED, "the peer closed the link");
-        return;
-    default:
+    else
         fabric__fail(link, FABRIC_DOWN_PROTOCOL, "received a control message of the unknown kind %u", control->kind);
-    }
 }
 
 /* The peer's end of the socket is gone. Its process may be going too, and then its death is worth the wait of a moment.
@@ -389,7 +374,7 @@ static void on_packet(struct fabric_link *link, const uint8_t *data, size_t size
     if (magic == CONTROL_MAGIC && size == sizeof(struct control) && link->state >= LINK__VERDICT) {
         struct control control;
         memcpy(&control, data, sizeof(control));
-        on_control(link, &control, fd_count == 1 ? fds[0] : -1);
+        on_control(link, &control);
     } else if (magic == FABRIC__MAGIC_VERDICT && size == sizeof(struct fabric__verdict) &&
                link->state < LINK__ANSWERED) {
         struct fabric__verdict verdict;
@@ -495,41 +480,6 @@ static void shm_service(struct fabric_link *link)
         on_timer(link);
 }
 
-/* --- regions --- */
-
-static enum sluice_status shm_permit(struct fabric_region *region, struct fabric_link *link,
-                                     struct fabric__grant *grant)
-{
-    struct control control = {.magic = CONTROL_MAGIC, .kind = CONTROL_GRANT, .key = grant->key, .size = region->size};
-    enum sluice_status status = send_packet(link, &control, sizeof(control), &region->fd, 1);
-    if (status == SLUICE_OK)
-        region->ever_mapped = true;
-    return status;
-}
-
-static enum sluice_status shm_revoke(struct fabric_region *region, struct fabric_link *link,
-                                     struct fabric__grant *grant)
-{
-    /* A correct peer unmaps it; no other can be made to. */
-    (void)region;
-    struct control control = {.magic = CONTROL_MAGIC, .kind = CONTROL_REVOKE, .key = grant->key};
-    if (link->fd >= 0)
-        (void)!send_packet(link, &control, sizeof(control), NULL, 0);
-    return SLUICE_UNPROCESSABLE;
-}
-
-static enum sluice_status shm_write(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data,
-                                    uint32_t size, unsigned flags, uint64_t cookie)
-{
-    /* The key came through the ring; the descriptor was sent before it, over the socket. */
-    if (!*shm__window(link, key))
-        read_packets(link);
-    struct fabric__window *window = *shm__window(link, key);
-    if (link->state != LINK__UP)
-        return SLUICE_CLOSED;
-    return window ? shm__write(link, window, offset, data, size, flags, cookie) : SLUICE_FORBIDDEN;
-}
-
 static uint64_t shm_backlog(const struct fabric_link *link)
 {
     (void)link;
@@ -574,8 +524,6 @@ static void shm_close(struct fabric_link *link)
     close_fd(&link->fd);
     close_fd(&shm->pidfd);
     shm__slot_give_back(link);
-    while (shm->windows)
-        shm__window_close(&shm->windows);
     for (unsigned i = 0; i < 3; i++)
         close_fd(&shm->came[i]);
 }
@@ -617,9 +565,6 @@ const struct fabric__provider fabric__shm_provider = {
     .publish = shm__publish,
     .credit = shm__credit,
     .backlog = shm_backlog,
-    .permit = shm_permit,
-    .revoke = shm_revoke,
-    .write = shm_write,
     .seal = shm__seal,
     .pull = shm_pull,
     .close = shm_close,

@@ -19,12 +19,4 @@ void shm__publish(struct fabric_link *link);
 void shm__seal(struct fabric_link *link);
 void shm__credit(struct fabric_link *link);
 
-/* Maps a region that the peer has granted. CORRUPT: it is none. Does not take `fd`. */
-enum sluice_status shm__window_open(struct fabric_link *link, uint64_t key, uint64_t size, int fd) SLUICE_MUST_CHECK;
-/* Where the window with `key` hangs; what it points at is NULL when there is none. */
-struct fabric__window **shm__window(struct fabric_link *link, uint64_t key);
-void shm__window_close(struct fabric__window **at);
-enum sluice_status shm__write(struct fabric_link *link, struct fabric__window *window, uint64_t offset,
-                              const void *data, uint32_t size, unsigned flags, uint64_t cookie) SLUICE_MUST_CHECK;
-
 #endif

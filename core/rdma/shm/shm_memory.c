@@ -1,8 +1,6 @@
-/* What passes between processes of one host without the kernel: frames into the peer's ring, the bell, and writes into
- * regions. */
+/* What passes between processes of one host without the kernel: frames into the peer's ring, and the bell. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -13,8 +11,7 @@
 #define CROWD               32u
 #define LANE_WAKE_NS        (500 * NS_PER_US)
 #define LANE_WAKE_FRAMES    32u
-#define LANE_WAKE_SHARE     16u   /* of the ring */
-#define WINDOWS_MAX         1024u /* of one link: a peer can't make us map without bound */
+#define LANE_WAKE_SHARE     16u /* of the ring */
 
 /* --- slots and the bell --- */
 
@@ -229,74 +226,4 @@ void shm__credit(struct fabric_link *link)
     link->reader.credited = link->reader.head;
     atomic_store(&link->shm.peer.control->credit, link->reader.head);
     ring_bell(link);
-}
-
-/* --- regions --- */
-
-void shm__window_close(struct fabric__window **at)
-{
-    struct fabric__window *window = *at;
-    *at = window->next;
-    (void)munmap(window->memory, window->size);
-    free(window);
-}
-
-struct fabric__window **shm__window(struct fabric_link *link, uint64_t key)
-{
-    struct fabric__window **at = &link->shm.windows;
-    while (*at && (*at)->key != key)
-        at = &(*at)->next;
-    return at;
-}
-
-enum sluice_status shm__window_open(struct fabric_link *link, uint64_t key, uint64_t size, int fd)
-{
-    unsigned count = 0;
-    for (const struct fabric__window *window = link->shm.windows; window; window = window->next)
-        count++;
-    if (fd < 0 || size == 0 || size > SIZE_MAX / 2 || count == WINDOWS_MAX || !ring__sealed(fd, size))
-        return SLUICE_CORRUPT;
-    struct fabric__window *window = malloc(sizeof(*window));
-    if (!window)
-        return SLUICE_MEMORY;
-    void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    if (memory == MAP_FAILED) {
-        free(window);
-        return SLUICE_MEMORY;
-    }
-    (void)madvise(memory, size, MADV_DONTFORK);
-    *window = (struct fabric__window){.key = key, .memory = memory, .size = size, .next = link->shm.windows};
-    link->shm.windows = window;
-    return SLUICE_OK;
-}
-
-/* The end goes last, after all earlier writes, and an aligned word at the end goes as one: receivers poll it. */
-static void place_in_order(uint8_t *at, const uint8_t *data, uint32_t size)
-{
-    if (size >= 8 && ((uintptr_t)(at + size) & 7) == 0) {
-        uint64_t word;
-        memcpy(at, data, size - 8);
-        memcpy(&word, data + size - 8, sizeof(word));
-        __atomic_store_n((uint64_t *)(void *)(at + size - 8), word, __ATOMIC_RELEASE);
-    } else if (size > 0) {
-        memcpy(at, data, size - 1);
-        __atomic_store_n(at + size - 1, data[size - 1], __ATOMIC_RELEASE);
-    }
-}
-
-enum sluice_status shm__write(struct fabric_link *link, struct fabric__window *window, uint64_t offset,
-                              const void *data, uint32_t size, unsigned flags, uint64_t cookie)
-{
-    if (offset > window->size || size > window->size - offset)
-        return SLUICE_RANGE;
-    if (flags & FABRIC_WRITE_SIGNAL) {
-        enum sluice_status status = fabric__completions_push(&link->completions, cookie, SLUICE_OK);
-        if (status != SLUICE_OK)
-            return status;
-        fabric__activate(link);
-    }
-    place_in_order(window->memory + offset, data, size);
-    if (flags & FABRIC_WRITE_WAKE)
-        fabric__mark_dirty(link);
-    return SLUICE_OK;
 }

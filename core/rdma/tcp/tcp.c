@@ -439,15 +439,6 @@ static uint64_t tcp_backlog(const struct fabric_link *link)
     return link->tcp.blocked ? link->tcp.out_bytes : 0;
 }
 
-static enum sluice_status tcp_permit(struct fabric_region *region, struct fabric_link *link,
-                                     struct fabric__grant *grant)
-{
-    (void)region;
-    (void)link;
-    (void)grant;
-    return SLUICE_OK;
-}
-
 static void tcp_close(struct fabric_link *link)
 {
     fabric__session_destroy(link->tcp.session);
@@ -456,14 +447,12 @@ static void tcp_close(struct fabric_link *link)
     close_socket(&link->fd);
     tcp__drop_out(link);
     link->tcp.into = NULL;
-    link->tcp.grant = NULL;
 }
 
 static void tcp_release(struct fabric_link *link)
 {
     fabric__lookup_release(link->tcp.lookup);
     link->tcp.lookup = NULL;
-    free(link->tcp.unanswered.items);
 }
 
 const struct fabric__provider fabric__tcp_provider = {
@@ -488,9 +477,6 @@ const struct fabric__provider fabric__tcp_provider = {
     .publish = tcp__publish,
     .credit = tcp__credit,
     .backlog = tcp_backlog,
-    .permit = tcp_permit,
-    .revoke = tcp__revoke,
-    .write = tcp__write,
     .push = tcp__push,
     .push_window = tcp__push_window,
     .close = tcp_close,

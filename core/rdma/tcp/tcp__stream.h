@@ -4,12 +4,10 @@
 
 #include "core/rdma/fabric__provider.h"
 
+/* 3 and 4 are reserved. */
 enum tcp__kind {
     TCP__RING = 1,   /* length bytes for the receiver's ring at position offset; key: credit */
     TCP__CREDIT = 2, /* key: credit */
-    TCP__WRITE =
-        3, /* length bytes for the region `key` at offset; cookie: number of the signalled write, 0 unsignalled */
-    TCP__ANSWER = 4, /* to a signalled write; cookie: its number, offset: enum sluice_status */
     TCP__BULK = 5,   /* length bytes at offset of the payload of the message in bulk number `key` */
 };
 struct tcp__frame {
@@ -18,7 +16,7 @@ struct tcp__frame {
     uint32_t length;   /* bytes that follow */
     uint64_t key;
     uint64_t offset;
-    uint64_t cookie;
+    uint64_t reserved; /* 0 */
 };
 _Static_assert(sizeof(struct tcp__frame) == 32, "frozen layout");
 _Static_assert(sizeof(struct tcp__frame) == sizeof(((struct fabric__tcp *)0)->header), "a header is collected there");
@@ -45,13 +43,10 @@ bool tcp__place_whole(struct fabric_link *link, const struct fabric__message *me
 /* Ends the open run of frames and hands the socket what it takes. Fails the link when the connection is broken. */
 void tcp__publish(struct fabric_link *link);
 void tcp__credit(struct fabric_link *link);
-enum sluice_status tcp__write(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data, uint32_t size,
-                              unsigned flags, uint64_t cookie);
 enum sluice_status tcp__push(struct fabric_link *link, uint64_t id, uint32_t offset, struct buf *buf,
                              const uint8_t *data, uint32_t size);
 /* Bytes of slices that may be under way on such a path; `delivery_rate`: bytes a second, 0: not known. */
 uint32_t tcp__window(uint32_t min_rtt_us, uint64_t delivery_rate);
 uint32_t tcp__push_window(const struct fabric_link *link);
-enum sluice_status tcp__revoke(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant);
 
 #endif

@@ -353,38 +353,6 @@ void tcp__credit(struct fabric_link *link)
     append_frame(link, &frame);
 }
 
-enum sluice_status tcp__write(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data, uint32_t size,
-                              unsigned flags, uint64_t cookie)
-{
-    struct fabric__tcp *tcp = &link->tcp;
-    bool signal = flags & FABRIC_WRITE_SIGNAL;
-    if (tcp->blocked && tcp->out_bytes + size > link->fabric->options.pending_bytes_max)
-        return SLUICE_AGAIN;
-    if (size > UINT32_MAX - CHUNK_BYTES)
-        return SLUICE_TOO_LARGE;
-    batch_end(link);
-    if (room_in_last(tcp) < sizeof(struct tcp__frame) + size) {
-        struct tcp__chunk *chunk = chunk_create(link->fabric, (uint32_t)sizeof(struct tcp__frame) + size);
-        if (!chunk)
-            return SLUICE_MEMORY;
-        append(tcp, chunk);
-    }
-    if (signal) {
-        enum sluice_status status = fabric__completions_push(&tcp->unanswered, cookie, SLUICE_OK);
-        if (status != SLUICE_OK)
-            return status;
-        tcp->writes_sent++;
-    }
-    struct tcp__frame frame = {
-        .kind = TCP__WRITE, .length = size, .key = key, .offset = offset, .cookie = signal ? tcp->writes_sent : 0};
-    uint8_t *at = extend(tcp, (uint32_t)sizeof(frame) + size);
-    memcpy(at, &frame, sizeof(frame));
-    if (size > 0)
-        memcpy(at + sizeof(frame), data, size);
-    fabric__mark_dirty(link);
-    return SLUICE_OK;
-}
-
 /* What is small waits behind all that is under way, so that is little; but what fills the path itself, at the shortest
  * round trip seen, waits for nothing. On a slow path it is less: beats that wait there for longer than a lease would
  * cost their sender the lead. (The rate is that of the latest time in which the path, and not the sender, was what took
@@ -444,18 +412,6 @@ enum sluice_status tcp__push(struct fabric_link *link, uint64_t id, uint32_t off
     return SLUICE_OK;
 }
 
-enum sluice_status tcp__revoke(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant)
-{
-    (void)region;
-    /* The rest of a write that is half placed goes nowhere. */
-    if (link->tcp.grant == grant) {
-        link->tcp.grant = NULL;
-        link->tcp.into = NULL;
-        link->tcp.write_status = SLUICE_FORBIDDEN;
-    }
-    return SLUICE_OK;
-}
-
 /* --- in --- */
 
 static bool protocol(struct fabric_link *link, const char *why)
@@ -486,68 +442,23 @@ static bool begin_bulk(struct fabric_link *link, const struct tcp__frame *frame)
     return link->tcp.into || protocol(link, "a slice does not fit what was granted");
 }
 
-static bool begin_write(struct fabric_link *link, const struct tcp__frame *frame)
-{
-    struct fabric__tcp *tcp = &link->tcp;
-    tcp->grant = fabric__grant_find(link, frame->key);
-    tcp->into = NULL;
-    tcp->write_status = SLUICE_OK;
-    if (!tcp->grant) {
-        tcp->write_status = SLUICE_FORBIDDEN;
-        return true;
-    }
-    size_t size = tcp->grant->region->size;
-    if (frame->offset > size || frame->length > size - frame->offset)
-        return protocol(link, "a write reaches beyond its region");
-    tcp->into = tcp->grant->region->memory + frame->offset;
-    return true;
-}
-
-static bool on_answer(struct fabric_link *link, const struct tcp__frame *frame)
-{
-    struct fabric__tcp *tcp = &link->tcp;
-    if (tcp->writes_answered == tcp->writes_sent || frame->cookie != tcp->writes_answered + 1 ||
-        frame->offset > UINT32_MAX || !sluice_status_known((uint32_t)frame->offset))
-        return protocol(link, "received a response to a write that was not sent");
-    tcp->writes_answered++;
-    struct fabric__completions *queue = &tcp->unanswered;
-    uint64_t cookie = queue->items[tcp->unanswered_first++].cookie;
-    if (tcp->unanswered_first == queue->count) {
-        tcp->unanswered_first = 0;
-        queue->count = 0;
-    } else if (tcp->unanswered_first >= 1024 && tcp->unanswered_first * 2 >= queue->count) {
-        queue->count -= tcp->unanswered_first;
-        memmove(queue->items, queue->items + tcp->unanswered_first, queue->count * sizeof(*queue->items));
-        tcp->unanswered_first = 0;
-    }
-    if (fabric__completions_push(&link->completions, cookie, (enum sluice_status)frame->offset) == SLUICE_OK)
-        return true;
-    fabric__fail(link, FABRIC_DOWN_CLOSED, "no memory to report a completion");
-    return false;
-}
-
 static bool begin(struct fabric_link *link, const struct tcp__frame *frame)
 {
     struct fabric__tcp *tcp = &link->tcp;
     tcp->left = frame->length;
     tcp->into = NULL;
-    tcp->grant = NULL;
     if (frame->unused[0] | frame->unused[1] | frame->unused[2])
         return protocol(link, "a frame's header is corrupt");
-    if (frame->kind != TCP__RING && frame->kind != TCP__WRITE && frame->kind != TCP__BULK && frame->length != 0)
+    if (frame->kind != TCP__RING && frame->kind != TCP__BULK && frame->length != 0)
         return protocol(link, "a frame without a payload has a nonzero size");
     switch (frame->kind) {
     case TCP__RING:
         return begin_ring(link, frame);
-    case TCP__WRITE:
-        return begin_write(link, frame);
     case TCP__BULK:
         return begin_bulk(link, frame);
     case TCP__CREDIT:
         atomic_store_explicit(&link->ring.control->credit, frame->key, memory_order_relaxed);
         return true;
-    case TCP__ANSWER:
-        return on_answer(link, frame);
     default:
         return protocol(link, "received a frame of an unknown kind");
     }
@@ -561,15 +472,10 @@ static bool end(struct fabric_link *link)
     tcp->in_payload = false;
     tcp->header_have = 0;
     tcp->into = NULL;
-    tcp->grant = NULL;
     if (frame.kind == TCP__RING)
         atomic_store_explicit(&link->ring.control->tail, frame.offset + frame.length, memory_order_release);
     if (frame.kind == TCP__BULK)
         fabric__bulk_landed(link, frame.key, frame.length);
-    if (frame.kind == TCP__WRITE && frame.cookie != 0) {
-        struct tcp__frame answer = {.kind = TCP__ANSWER, .offset = (uint64_t)tcp->write_status, .cookie = frame.cookie};
-        append_frame(link, &answer);
-    }
     return link->state < LINK__ENDING;
 }
 

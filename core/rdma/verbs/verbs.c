@@ -251,10 +251,6 @@ static void verbs_close(struct fabric_link *link)
     struct fabric__verbs *verbs = &link->verbs;
     if (link->lane != 0 && link->accepted)
         verbs__seal(link); /* what it places from now on would not be read */
-    for (struct fabric__grant *grant = link->grants; grant; grant = grant->next) {
-        if (grant->registered)
-            (void)!verbs__revoke(grant->region, link, grant);
-    }
     if (link->fd >= 0)
         (void)epoll_ctl(link->fabric->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
     link->fd = -1;
@@ -330,9 +326,6 @@ const struct fabric__provider fabric__verbs_provider = {
     .publish = verbs__publish,
     .credit = verbs__credit,
     .backlog = verbs__backlog,
-    .permit = verbs__permit,
-    .revoke = verbs__revoke,
-    .write = verbs__write,
     .seal = verbs__seal,
     .close = verbs_close,
     .release = verbs_release,

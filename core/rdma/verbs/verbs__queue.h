@@ -20,21 +20,10 @@
 #define VERBS__RECEIVES       (VERBS__WAKES + VERBS__WAKES / VERBS__WAKES_TELL + 2 + VERBS__MESSAGES)
 #define VERBS__RING_BYTES_MAX (64u << 20) /* what a peer can make us pin for it */
 
-/* A region that we may write: an entry of the table in our page, written by the peer. */
-#define VERBS__GRANTS 64u
-struct verbs__grant {
-    uint64_t key; /* 0: none */
-    uint64_t address;
-    uint64_t size;
-    uint32_t remote_key;
-    uint32_t unused;
-};
-_Static_assert(sizeof(struct verbs__grant) == 32, "written by the peer");
-
-/* Registered memory of a link beside its rings. The peer writes `grants`. */
+/* Registered memory of a link beside its rings. The peer probes the link with empty writes to its start. */
 #define VERBS__MESSAGE_BYTES 256u
 struct verbs__page {
-    struct verbs__grant grants[VERBS__GRANTS];
+    uint8_t reserved[2048];
     uint8_t received[VERBS__MESSAGES][VERBS__MESSAGE_BYTES];
     uint8_t sent[VERBS__MESSAGES][VERBS__MESSAGE_BYTES];
 };
@@ -61,10 +50,7 @@ _Static_assert(sizeof(struct verbs__line) == 16, "frozen layout");
 
 /* A request that was posted, until it is known to be done. */
 struct verbs__sent {
-    uint64_t cookie;
-    uint64_t placed;       /* so many messages of a lane lie there when this one is done; 0: it tells nothing of that */
-    bool report;           /* FABRIC_COMPLETION is owed */
-    struct ibv_mr *bounce; /* a copy of what is written, registered for this write alone */
+    uint64_t placed; /* so many messages of a lane lie there when this one is done; 0: it tells nothing of that */
 };
 
 struct verbs__cq;
@@ -93,7 +79,6 @@ struct verbs__queue {
     uint32_t unsignalled_bytes;
     struct verbs__sent sent[VERBS__SENDS];
     uint32_t messages_sent;
-    uint64_t granted; /* bit per entry of the peer's table */
 
     uint32_t wakes_sent, wakes_told;  /* ours: sent, and taken as far as the peer has said */
     uint32_t wakes_taken, wakes_said; /* the peer's: taken, and what it was told of that */
@@ -233,9 +218,5 @@ void verbs__publish(struct fabric_link *link);
 void verbs__credit(struct fabric_link *link);
 void verbs__seal(struct fabric_link *link);
 uint64_t verbs__backlog(const struct fabric_link *link);
-enum sluice_status verbs__permit(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant);
-enum sluice_status verbs__revoke(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant);
-enum sluice_status verbs__write(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data,
-                                uint32_t size, unsigned flags, uint64_t cookie);
 
 #endif

@@ -11,7 +11,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 
-#define INLINE_MIN     32u /* the line, an entry of the table of grants */
+#define INLINE_MIN     32u /* the line fits */
 #define INLINE_WANTED  256u
 #define RECEIVES_BATCH 16u
 #define CLOSING_NS     NS_PER_S
@@ -206,15 +206,6 @@ bool verbs__queue_connect(struct verbs__queue *self, struct rdma_cm_id *id)
 
 /* --- the end --- */
 
-static void forget(struct verbs__sent *sent)
-{
-    if (!sent->bounce)
-        return;
-    void *memory = sent->bounce->addr;
-    verbs__unregister(&sent->bounce);
-    free(memory);
-}
-
 void verbs__queue_end(struct verbs__queue *self)
 {
     struct verbs *verbs = self->fabric->verbs;
@@ -226,8 +217,6 @@ void verbs__queue_end(struct verbs__queue *self)
         self->qp = NULL;
         verbs__drain(verbs); /* nothing more comes of it, and what lies in the completion queue is out of it now */
     }
-    for (uint32_t i = 0; i < VERBS__SENDS; i++)
-        forget(&self->sent[i]);
     verbs__unregister(&self->ring_mr);
     verbs__unregister(&self->send_mr);
     verbs__unregister(&self->page_mr);
@@ -277,25 +266,14 @@ void verbs__queue_reap(struct verbs *self)
 
 /* --- completions --- */
 
-static void report(struct verbs__queue *self, const struct verbs__sent *sent, enum sluice_status status)
-{
-    if (!sent->report || self->closing)
-        return;
-    if (fabric__completions_push(&self->link->completions, sent->cookie, status) != SLUICE_OK)
-        verbs__fail(self, IBV_WC_GENERAL_ERR);
-    verbs__notice(self);
-}
-
 /* All up to number `until` are done. */
-static void complete(struct verbs__queue *self, uint64_t until, enum sluice_status status)
+static void complete(struct verbs__queue *self, uint64_t until, bool succeeded)
 {
     while (self->done < until) {
         self->done++;
         struct verbs__sent *sent = &self->sent[self->done % VERBS__SENDS];
-        report(self, sent, status);
-        if (sent->placed != 0 && status == SLUICE_OK && !self->closing)
+        if (sent->placed != 0 && succeeded && !self->closing)
             self->link->placed = sent->placed;
-        forget(sent);
         *sent = (struct verbs__sent){0};
     }
 }
@@ -306,13 +284,11 @@ static void take_send(struct verbs__queue *self, const struct ibv_wc *wc)
     if (number <= self->done || number > self->posted)
         return;
     if (wc->status == IBV_WC_SUCCESS) {
-        complete(self, number, SLUICE_OK);
+        complete(self, number, true);
     } else {
         /* Whatever before it had a completion of its own coming should have had it: that it came to its end is not for
          * a failure to say. */
-        complete(self, number - 1, SLUICE_CLOSED);
-        bool forbidden = wc->status == IBV_WC_REM_ACCESS_ERR || wc->status == IBV_WC_REM_INV_REQ_ERR;
-        complete(self, number, forbidden ? SLUICE_FORBIDDEN : SLUICE_CLOSED);
+        complete(self, number, false);
         verbs__fail(self, wc->status);
     }
     if (self->blocked)

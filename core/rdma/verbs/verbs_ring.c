@@ -1,5 +1,5 @@
 /* What goes out over a queue pair: frames into the peer's ring by one-sided writes, the words behind them, wake-ups,
- * messages of the handshake, writes into regions.
+ * messages of the handshake.
  *
  * A frame is copied into a send ring of the same size as the peer's ring, at the same position. A flush posts one
  * chain: the bytes since the last, then the line {tail, credit}, which a reliable connection places behind them. Credit
@@ -168,7 +168,7 @@ void verbs__publish(struct fabric_link *link)
 
 void verbs__seal(struct fabric_link *link)
 {
-    /* As with a region, the fence is that this returns: no write lands any more. */
+    /* The fence is that this returns: no write lands any more. */
     if (link->verbs.queue)
         verbs__unregister(&link->verbs.queue->ring_mr);
 }
@@ -212,107 +212,4 @@ void verbs__beat(struct verbs__queue *self)
     if (self->posted == self->beat && has_room(self, 1))
         verbs__ask(self);
     self->beat = self->posted;
-}
-
-/* --- regions --- */
-
-static void write_grant(struct verbs__queue *self, uint32_t slot, const struct verbs__grant *grant)
-{
-    struct batch batch = {0};
-    (void)add(self, &batch, grant, sizeof(*grant), NULL,
-              self->peer_page + offsetof(struct verbs__page, grants) + slot * sizeof(*grant), self->peer_page_key);
-    post(self, &batch, false);
-}
-
-enum sluice_status verbs__permit(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant)
-{
-    struct verbs__queue *self = link->verbs.queue;
-    if (!verbs__usable(self))
-        return SLUICE_CLOSED;
-    if (self->granted == UINT64_MAX || !has_room(self, 1))
-        return SLUICE_AGAIN;
-    struct ibv_mr *mr = verbs__register(self->cq->device, region->memory, region->size, true);
-    if (!mr) {
-        char text[FABRIC__TEXT_BYTES];
-        verbs__memory_text(region->size, text, sizeof(text));
-        fabric__complain(self->fabric, "a region: %s", text);
-        return SLUICE_MEMORY;
-    }
-    uint32_t slot = (uint32_t)__builtin_ctzll(~self->granted);
-    self->granted |= UINT64_C(1) << slot;
-    grant->registered = mr;
-    grant->slot = slot;
-    struct verbs__grant entry = {
-        .key = grant->key, .address = (uintptr_t)region->memory, .size = region->size, .remote_key = mr->rkey};
-    write_grant(self, slot, &entry);
-    return SLUICE_OK;
-}
-
-enum sluice_status verbs__revoke(struct fabric_region *region, struct fabric_link *link, struct fabric__grant *grant)
-{
-    (void)region;
-    struct verbs__queue *self = link->verbs.queue;
-    struct ibv_mr *mr = grant->registered;
-    grant->registered = NULL;
-    verbs__unregister(&mr); /* the fence: once it returns, no write lands any more */
-    if (!verbs__usable(self) || self->closing)
-        return SLUICE_OK;
-    self->granted &= ~(UINT64_C(1) << grant->slot);
-    struct verbs__grant none = {0};
-    /* A correct peer sees this and spares its link a write that the card would refuse. */
-    if (has_room(self, 1))
-        write_grant(self, grant->slot, &none);
-    return SLUICE_OK;
-}
-
-static bool find_grant(const struct verbs__queue *self, uint64_t key, struct verbs__grant *out)
-{
-    for (uint32_t i = 0; i < VERBS__GRANTS; i++) {
-        const struct verbs__grant *entry = &self->page->grants[i];
-        if (__atomic_load_n(&entry->key, __ATOMIC_ACQUIRE) == key && key != 0) {
-            memcpy(out, entry, sizeof(*out));
-            return out->key == key;
-        }
-    }
-    return false;
-}
-
-enum sluice_status verbs__write(struct fabric_link *link, uint64_t key, uint64_t offset, const void *data,
-                                uint32_t size, unsigned flags, uint64_t cookie)
-{
-    struct verbs__queue *self = link->verbs.queue;
-    struct verbs__grant grant;
-    if (!verbs__usable(self))
-        return SLUICE_CLOSED;
-    if (!find_grant(self, key, &grant))
-        return SLUICE_FORBIDDEN;
-    if (offset > grant.size || size > grant.size - offset)
-        return SLUICE_RANGE;
-    if (size > WRITE_BYTES_MAX)
-        return SLUICE_TOO_LARGE;
-    verbs__publish(link); /* messages before it stay before it */
-    if (self->blocked || !has_room(self, 2))
-        return SLUICE_AGAIN;
-    struct ibv_mr *bounce = NULL;
-    if (size > self->inline_max) {
-        void *copy = malloc(size);
-        bounce = copy ? verbs__register(self->cq->device, copy, size, false) : NULL;
-        if (!bounce) {
-            free(copy);
-            return SLUICE_MEMORY;
-        }
-        memcpy(copy, data, size);
-        data = copy;
-    }
-    struct batch batch = {0};
-    (void)add(self, &batch, data, size, bounce, grant.address + offset, grant.remote_key);
-    bool signal = flags & FABRIC_WRITE_SIGNAL;
-    post(self, &batch, signal || bounce);
-    self->sent[self->posted % VERBS__SENDS] =
-        (struct verbs__sent){.cookie = cookie, .report = signal, .bounce = bounce};
-    if (flags & FABRIC_WRITE_WAKE) {
-        self->wake = true;
-        fabric__mark_dirty(link);
-    }
-    return SLUICE_OK;
 }

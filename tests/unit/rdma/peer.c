@@ -36,11 +36,6 @@ static void handle(void *arg, const struct fabric_event *event)
     case FABRIC_WRITABLE:
         self->writables++;
         break;
-    case FABRIC_COMPLETION:
-        self->completions++;
-        self->cookie = event->cookie;
-        self->status = event->status;
-        break;
     }
     if (self->on_event)
         self->on_event(self, event);

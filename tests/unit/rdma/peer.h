@@ -19,12 +19,10 @@
 struct peer {
     struct fabric *fabric;
     struct fabric_link *link; /* the last that came up */
-    unsigned ups, downs, messages, writables, completions;
+    unsigned ups, downs, messages, writables;
     uint64_t bytes;
     enum fabric_down reason;
     char text[256];
-    uint64_t cookie;
-    enum sluice_status status;
     void (*on_message)(struct peer *self, const struct fabric_event *event);
     void (*on_event)(struct peer *self, const struct fabric_event *event); /* of any type, after the counting */
     void *arg;

@@ -50,7 +50,7 @@ void *realloc(void *memory, size_t size)
 #define STALLS_MAX  20 /* scenes in a row that went wrong although nothing failed, since the machine was busy */
 
 struct tally {
-    unsigned ups, downs, small, large, bulk, completions;
+    unsigned ups, downs, small, large, bulk;
 };
 
 static void count(void *arg, const struct fabric_event *event)
@@ -70,9 +70,6 @@ static void count(void *arg, const struct fabric_event *event)
             tally->large += event->data[0] == 'x' && event->data[LARGE_BYTES - 1] == 'x';
         else
             tally->small += event->size == 3;
-        break;
-    case FABRIC_COMPLETION:
-        tally->completions += event->status == SLUICE_OK;
         break;
     case FABRIC_WRITABLE:
         break;
@@ -136,13 +133,7 @@ static bool play(struct scene *self, const char *scheme, const uint8_t *large)
                    poll_until(self, &self->at_right.small, sent_small) &&
                    poll_until(self, &self->at_right.bulk, sent_bulk);
     cr_assert(arrived || self->at_left.downs || self->at_right.downs, "a message that was taken got lost");
-    struct fabric_region *region;
-    uint64_t key;
-    if (!arrived || self->at_left.downs || fabric_region_create(self->left, 100, &region) != SLUICE_OK)
-        return false;
-    if (fabric_region_permit(region, self->link, FABRIC_ACCESS_WRITE, &key) != SLUICE_OK)
-        return false;
-    return sent_small == 2 && sent_large == 2 && sent_bulk == 1;
+    return arrived && !self->at_left.downs && sent_small == 2 && sent_large == 2 && sent_bulk == 1;
 }
 
 OVER_ALL(memory, each_allocation_may_fail_once)

@@ -15,27 +15,18 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/verbs/card.h"
 
-#define COMPLETIONS_MAX 16
-
 /* What a peer remembers beyond what it counts. */
 struct seen {
-    bool up; /* its link */
-    unsigned count;
-    uint64_t cookies[COMPLETIONS_MAX];
-    enum sluice_status statuses[COMPLETIONS_MAX];
-    unsigned before_down; /* completions that came before the link's end */
+    bool up;         /* its link */
+    uint64_t placed; /* by the links that went down */
 };
 static void see(struct peer *self, const struct fabric_event *event)
 {
     struct seen *seen = self->arg;
     if (event->type == FABRIC_LINK_UP || event->type == FABRIC_LINK_DOWN)
         seen->up = event->type == FABRIC_LINK_UP;
-    if (event->type != FABRIC_COMPLETION)
-        return;
-    cr_assert_lt(seen->count, COMPLETIONS_MAX);
-    seen->cookies[seen->count] = event->cookie;
-    seen->statuses[seen->count++] = event->status;
-    seen->before_down += self->downs == 0;
+    if (event->type == FABRIC_LINK_DOWN)
+        seen->placed += fabric_placed(event->link);
 }
 
 static void quiet(void)
@@ -59,15 +50,10 @@ static void nothing_is_left(void)
 
 TestSuite(verbs, .init = quiet, .fini = nothing_is_left);
 
-/* A link whose right side has permitted `region` to the left one. */
 struct bed {
     struct peer left, right;
     struct seen seen;
-    struct fabric_region *region;
-    uint8_t *memory;
-    uint64_t key;
 };
-#define REGION_BYTES 4096u
 
 static void bed_open(struct bed *self)
 {
@@ -75,22 +61,12 @@ static void bed_open(struct bed *self)
     peers_plain(&self->left, &self->right, "verbs");
     self->left.arg = &self->seen;
     self->left.on_event = see;
-    cr_assert_eq(fabric_region_create(self->right.fabric, REGION_BYTES, &self->region), SLUICE_OK);
-    self->memory = fabric_region_memory(self->region);
-    cr_assert_eq(fabric_region_permit(self->region, self->right.link, FABRIC_ACCESS_WRITE, &self->key), SLUICE_OK);
 }
 
 static void bed_close(struct bed *self)
 {
     peer_destroy(&self->left);
     peer_destroy(&self->right);
-}
-
-static void write_at(struct bed *self, uint64_t offset, char byte, uint32_t size, uint64_t cookie)
-{
-    uint8_t data[REGION_BYTES];
-    memset(data, byte, size);
-    cr_assert_eq(fabric_write(self->left.link, self->key, offset, data, size, FABRIC_WRITE_SIGNAL, cookie), SLUICE_OK);
 }
 
 /* The link has to come up and carry a message: nothing of an earlier failure has stayed. */
@@ -152,71 +128,62 @@ Test(verbs, a_handshake_that_never_ends_expires_after_thirty_timeouts)
 
 /* --- requests that fail --- */
 
-static void fails_in_mid_batch(uint32_t size)
+/* Opens a lane and posts messages on it, which the card holds back. Each is two requests: its bytes and the line. */
+static void hold_on_lane(struct bed *self, unsigned messages)
 {
-    struct bed bed;
-    bed_open(&bed);
+    struct fabric_link *lane;
+    bed_open(self);
+    const char *address = fabric_listen_address(self->right.fabric, 0);
+    cr_assert_eq(fabric_connect_lane(self->left.fabric, address, 1, NULL, &lane), SLUICE_OK);
+    POLL_UNTIL(&self->left, &self->right, self->left.ups == 2 && self->right.ups == 2);
     card_hold(true);
-    write_at(&bed, 0, 'a', size, 1);
-    write_at(&bed, 1000, 'b', size, 2);
-    write_at(&bed, 2000, 'c', size, 3);
-    card_fail_request(2, IBV_WC_RETRY_EXC_ERR);
-    card_hold(false);
-    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1);
-    cr_assert_eq(bed.left.reason, FABRIC_DOWN_CLOSED);
-    cr_assert_not_null(strstr(bed.left.text, "does not answer"), "%s", bed.left.text);
-    cr_assert_eq(bed.seen.count, 3);
-    cr_assert_eq(bed.seen.before_down, 3, "completions come before the link's end");
-    static const enum sluice_status expected[] = {SLUICE_OK, SLUICE_CLOSED, SLUICE_CLOSED};
-    for (unsigned i = 0; i < 3; i++) {
-        cr_assert_eq(bed.seen.cookies[i], i + 1);
-        cr_assert_eq(bed.seen.statuses[i], expected[i], "write %u: %s", i + 1,
-                     sluice_status_text(bed.seen.statuses[i]));
+    for (unsigned i = 0; i < messages; i++) {
+        cr_assert_eq(peer_send(&self->left, "moo", 3), SLUICE_OK);
+        fabric_flush(self->left.fabric);
     }
-    cr_assert_eq(bed.memory[0], 'a');
-    cr_assert_eq(bed.memory[1000], 0);
-    cr_assert_eq(bed.memory[2000], 0);
-    bed_close(&bed);
 }
+
 Test(verbs, of_writes_in_one_batch_those_before_a_failure_are_placed_and_those_from_it_on_are_not_said_to_be)
 {
-    fails_in_mid_batch(16);
-}
-Test(verbs, copies_of_large_writes_are_given_back_when_the_batch_fails_in_its_middle)
-{
-    fails_in_mid_batch(900);
+    struct bed bed;
+    hold_on_lane(&bed, 3);
+    card_fail_request(4, IBV_WC_RETRY_EXC_ERR);
+    card_hold(false);
+    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1 && bed.right.downs == 1);
+    cr_assert_eq(bed.left.reason, FABRIC_DOWN_CLOSED);
+    cr_assert_not_null(strstr(bed.left.text, "does not answer"), "%s", bed.left.text);
+    cr_assert_eq(bed.seen.placed, 1);
+    cr_assert_eq(bed.right.messages, 1);
+    bed_close(&bed);
 }
 
 Test(verbs, a_write_whose_own_completion_never_came_is_not_said_to_be_placed_by_a_later_failure)
 {
     struct bed bed;
-    bed_open(&bed);
-    card_hold(true);
-    write_at(&bed, 0, 'a', 16, 1);
-    write_at(&bed, 1000, 'b', 16, 2);
+    hold_on_lane(&bed, 2);
     card_lose_completions(1);
-    card_fail_request(2, IBV_WC_WR_FLUSH_ERR);
+    card_fail_request(3, IBV_WC_WR_FLUSH_ERR);
     card_hold(false);
     POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1);
-    cr_assert_eq(bed.seen.count, 2);
-    cr_assert_eq(bed.seen.statuses[0], SLUICE_CLOSED, "it may lie there, and nobody has said so");
-    cr_assert_eq(bed.seen.statuses[1], SLUICE_CLOSED);
+    cr_assert_eq(bed.seen.placed, 0, "it may lie there, and nobody has said so");
     bed_close(&bed);
 }
 
-Test(verbs, a_refused_write_is_told_from_one_that_failed)
+static void expect_nothing(void *arg, const struct fabric_event *event)
+{
+    (void)arg;
+    cr_assert_fail("an event of type %d", event->type);
+}
+
+Test(verbs, a_write_in_flight_is_not_placed_once_its_lane_is_sealed)
 {
     struct bed bed;
-    bed_open(&bed);
-    POLL_UNTIL(&bed.left, &bed.right, bed.right.ups == 1);
-    card_hold(true);
-    write_at(&bed, 0, 'a', 16, 1);
-    cr_assert_eq(fabric_region_permit(bed.region, bed.right.link, FABRIC_ACCESS_NONE, NULL), SLUICE_OK);
+    hold_on_lane(&bed, 1);
+    cr_assert_eq(fabric_link_seal(bed.right.link, expect_nothing, NULL), SLUICE_OK);
     card_hold(false);
-    cr_assert_eq(bed.memory[0], 0, "the right was taken back before the write was carried out");
-    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1 && bed.right.downs == 1);
-    cr_assert_eq(bed.seen.count, 1);
-    cr_assert_eq(bed.seen.statuses[0], SLUICE_FORBIDDEN);
+    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1);
+    cr_assert_eq(bed.seen.placed, 0);
+    cr_assert_eq(bed.right.messages, 0);
     bed_close(&bed);
 }
 
@@ -372,28 +339,6 @@ Test(verbs, each_registration_of_a_link_may_be_refused_and_says_why)
     POLL_UNTIL(&left, &right, right.ups == 1);
     peer_destroy(&left);
     peer_destroy(&right);
-}
-
-Test(verbs, a_region_or_a_large_write_without_memory_is_refused_and_the_link_lives)
-{
-    struct bed bed;
-    uint8_t data[REGION_BYTES] = {'x'};
-    uint64_t key = 0;
-    struct fabric_region *other;
-    bed_open(&bed);
-    cr_assert_eq(fabric_region_create(bed.right.fabric, 4096, &other), SLUICE_OK);
-    card_refuse_registration(1);
-    cr_assert_eq(fabric_region_permit(other, bed.right.link, FABRIC_ACCESS_WRITE, &key), SLUICE_MEMORY);
-    cr_assert_eq(fabric_region_permit(other, bed.right.link, FABRIC_ACCESS_WRITE, &key), SLUICE_OK);
-    POLL_UNTIL(&bed.left, &bed.right, peers_step(&bed.left, &bed.right, NULL) == 0);
-    card_refuse_registration(1);
-    cr_assert_eq(fabric_write(bed.left.link, bed.key, 0, data, sizeof(data), FABRIC_WRITE_SIGNAL, 1), SLUICE_MEMORY);
-    cr_assert_eq(fabric_write(bed.left.link, bed.key, 0, data, sizeof(data), FABRIC_WRITE_SIGNAL, 2), SLUICE_OK);
-    POLL_UNTIL(&bed.left, &bed.right, bed.seen.count == 1);
-    cr_assert_eq(bed.seen.cookies[0], 2);
-    cr_assert_eq(bed.seen.statuses[0], SLUICE_OK);
-    cr_assert_eq(bed.memory[0], 'x');
-    bed_close(&bed);
 }
 
 /* The right to lock any amount of memory, which tests that are run by root have. */
@@ -621,14 +566,11 @@ Test(verbs, a_device_that_has_failed_ends_its_links_and_is_opened_anew)
 Test(verbs, what_was_posted_when_the_completion_queue_failed_is_not_said_to_be_placed)
 {
     struct bed bed;
-    bed_open(&bed);
-    card_hold(true);
-    write_at(&bed, 0, 'a', 900, 1);
+    hold_on_lane(&bed, 1);
     card_event(IBV_EVENT_CQ_ERR);
     card_hold(false);
-    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 1);
-    for (unsigned i = 0; i < bed.seen.count; i++)
-        cr_assert_neq(bed.seen.statuses[i], SLUICE_OK);
+    POLL_UNTIL(&bed.left, &bed.right, bed.left.downs == 2);
+    cr_assert_eq(bed.seen.placed, 0);
     bed_close(&bed);
 }
 
