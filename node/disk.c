@@ -1,5 +1,5 @@
 /* Measures the free disk space, and tells the shards and the storage engine how short it is. */
-#include "core/shard/retention/disk.h"
+#include "core/shard/write/disk.h"
 
 #include <sys/param.h>
 

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
-#include "core/shard/replication/shrink.h"
-#include "core/shard/retention/disk.h"
+#include "core/shard/scrub/shrink.h"
+#include "core/shard/write/disk.h"
 #include "core/shard/write/mirrored.h"
 #include "core/shard/write/quota.h"
 #include "protocol/large.h"

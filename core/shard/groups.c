@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
@@ -11,12 +12,6 @@
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
-
-/* Records of a promise under a group's number with this bit, with the placement where an epoch is otherwise, say from
- * which replica (its instance) on the node's vote is good again: it had lost something, or begins without what its node
- * held of the group at an earlier time; so what older replicas promised can't be relied upon, and what the log says of
- * them is not said of it. */
-#define LOST_GROUP 0x80000000u
 
 /* ---- What the segments held ---- */
 
@@ -190,32 +185,6 @@ static enum sluice_status replay_stable(struct replica *self, const struct host_
         applied++;
     }
     return SLUICE_OK;
-}
-
-/* From this replica on nothing was forgotten, which is on disk before any entry of it is. */
-static enum sluice_status note_whole_from(struct replica *self)
-{
-    struct host *host = self->host;
-    self->paxos.options.whole_from = self->paxos.options.instance;
-    const struct wal_record record = {.type = WAL_PROMISE,
-                                      .group = self->group | LOST_GROUP,
-                                      .epoch = self->paxos.options.since,
-                                      .ballot = self->paxos.options.instance};
-    if (self->memory_only)
-        return SLUICE_OK;
-    self->placement_ticket = UINT64_MAX;
-    self->dirty = true;
-    host__busy(self);
-    return host->env.persist(host->env.arg, &record);
-}
-
-enum sluice_status group__note_lost(struct replica *self)
-{
-    LOG_ERROR("shard",
-              "group=%u this replica has lost part of its log; it does not vote until it has caught up and rejoined "
-              "the shard's members",
-              self->group);
-    return note_whole_from(self);
 }
 
 /* Has this process no vote, although the members name its node? */
@@ -528,7 +497,7 @@ enum sluice_status host_group_add(struct host *self, const struct host_group *gi
     if (known.lost && !group->memory_only)
         status = group__note_lost(replica);
     else if (anew)
-        status = note_whole_from(replica);
+        status = group__note_whole_from(replica);
     if (status != SLUICE_OK)
         goto fail;
     if (recovered != NULL)
@@ -754,95 +723,4 @@ void group__tick_all(struct host *self)
         replica__tick(replica);
         retain__turn(replica, host__now(self));
     }
-}
-
-bool host_group_has(const struct host *self, uint32_t group, uint64_t *epoch)
-{
-    const struct replica *replica = host__replica(self, group);
-    if (replica != NULL && epoch != NULL)
-        *epoch = replica->epoch;
-    return replica != NULL;
-}
-
-void host_group_admit(struct host *self, uint32_t group)
-{
-    struct replica *replica = host__replica(self, group);
-    struct paxos_event event = {.type = PAXOS_EVENT_ADMIT};
-    if (replica != NULL)
-        replica__step(replica, &event, NULL, NULL);
-}
-
-uint64_t host_group_since(const struct host *self, uint32_t group)
-{
-    const struct replica *replica = host__replica(self, group);
-    return replica == NULL ? 0 : replica->paxos.options.since;
-}
-
-uint64_t host_group_members(const struct host *self, uint32_t group)
-{
-    const struct replica *replica = host__replica(self, group);
-    return replica == NULL ? 0 : replica->paxos.members.voters;
-}
-
-void host_group_want(struct host *self, uint32_t group, const struct host_wanted *nodes, uint32_t count,
-                     uint64_t map_epoch, uint64_t moving)
-{
-    struct replica *replica = host__replica(self, group);
-    uint64_t wanted = 0, since[PAXOS_NODES_MAX] = {0};
-    for (uint32_t i = 0; i < count; i++)
-        if (nodes[i].node > 0 && nodes[i].node < PAXOS_NODES_MAX) {
-            wanted |= paxos_mask(nodes[i].node);
-            since[nodes[i].node] = nodes[i].since;
-        }
-    if (replica == NULL)
-        return;
-    bool waited = replica->members_map > replica->wanted_map;
-    bool news = paxos_set_wanted(&replica->paxos, wanted, since) || replica->moving != moving || waited;
-    replica->wanted_map = map_epoch;
-    replica->moving = moving;
-    if (!news)
-        return;
-    replica->due_ns = 0;
-    host__due(self, 0);
-}
-
-void host_group_lost(struct host *self, uint32_t group, uint64_t nodes, uint64_t incarnation)
-{
-    struct replica *replica = host__replica(self, group);
-    if (replica != NULL)
-        paxos_set_lost(&replica->paxos, nodes, incarnation << PAXOS_INSTANCE_BITS);
-}
-
-void host_group_transfer(struct host *self, uint32_t group, uint16_t node)
-{
-    struct replica *replica = host__replica(self, group);
-    struct paxos_event event = {.type = PAXOS_EVENT_TRANSFER, .node = node};
-    if (replica != NULL && replica->paxos.role == PAXOS_LEADER)
-        replica__step(replica, &event, NULL, NULL);
-}
-
-void host_transfer_all(struct host *self)
-{
-    for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
-        host_group_transfer(self, replica->group, 0);
-}
-
-uint32_t host_leads(const struct host *self)
-{
-    uint32_t count = 0;
-    for (const struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
-        count += replica->paxos.role == PAXOS_LEADER;
-    return count;
-}
-
-struct versions *host_group_versions(const struct host *self, uint32_t group)
-{
-    const struct replica *replica = host__replica(self, group);
-    return replica == NULL ? NULL : replica->versions;
-}
-
-uint64_t host_cursor(const struct host *self, uint32_t group, const char *lambda)
-{
-    const struct replica *replica = host__replica(self, group);
-    return replica == NULL || replica->machine == NULL ? 0 : machine_cursor(replica->machine, lambda, strlen(lambda));
 }

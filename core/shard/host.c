@@ -1,73 +1,31 @@
 #include "core/shard/host.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "core/base/crc.h"
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/read/unfinished.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
-#include "core/shard/retention/unfinished.h"
 #include "core/shard/scrub/scrub.h"
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/export.h"
 #include "core/versions/floors.h"
-#include "core/versions/trim/log.h"
+#include "core/versions/trimmed_log.h"
 #include "protocol/map/backlog_defaults.h"
 
 #define TICK_ALL_NS    (250 * NS_PER_MS)
 #define WALK_BYTES_MIN (16u << 20)
 
-uint64_t host__now(const struct host *self)
-{
-    return self->env.monotonic_ns(self->env.arg);
-}
-
-uint64_t host__turn_wall(struct host *self)
-{
-    bool current = self->turn_wall != 0 && self->clock.last <= self->turn_wall + STEADY_TOLERANCE_NS;
-    return current ? self->turn_wall : clock__read(self);
-}
-
 void host_begin(struct host *self)
 {
     self->turn_ns = host__now(self);
     clock__begin(self);
-}
-
-/* Of one group; what gets done within a second is taken beyond it. */
-#define LOAD_BYTES_MIN (1u << 20)
-
-void host__drained(struct replica *self, uint64_t bytes)
-{
-    drain_done(&self->drain, host__turn(self->host), bytes);
-}
-
-/* One group can use up half of what there is, so that one that has lost its quorum does not stop the others. A single
- * request is always taken: values may be larger than any bound. */
-bool host__load_room(const struct replica *self, uint64_t bytes)
-{
-    uint64_t most = self->host->options.waiting_bytes_max;
-    return self->load_bytes == 0 || (self->load_bytes + bytes <= most / 2 && self->host->load_bytes + bytes <= most);
-}
-
-/* Nor more than it gets done in a while: who would wait for longer is told at once. */
-bool host__write_room(struct replica *self, uint64_t bytes)
-{
-    uint64_t writes = self->load_bytes - self->read_bytes;
-    if (writes + bytes > LOAD_BYTES_MIN && self->bodies != NULL && bytes < self->host->options.large_bytes)
-        writes -= stage__bytes(self);
-    return host__load_room(self, bytes) &&
-           (writes == 0 || drain_allows(&self->drain, host__turn(self->host), writes + bytes, LOAD_BYTES_MIN));
-}
-
-uint64_t host_time(struct host *self)
-{
-    return hlc_now(&self->clock, clock__read(self));
 }
 
 struct hlc *host_clock(struct host *self)
@@ -179,68 +137,6 @@ void host_destroy(struct host *self)
     free(self);
 }
 
-/* ---- Clients ---- */
-
-static void client_message(struct host *self, void *link, enum sluice_status status, const char *why, size_t size,
-                           const struct wire_header *header, const uint8_t *body)
-{
-    if (status != SLUICE_OK) {
-        LOG_WARN("shard", "a client sent an invalid request of %zu bytes: %s", size, why);
-        const struct wire_header request = {0};
-        host_reply(self, link, &request, SLUICE_INVALID, 0, why, strlen(why));
-        return;
-    }
-    /* Every gateway checks its readiness this way once a second, which must not keep the cluster from idling. */
-    if (header->type != WIRE_TIME || header->shard != MAP_GROUP) {
-        self->client_ns = host__turn(self);
-        pairs_work(&self->pairs, self->client_ns);
-        pace__request(self, header);
-    }
-    serve__message(self, link, header, body);
-}
-
-void host_client_message(struct host *self, void *link, const void *data, size_t size)
-{
-    const struct wire_header *header = NULL;
-    const char *why = "malformed";
-    enum sluice_status status = wire_header_read(data, size, &header, &why);
-    client_message(self, link, status, why, size, header, (const uint8_t *)data + sizeof(*header));
-}
-
-void host_client_payload(struct host *self, void *link, const void *header, size_t size, struct buf *body)
-{
-    const struct wire_header *read = NULL;
-    const char *why = "malformed";
-    enum sluice_status status =
-        size == sizeof(*read) ? wire_header_read(header, size + body->size, &read, &why) : SLUICE_INVALID;
-    self->arriving = body;
-    client_message(self, link, status, why, size + body->size, read, body->data);
-    self->arriving = NULL;
-}
-
-void host_client_writable(struct host *self, void *link)
-{
-    watch__writable(self, link);
-}
-
-void host_client_down(struct host *self, void *link)
-{
-    watch__link_down(self, link);
-    for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next) {
-        bool idle = replica->paxos.last == replica->paxos.stable; /* then nobody waits for an entry */
-        for (uint32_t i = 0; !idle && i < self->options.window; i++)
-            if (replica->pending[i].link == link)
-                replica->pending[i].link = NULL;
-        for (uint32_t i = 0; i < replica->queued_count; i++)
-            if (replica->queued[i].who.link == link)
-                replica->queued[i].who.link = NULL;
-        read__drop_waiting(replica, link);
-        patch__link_down(replica, link);
-        if (replica->bodies != NULL)
-            stage__link_down(replica, link);
-    }
-}
-
 /* ---- Disk, time, rounds ---- */
 
 void host_persisted(struct host *self, uint64_t ticket)
@@ -296,14 +192,6 @@ static uint64_t heard_nodes(const struct host *self, uint64_t now)
             heard ^= UINT64_C(0x9e3779b97f4a7c15) * (2u * node + 1);
     }
     return heard;
-}
-
-void host__due(struct host *self, uint64_t at_ns)
-{
-    if (at_ns < self->groups_due_ns)
-        self->groups_due_ns = at_ns;
-    if (at_ns < self->next_tick_ns)
-        self->next_tick_ns = at_ns;
 }
 
 void host__beats_sent(struct host *self)
@@ -404,11 +292,19 @@ uint64_t host__submit(struct host *self)
     return ticket;
 }
 
+/* A follower that needs a lost entry gets a snapshot, as if the entry had been compacted. */
+static void stop_replicating(struct replica *self, uint64_t revision)
+{
+    struct paxos_event event = {.type = PAXOS_EVENT_COMPACT, .index = revision};
+    if (revision > self->paxos.compacted && revision <= self->paxos.stable)
+        replica__step(self, &event, NULL, NULL);
+}
+
 void host_flush(struct host *self)
 {
     uint64_t now = host__turn(self);
     direct__finish(self);
-    unfinished__turn(self, now);
+    backlog__turn(self, now);
     if (self->scrub != NULL)
         scrub__turn(self, now);
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
@@ -435,7 +331,7 @@ void host_flush(struct host *self)
         if (replica->install.asker != 0 || replica->install.owed != 0)
             install__pump(replica);
         if (replica->repairs != NULL)
-            repair__pump(replica, now);
+            stop_replicating(replica, repair__pump(replica, now));
         if (replica->gifts != NULL)
             repair__give(replica);
         if (replica->late != NULL)
@@ -530,16 +426,6 @@ void host_each_group(const struct host *self, void (*each)(void *arg, const stru
             status.watches += !reader->is_feed;
         each(arg, &status);
     }
-}
-
-bool host_peer_alive(const struct host *self, uint16_t node)
-{
-    return pairs_alive(&self->pairs, node, 0, host__now(self));
-}
-
-bool host_unsound(const struct host *self)
-{
-    return self->figures.unreadable > 0;
 }
 
 void host_figures(const struct host *self, struct host_figures *out)

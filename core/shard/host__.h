@@ -12,11 +12,11 @@
 #include "core/shard/host.h"
 #include "core/shard/refill/refill__.h"
 #include "core/shard/replication/peer.h"
-#include "core/shard/replication/shrink.h"
 #include "core/shard/retention/backlog.h"
-#include "core/shard/retention/disk.h"
 #include "core/shard/retention/orphans.h"
+#include "core/shard/scrub/shrink.h"
 #include "core/shard/survey.h"
+#include "core/shard/write/disk.h"
 #include "core/versions/walk/walk.h"
 
 #include <uthash.h>
@@ -329,13 +329,11 @@ static inline void host__load_drop(struct replica *self, uint64_t bytes)
 /* Of what was loaded, so much has become stable. */
 void host__drained(struct replica *self, uint64_t bytes);
 bool host__load_room(const struct replica *self, uint64_t bytes);
-bool host__write_room(struct replica *self, uint64_t bytes);
 
 /* clock.c */
 /* The cluster time, which takes the place of the wall clock everywhere in this folder. */
 uint64_t clock__read(struct host *self);
 void clock__begin(struct host *self);
-void clock__tick(struct host *self);
 /* The time of `age_ns` ago, not counting clock steps and downtime; 0 if there is none. */
 uint64_t clock__before(struct host *self, uint64_t age_ns);
 bool clock__skewed(const struct host *self);
@@ -359,16 +357,25 @@ void clock__before_proposing(struct replica *self, uint32_t first);
 /* groups.c */
 void group__recovered_clear(struct host__recovered *recovered);
 void group__destroy(struct replica *self);
-/* Durably: this replica has no vote until the members take it in anew, as this process or a later one. */
-enum sluice_status group__note_lost(struct replica *self) SLUICE_MUST_CHECK;
 /* The records of host_erase_left_later are durable. */
 void group__erase_noted(struct host *self);
 void group__tick_all(struct host *self);
 
-/* survey.c: `node` leads the group now; 0: nobody is known to. */
+/* replica.c: `node` leads the group now; 0: nobody is known to. */
 void survey__leader(struct replica *self, uint16_t node);
 
 /* lateness.c: this replica leads from now on. */
 void lateness__leads(struct replica *self);
+
+/* members.c */
+/* Where this replica leads: the next step towards the wanted members, if it is time. */
+void replica__propose_members(struct replica *self);
+
+/* peers.c */
+/* Sends and persists what a call of pairs left in host.pairs_effects. */
+void peers__carry_out(struct host *self);
+
+/* clock_check.c */
+void clock__tick(struct host *self);
 
 #endif

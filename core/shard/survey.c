@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 
 /* An election is over by then. A replica that has just started gives its peers longer to connect. */
 #define OUTAGE_AFTER_NS       NS_PER_S
@@ -72,19 +72,6 @@ static void log_news(const struct news *news)
         if (news->taken_from[node].count > 0)
             LOG_INFO("shard", "this node now leads %s, which node %u led before",
                      groups_text(&news->taken_from[node], groups), node);
-}
-
-void survey__leader(struct replica *self, uint16_t node)
-{
-    struct host__surveyed *seen = &self->surveyed;
-    if (node == self->host->options.pairs.node) {
-        seen->took_over = true;
-        seen->taken_from = seen->leader == node ? 0 : seen->leader;
-    }
-    if (node == 0 || node >= PAIRS_NODES_MAX || node == seen->leader)
-        return;
-    self->host->counters.leader_changes += seen->leader != 0;
-    seen->leader = node;
 }
 
 static void survey_followers(const struct replica *replica, struct survey_report *out)

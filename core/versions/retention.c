@@ -5,9 +5,41 @@
 
 #include <string.h>
 
+#include "core/base/panic.h"
 #include "core/versions/backdated.h"
 #include "core/versions/corrections.h"
+#include "core/versions/scopes.h"
 #include "core/versions/versions__.h"
+
+static void copy_common(struct versions_retention *to, const struct versions_retention *from)
+{
+    memcpy(to->holds, from->holds, sizeof(to->holds));
+    to->hold_count = from->hold_count;
+    to->ahead = from->ahead;
+}
+
+void versions_scope_retain(struct versions *self, uint32_t scope, const struct versions_retention *retention)
+{
+    struct versions__scopes *scopes = &self->scopes;
+    ASSERT(retention->rule_count <= VERSIONS_RULES_MAX && retention->hold_count <= VERSIONS_HOLDS_MAX);
+    ASSERT(scope <= scopes->count);
+    uint64_t whole_from = 1;
+    /* If the log cannot be read there, a reader that resumes from an earlier revision must start again. */
+    if (retention->rule_count > 0 &&
+        versions_revision_after(self, retention__time(retention), &whole_from) != SLUICE_OK)
+        whole_from = self->applied + 1;
+    *(scope == 0 ? &self->retention : &scopes->items[scope - 1].retention) = *retention;
+    *(scope == 0 ? &scopes->whole_from : &scopes->items[scope - 1].whole_from) = whole_from;
+    for (uint32_t i = 0; i < scopes->count; i++)
+        copy_common(&scopes->items[i].retention, &self->retention);
+    const struct scope_cutoffs latest = versions_cutoffs(self, UINT64_MAX);
+    self->whole_from = latest.whole_from;
+    scopes->cutoff = latest.time;
+    self->retained++;
+    self->view.aside = latest.time != 0 || self->floors.newest != NULL;
+    self->sweep_wanted = true;
+    self->hot.jumps = self->hot.jumps || retention->purged_time > 0;
+}
 
 void versions_retain(struct versions *self, const struct versions_retention *retention)
 {
@@ -72,65 +104,6 @@ enum sluice_status versions_latest(struct versions *self, struct slice key, bool
         return versions__whole(self, status, out);
     version_release(out);
     return SLUICE_NOT_FOUND;
-}
-
-static enum sluice_status apply_rules(const struct versions_retention *self, retention__newest_at newest_at,
-                                      const struct counted_key *key, uint64_t *first,
-                                      struct retention__newest *at_cutoff)
-{
-    *first = 1;
-    for (uint32_t i = 0; i <= self->rule_count; i++) {
-        bool purge = i == self->rule_count;
-        uint64_t time = purge ? self->purged_time : self->rules[i].time;
-        uint64_t keep = purge ? 0 : self->rules[i].keep;
-        struct retention__newest newest;
-        enum sluice_status status = time == 0 ? SLUICE_NOT_FOUND : newest_at(key->arg, time, &newest);
-        if (status == SLUICE_NOT_FOUND)
-            continue;
-        if (status != SLUICE_OK)
-            return status;
-        if (i + 1 == self->rule_count)
-            *at_cutoff = newest;
-        bool counts = purge ? (newest.flags & VERSION_TOMBSTONE) && retention__purges(self, newest.time, newest.flags)
-                            : newest.number >= keep;
-        uint64_t from = counts ? newest.number - keep + 1 : 1;
-        if (from > *first && keep > 1 && (newest.flags & VERSION_IMPORTED) != 0)
-            status = counted_first(key, keep, newest.number, newest.time, &from);
-        if (status != SLUICE_OK)
-            return status;
-        if (from > *first)
-            *first = from;
-    }
-    return SLUICE_OK;
-}
-
-/* Of the states at the cutoff and at holds that lie within the history, the earliest reaches back furthest. All
- * replicas store the versions that decide this. */
-enum sluice_status retention__first_kept(const struct versions_retention *self, retention__newest_at newest_at,
-                                         retention__current_of current_of, const struct counted_key *key,
-                                         struct retention__first *out)
-{
-    struct retention__newest earliest = {0}, held;
-    enum sluice_status status = apply_rules(self, newest_at, key, &out->by_rules, &earliest);
-    out->kept = out->by_rules;
-    out->at_cutoff = earliest.number;
-    if (status != SLUICE_OK || out->by_rules == 1)
-        return status;
-    for (uint32_t i = self->hold_count; i-- > 0 && earliest.number > out->by_rules;) {
-        if (self->holds[i] >= earliest.time)
-            continue;
-        status = newest_at(key->arg, self->holds[i], &held);
-        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
-            return status;
-        if (status == SLUICE_NOT_FOUND || held.number < out->by_rules)
-            break;
-        earliest = held;
-    }
-    uint64_t current = 0;
-    status = earliest.backdated ? current_of(key->arg, &earliest, &current) : SLUICE_OK;
-    if (current != 0 && current < out->kept)
-        out->kept = current;
-    return status;
 }
 
 static bool drops_nothing(const struct versions *self)

@@ -8,12 +8,6 @@
 #include "core/versions/retention.h"
 #include "core/versions/versions__.h"
 
-struct versions__scope {
-    struct versions_retention retention;
-    uint64_t whole_from;
-    size_t offset, size; /* of its folder */
-};
-
 static bool begins_with(struct slice text, struct slice prefix)
 {
     return prefix.size == 0 || (text.size >= prefix.size && memcmp(text.data, prefix.data, prefix.size) == 0);
@@ -131,34 +125,4 @@ void versions_scopes_clear(struct versions *self)
     free(self->scopes.items);
     bytes_free(&self->scopes.folders);
     self->scopes = (struct versions__scopes){.whole_from = self->scopes.whole_from, .cutoff = self->scopes.cutoff};
-}
-
-static void copy_common(struct versions_retention *to, const struct versions_retention *from)
-{
-    memcpy(to->holds, from->holds, sizeof(to->holds));
-    to->hold_count = from->hold_count;
-    to->ahead = from->ahead;
-}
-
-void versions_scope_retain(struct versions *self, uint32_t scope, const struct versions_retention *retention)
-{
-    struct versions__scopes *scopes = &self->scopes;
-    ASSERT(retention->rule_count <= VERSIONS_RULES_MAX && retention->hold_count <= VERSIONS_HOLDS_MAX);
-    ASSERT(scope <= scopes->count);
-    uint64_t whole_from = 1;
-    /* If the log cannot be read there, a reader that resumes from an earlier revision must start again. */
-    if (retention->rule_count > 0 &&
-        versions_revision_after(self, retention__time(retention), &whole_from) != SLUICE_OK)
-        whole_from = self->applied + 1;
-    *(scope == 0 ? &self->retention : &scopes->items[scope - 1].retention) = *retention;
-    *(scope == 0 ? &scopes->whole_from : &scopes->items[scope - 1].whole_from) = whole_from;
-    for (uint32_t i = 0; i < scopes->count; i++)
-        copy_common(&scopes->items[i].retention, &self->retention);
-    const struct scope_cutoffs latest = versions_cutoffs(self, UINT64_MAX);
-    self->whole_from = latest.whole_from;
-    scopes->cutoff = latest.time;
-    self->retained++;
-    self->view.aside = latest.time != 0 || self->floors.newest != NULL;
-    self->sweep_wanted = true;
-    self->hot.jumps = self->hot.jumps || retention->purged_time > 0;
 }

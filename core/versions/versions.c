@@ -8,12 +8,6 @@
 #include "core/versions/meter.h"
 #include "core/versions/versions__.h"
 
-void version_release(struct version *version)
-{
-    buf_unref(version->owner);
-    version->owner = NULL;
-}
-
 enum sluice_status versions_create(const struct versions_options *options, struct versions **out)
 {
     struct versions *self = memory__allocate_zeroed(1, sizeof(*self));

@@ -47,6 +47,12 @@ struct versions__survivors {
     struct bytes stale;         /* with a store: see store__stale_add */
 };
 
+struct versions__scope {
+    struct versions_retention retention;
+    uint64_t whole_from;
+    size_t offset, size; /* of its folder */
+};
+
 struct versions__scopes {
     struct versions__scope *items; /* from scope 1 on */
     uint32_t count;

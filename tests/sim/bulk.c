@@ -8,7 +8,7 @@
 #include <sys/param.h>
 
 #include "api/sluice_bulk.h"
-#include "core/shard/read/read__.h"
+#include "core/shard/common/common__.h"
 #include "core/versions/backdated.h"
 #include "protocol/bulk.h"
 

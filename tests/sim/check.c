@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/replication/replication__.h"
-#include "core/versions/trim/body.h"
+#include "core/shard/common/common__.h"
+#include "core/versions/trimmed.h"
 #include "tests/check/check.h"
 #include "tests/sim/bulk.h"
 #include "tests/sim/delivered.h"

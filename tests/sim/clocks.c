@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine__.h"
-#include "core/shard/replication/replication__.h"
 
 #define TICK_NS      (10 * NS_PER_MS)
 #define STEP_TICKS   150 /* between two steps, on average */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 #include "tests/sim/bulk.h"
 #include "tests/sim/expiry.h"
 #include "tests/sim/mirror.h"

@@ -9,7 +9,7 @@
 
 #include "api/sluice_removal.h"
 #include "core/base/crc.h"
-#include "core/shard/read/read__.h"
+#include "core/shard/common/common__.h"
 #include "tests/sim/shared_pools.h"
 
 #define KEYS         8U

@@ -7,7 +7,7 @@
 
 #include "client/objects/objects__.h"
 #include "core/base/crc.h"
-#include "core/shard/read/read__.h"
+#include "core/shard/common/common__.h"
 
 #define PREFIX      "outframe"
 #define FRAME_BYTES 77U

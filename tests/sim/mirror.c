@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "client/admin/mirror.h"
-#include "core/shard/read/read__.h"
+#include "core/shard/common/common__.h"
 #include "protocol/stored_type.h"
 
 #define KEYS         2U

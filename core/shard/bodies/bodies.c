@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "core/shard/bodies/bodies__.h"
+#include "core/shard/common/common__.h"
 
 struct bodies *bodies__of(struct replica *self)
 {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/shard/bodies/bodies__.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/lookahead.h"
 
 #define SOURCE_BYTE_NS 10U /* how long a follower waits for each byte of another shard's entry */

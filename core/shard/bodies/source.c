@@ -4,6 +4,7 @@
 
 #include "core/base/memory/shared.h"
 #include "core/shard/bodies/bodies__.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/write/write__.h"
 
 /* The reactor copies a value in one step, but receives it in slices. A longer copy could cost a lease. */

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "core/shard/bodies/bodies__.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
 

@@ -1,8 +1,8 @@
 #include "core/shard/read/list_scopes.h"
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/write/write__.h"
 #include "protocol/map/shared_pools.h"
 
 /* Has a restore left out that time in a scope which the listing needs? */

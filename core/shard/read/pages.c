@@ -2,15 +2,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/read/causes.h"
 #include "core/shard/read/list_scopes.h"
+#include "core/shard/read/purged.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/series.h"
 #include "core/shard/read/superseded.h"
 #include "core/shard/replication/repair.h"
-#include "core/shard/retention/purged.h"
-#include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "protocol/stored_type.h"
 

@@ -8,17 +8,17 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/causes.h"
 #include "core/shard/read/entry_reader.h"
 #include "core/shard/read/gaps.h"
+#include "core/shard/read/purged.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/superseded.h"
 #include "core/shard/replication/repair.h"
-#include "core/shard/retention/purged.h"
-#include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/step.h"
 #include "protocol/map/shared_pools.h"

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_author.h"

@@ -137,8 +137,6 @@ void watch__drop_all(struct replica *self);
 /* Hands an event of a trigger pool to all who want it and have room. */
 void watch__dispatch(struct replica *self, const struct wire_command *command, const struct version *event);
 uint64_t watch__next_ns(const struct replica *self);
-/* What an entry writes; NULL: nothing. */
-const struct wire_command *watch__command(const struct entry *entry);
 /* The store's own keys are for administrators, and for feeds that ask for them. */
 bool watch__may_see(const struct host__reader *reader, const char *key, size_t size);
 /* A feed has been offered all that it wants up to `revision`. */

@@ -1,8 +1,8 @@
 #include "core/shard/read/read_author.h"
 
+#include "core/shard/common/common__.h"
 #include "core/shard/read/causes.h"
 #include "core/shard/replication/repair.h"
-#include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/counted.h"
 #include "core/versions/walk/outline.h"

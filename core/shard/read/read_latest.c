@@ -1,5 +1,5 @@
 /* For reads by the node's own reactor, which are answered at once or not at all. */
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 #include "core/versions/step.h"
 
 bool host_close_time(struct host *self, uint32_t group, struct slice key, uint64_t time, struct host_closed *out)

@@ -1,8 +1,8 @@
 /* Reads by the object clock. What it shows at a time is fixed once nothing that is still to come can be put there; the
  * pool's lateness tells when that is. Until then the answer is what is known, and says that it may change. */
+#include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/superseded.h"
-#include "core/shard/replication/replication__.h"
 
 /* The latest object time that the answer depends on; false: on none. */
 static bool reaches(const struct wire_header *header, const struct wire_query *query, uint64_t *until)

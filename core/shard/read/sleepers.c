@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
 
 #define SLOTS         64u /* a bit each in `filled` */

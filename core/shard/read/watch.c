@@ -4,22 +4,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/read/gaps.h"
+#include "core/shard/read/purged.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/replay.h"
+#include "core/shard/read/tally.h"
+#include "core/shard/read/unfinished.h"
 #include "core/shard/replication/repair.h"
-#include "core/shard/replication/replication__.h"
 #include "core/shard/reread.h"
-#include "core/shard/retention/missed.h"
-#include "core/shard/retention/purged.h"
-#include "core/shard/retention/unfinished.h"
-#include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/corrections.h"
 #include "core/versions/floors.h"
 #include "core/versions/scopes.h"
 #include "core/versions/step.h"
-#include "core/versions/trim/body.h"
+#include "core/versions/trimmed.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"
@@ -60,17 +59,6 @@ bool watch__wants(const struct host__reader *reader, const char *key, size_t siz
         if (pattern_match(pattern, key, size))
             return true;
     return false;
-}
-
-const struct wire_command *watch__command(const struct entry *entry)
-{
-    const struct wire_command *command = NULL;
-    const char *why = NULL;
-    if (entry->kind != ENTRY_COMMAND || entry->body == NULL ||
-        wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK ||
-        command->kind != WIRE_COMMAND_WRITE)
-        return NULL;
-    return command;
 }
 
 static void send_event(struct host__reader *reader, uint32_t flags, uint64_t time, const struct bytes *body)

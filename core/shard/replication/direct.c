@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 
 /* ---- In ---- */

@@ -8,8 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/background.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
-#include "core/shard/retention/retention__.h"
 #include "core/versions/corruption/placeholder.h"
 #include "core/versions/dedup.h"
 #include "core/versions/space.h"

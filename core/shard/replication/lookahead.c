@@ -1,6 +1,7 @@
 #include "core/shard/replication/lookahead.h"
 
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_lookahead.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/step.h"

@@ -3,6 +3,7 @@
  * receiver; only a value that both lack travels beside them, once. */
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 
 /* Does the message after this one go by way of its receiver? One that had to wait for the disk is followed by none. */
@@ -56,50 +57,4 @@ void relay__send(struct replica *self, const struct paxos_effect *effect, struct
     peers__send_stream(host, effect->via, stream, &outer, all, 3 + count, payload);
     host->relay_with = NULL;
     host->figures.relayed++;
-}
-
-/* To its receiver, if that one understands it and this node has it from the leader itself. */
-static void pass_on(struct host *self, uint16_t from, uint32_t group, const struct peer_relay *relay,
-                    const uint8_t *message, struct buf *value)
-{
-    if (from != relay->from || !self->peer_added[relay->node] ||
-        host_peer_version(self, relay->node) < PEER_VERSION_RELAY) {
-        LOG_DEBUG("shard", "group=%u a message of node %u for node %u was not passed on", group, relay->from,
-                  relay->node);
-        return;
-    }
-    struct peer_header header = {.kind = PEER_RELAY, .group = group};
-    struct peer_relay last = {.from = relay->from, .node = relay->node, .size = relay->size};
-    struct slice parts[4] = {[1] = {&last, sizeof(last)}, [2] = {message, relay->size}};
-    peers__send_stream(self, relay->node, PEER_STREAM_ACCEPTS(group), &header, parts, 3, value);
-    self->figures.passed_on++;
-}
-
-void relay__message(struct host *self, uint16_t from, uint32_t group, const uint8_t *data, size_t size,
-                    struct buf *payload)
-{
-    struct peer_relay relay;
-    size_t rest;
-    if (peer_relay_read(data, size, &relay, &rest) != SLUICE_OK || (payload != NULL && rest != 0) ||
-        relay.from == self->options.pairs.node) {
-        LOG_WARN("shard", "node %u sent a malformed relay message", from);
-        return;
-    }
-    /* Who is not heard here itself is not heard by way of others either. */
-    if (self->pairs.peers[relay.from].silent)
-        return;
-    const uint8_t *message = data + sizeof(relay), *own = message + relay.size;
-    struct buf *value = payload != NULL ? buf_ref(payload)
-                        : rest != 0     ? buf_dup(data + size - rest, (uint32_t)rest)
-                                        : NULL;
-    if (value == NULL && rest != 0)
-        return;
-    if (relay.node == self->options.pairs.node) {
-        host_peer_payload(self, relay.from, message, relay.size, value);
-    } else {
-        pass_on(self, from, group, &relay, message, value);
-        if (relay.own_size != 0)
-            host_peer_payload(self, relay.from, own, relay.own_size, value);
-    }
-    buf_unref(value);
 }

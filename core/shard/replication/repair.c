@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/shard/activities.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/corruption/placeholder.h"
 #include "protocol/map/map.h"
@@ -287,15 +288,7 @@ static void search_on(struct replica *self, struct host__repair *repair, uint64_
     }
 }
 
-/* A follower that needs a lost entry gets a snapshot, as if the entry had been compacted. */
-static void stop_replicating(struct replica *self, uint64_t revision)
-{
-    struct paxos_event event = {.type = PAXOS_EVENT_COMPACT, .index = revision};
-    if (revision > self->paxos.compacted && revision <= self->paxos.stable)
-        replica__step(self, &event, NULL, NULL);
-}
-
-void repair__pump(struct replica *self, uint64_t now)
+uint64_t repair__pump(struct replica *self, uint64_t now)
 {
     uint64_t last_lost = 0;
     for (struct host__repair *repair = self->repairs, *next; repair != NULL; repair = next) {
@@ -317,7 +310,7 @@ void repair__pump(struct replica *self, uint64_t now)
             ask(self, repair, now);
         }
     }
-    stop_replicating(self, last_lost);
+    return last_lost;
 }
 
 void repair__sample(const struct replica *self, struct activities *out)

@@ -2,16 +2,17 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/base/crc.h"
+#include "core/shard/background.h"
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_prefetch.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/lookahead.h"
 #include "core/shard/replication/replication__.h"
-#include "core/shard/retention/retention__.h"
+#include "core/shard/survey.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
-#include "core/versions/trim/log.h"
+#include "core/versions/trimmed_log.h"
 
 #define CAUGHT_UP_EVERY_NS (100 * NS_PER_MS)
 #define BUSY_TICK_NS       (5 * NS_PER_MS) /* a leader with work is ticked at least so often */
@@ -168,65 +169,6 @@ static void answer_pending(struct replica *self, const struct entry *entry, stru
     }
 }
 
-#define MEMBERS_FACT "V"
-#define OPENED_FACT  "O"
-#define MAP_FACT     "W" /* whose members those are: sent with a snapshot like a state machine's */
-
-static bool is_named(struct slice name, const char *letter)
-{
-    return name.size == 1 && memcmp(name.data, letter, 1) == 0;
-}
-
-static void find_own(void *arg, struct slice name, struct slice value)
-{
-    struct replica *self = arg;
-    if (is_named(name, MEMBERS_FACT) && value.size == sizeof(self->members))
-        memcpy(&self->members, value.data, sizeof(self->members));
-    if (is_named(name, OPENED_FACT) && value.size == sizeof(self->opened))
-        memcpy(&self->opened, value.data, sizeof(self->opened));
-    if (is_named(name, MAP_FACT) && value.size == sizeof(self->members_map))
-        memcpy(&self->members_map, value.data, sizeof(self->members_map));
-}
-
-struct versions_fact replica__members_fact(const struct replica *self)
-{
-    return (struct versions_fact){.name = {MEMBERS_FACT, 1}, .value = {&self->members, sizeof(self->members)}};
-}
-
-struct versions_fact replica__opened_fact(const struct host__opened *opened)
-{
-    return (struct versions_fact){.name = {OPENED_FACT, 1}, .value = {opened, sizeof(*opened)}};
-}
-
-bool replica__is_members_fact(struct slice name)
-{
-    return is_named(name, MEMBERS_FACT);
-}
-
-bool replica__is_own_fact(struct slice name)
-{
-    return is_named(name, MEMBERS_FACT) || is_named(name, OPENED_FACT);
-}
-
-enum sluice_status replica__load_facts(struct replica *self)
-{
-    return versions_facts(self->versions, find_own, self);
-}
-
-enum sluice_status replica__members_apply(struct versions *versions, struct paxos_members *members, uint64_t *map_epoch,
-                                          const struct entry *entry)
-{
-    struct entry_members change;
-    if (!peer_members(entry, &change))
-        return SLUICE_CORRUPT;
-    paxos_members_apply(members, change.voters, change.instance, entry->index);
-    if (change.map_epoch > *map_epoch)
-        *map_epoch = change.map_epoch;
-    const struct versions_fact facts[] = {{.name = {MEMBERS_FACT, 1}, .value = {members, sizeof(*members)}},
-                                          {.name = {MAP_FACT, 1}, .value = {map_epoch, sizeof(*map_epoch)}}};
-    return versions_apply(versions, entry, NULL, 0, facts, *map_epoch == 0 ? 1 : 2);
-}
-
 enum sluice_status replica__apply(struct replica *self, const struct entry *entry, struct machine_outcome *outcome,
                                   char **reply)
 {
@@ -324,6 +266,19 @@ void replica__compact(struct replica *self)
     self->host->figures.compactions++;
     struct paxos_event event = {.type = PAXOS_EVENT_COMPACT, .index = upto};
     replica__step(self, &event, NULL, NULL);
+}
+
+void survey__leader(struct replica *self, uint16_t node)
+{
+    struct host__surveyed *seen = &self->surveyed;
+    if (node == self->host->options.pairs.node) {
+        seen->took_over = true;
+        seen->taken_from = seen->leader == node ? 0 : seen->leader;
+    }
+    if (node == 0 || node >= PAIRS_NODES_MAX || node == seen->leader)
+        return;
+    self->host->counters.leader_changes += seen->leader != 0;
+    seen->leader = node;
 }
 
 static void effect_following(struct replica *self)
@@ -454,44 +409,6 @@ void replica__step(struct replica *self, struct paxos_event *event, struct entry
     host__due(host, self->due_ns);
 }
 
-enum sluice_status replica__queue(struct replica *self, struct buf *body, uint32_t crc, uint16_t kind,
-                                  const struct host__pending *who)
-{
-    if (self->queued_count == self->queued_capacity) {
-        uint32_t capacity = self->queued_capacity == 0 ? 64 : self->queued_capacity * 2;
-        struct host__queued *grown = realloc(self->queued, capacity * sizeof(*grown));
-        if (grown == NULL)
-            return SLUICE_MEMORY;
-        self->queued = grown;
-        self->queued_capacity = capacity;
-    }
-    host__load_add(self, body == NULL ? 0 : body->size);
-    host__busy(self);
-    self->queued[self->queued_count++] =
-        (struct host__queued){.body = body, .body_crc = crc, .kind = kind, .who = *who};
-    return SLUICE_OK;
-}
-
-bool replica__queue_own(struct replica *self, const void *body, size_t size, uint16_t kind)
-{
-    static const struct host__pending nobody;
-    struct buf *copy = buf_dup(body, (uint32_t)size);
-    if (copy != NULL && replica__queue(self, copy, crc32c(body, size), kind, &nobody) == SLUICE_OK)
-        return true;
-    buf_unref(copy);
-    return false;
-}
-
-bool replica__takes_writes(const struct replica *self)
-{
-    uint32_t room = paxos_room(&self->paxos);
-    /* Nothing can be proposed while the members change or the lead is handed over. That lasts for a round trip or two:
-     * what comes meanwhile waits, and is not refused. */
-    if (room == 0 && self->paxos.last - self->paxos.stable < self->host->options.window / 2)
-        room = self->host->options.window / 2;
-    return self->queued_count < room;
-}
-
 /* One batch of what is queued from `first` on, that fits one message and the window. Returns how many it took. */
 static uint32_t propose_batch(struct replica *self, uint32_t first, uint32_t most)
 {
@@ -559,55 +476,6 @@ void replica__propose(struct replica *self)
     memmove(self->queued, self->queued + done, self->queued_count * sizeof(*self->queued));
 }
 
-/* Are the members those that are wanted, and the log does not say yet that this wish is known? A leader that knows only
- * an earlier one could still change them. */
-static bool unconfirmed(const struct replica *self)
-{
-    const struct paxos *paxos = &self->paxos;
-    return self->members_map < self->moving && paxos->role == PAXOS_LEADER && paxos->leading &&
-           paxos->transfer_to == 0 && paxos->members.voters == paxos->wanted && paxos_settled(paxos);
-}
-
-void replica__propose_members(struct replica *self)
-{
-    struct host *host = self->host;
-    uint64_t voters, instance;
-    if (!self->stepped)
-        return;
-    self->stepped = false;
-    if (self->members_map > self->wanted_map)
-        return; /* the members follow a later map than this node knows */
-    if (!paxos_next_members(&self->paxos, &voters, &instance)) {
-        if (!unconfirmed(self))
-            return;
-        voters = self->paxos.members.voters;
-    }
-    if (!shrink__permits(self, voters))
-        return;
-    const struct entry_members change = {.voters = voters, .instance = instance, .map_epoch = self->wanted_map};
-    uint32_t size = self->wanted_map == 0 ? ENTRY_MEMBERS_BYTES_MIN : sizeof(change);
-    struct buf *body = buf_dup(&change, size);
-    if (body == NULL)
-        return;
-    hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
-    uint64_t time = host_time(host);
-    struct entry entry = {.index = self->paxos.last + 1,
-                          .ballot = self->paxos.ballot,
-                          .time = time,
-                          .epoch = self->epoch,
-                          .opened = self->paxos.ballot,
-                          .group = self->group,
-                          .kind = ENTRY_MEMBERS,
-                          .body_crc = crc32c(&change, size),
-                          .body = body};
-    const struct paxos_proposal proposal = {
-        .time = time, .size = size, .flags = ENTRY_MEMBERS, .members = voters, .members_instance = instance};
-    const struct host__pending nobody = {0};
-    struct paxos_event event = {.type = PAXOS_EVENT_PROPOSE, .proposals = &proposal, .proposal_count = 1};
-    replica__step(self, &event, &entry, &nobody);
-    buf_unref(entry.body);
-}
-
 void replica__tick(struct replica *self)
 {
     struct paxos_event event = {.type = PAXOS_EVENT_TICK};
@@ -653,60 +521,16 @@ void replica__persisted(struct replica *self, uint64_t ticket)
     }
 }
 
-/* In an idle group nothing turns a precandidate whose leader is back into a follower. */
-bool replica__follows(const struct replica *self, uint64_t now)
+void host_group_transfer(struct host *self, uint32_t group, uint16_t node)
 {
-    const struct paxos *paxos = &self->paxos;
-    return paxos->role <= PAXOS_PRECANDIDATE &&
-           pairs_alive(&self->host->pairs, paxos->leader, paxos->leader_incarnation, now);
+    struct replica *replica = host__replica(self, group);
+    struct paxos_event event = {.type = PAXOS_EVENT_TRANSFER, .node = node};
+    if (replica != NULL && replica->paxos.role == PAXOS_LEADER)
+        replica__step(replica, &event, NULL, NULL);
 }
 
-uint64_t replica__closed_time(struct replica *self)
+void host_transfer_all(struct host *self)
 {
-    uint64_t time = 0;
-    uint64_t applied = versions_applied(self->versions, &time);
-    /* Times rise strictly along the log, so what is applied closes everything up to its own time. */
-    if (self->paxos.closed_index <= applied && self->paxos.closed_time > time)
-        time = self->paxos.closed_time;
-    /* A later word of the leader's may close more, behind entries that are not here yet: what was known stays so. */
-    if (time > self->closed_time)
-        self->closed_time = time;
-    return self->closed_time;
-}
-
-void replica__want_ceiling(struct replica *self, uint64_t time, uint64_t wall)
-{
-    struct host *host = self->host;
-    uint64_t wanted = host->pairs.ceiling_wanted;
-    pairs_want_ceiling(&host->pairs, time, wall);
-    if (host->pairs.ceiling_wanted != wanted)
-        host->next_tick_ns = 0; /* not at the next beat: where there are no peers, there is none */
-}
-
-/* Followers hear of it a little later, and can serve that time without a leader. */
-static void tell_closed(struct replica *self)
-{
-    uint64_t due = paxos_next_tick_ns(&self->paxos);
-    if (due < self->due_ns)
-        self->due_ns = due;
-    host__due(self->host, self->due_ns);
-}
-
-bool replica__closed(struct replica *self, uint64_t time)
-{
-    if (time <= replica__closed_time(self))
-        return true;
-    if (!self->leading)
-        return false;
-    struct host *host = self->host;
-    uint64_t wall = clock__read(host), now = hlc_now(&host->clock, wall);
-    /* Queued values have no time yet; theirs will be above what is closed now. */
-    (void)paxos_close_time(&self->paxos, now);
-    tell_closed(self);
-    /* Never for a time to come: a ceiling is durable, and the next leader's times begin above it. Who asks for the year
-     * 2100 waits, and nobody else. What is near is asked for before the last ceiling is reached, so that only the first
-     * read after a while waits for a disk. */
-    if (time < now + host->options.pairs.ceiling_ahead_ns)
-        replica__want_ceiling(self, now, wall);
-    return time <= replica__closed_time(self);
+    for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
+        host_group_transfer(self, replica->group, 0);
 }

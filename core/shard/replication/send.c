@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "core/shard/bodies/bodies.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 
 /* Does this value go as the payload of the message? Consensus sends a large one alone. Of what is stable it does not

@@ -11,6 +11,7 @@
 #include <utlist.h>
 
 #include "core/shard/activities.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/dedup.h"
 #include "core/versions/export.h"

@@ -5,10 +5,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/replication/replication__.h"
+#include "core/shard/read/unfinished.h"
 #include "core/shard/retention/missed.h"
-#include "core/shard/retention/unfinished.h"
+#include "core/shard/retention/retention__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/map/map.h"
@@ -81,7 +82,8 @@ static void publish(struct host *host, const struct backlog_set *own)
     }
 }
 
-void backlog__report(struct host *host, uint64_t now)
+/* Reports this node's backlogs, if that is due. */
+static void report_if_due(struct host *host, uint64_t now)
 {
     if (now < host->backlogs.report_ns)
         return;
@@ -158,7 +160,7 @@ static void add_parked(const struct host *host, struct backlog_set *set)
 }
 
 /* Such a lambda may need all history. Two surveys in a row must find that, so that an election holds nothing back. */
-void backlog__survey(struct host *host, uint64_t now)
+static void survey_if_due(struct host *host, uint64_t now)
 {
     struct backlogs *self = &host->backlogs;
     if (now < self->survey_ns)
@@ -231,4 +233,14 @@ uint64_t backlog__parked(const struct host__reader *feed)
         return UINT64_MAX;
     const uint64_t needed = reported(feed->replica->host, parked_in(feed, feed->replica->group), parked_in(feed, 0));
     return needed != UINT64_MAX && may_read(feed) ? needed : UINT64_MAX;
+}
+
+void backlog__turn(struct host *self, uint64_t now)
+{
+    survey_if_due(self, now);
+    if (now < unfinished__next_ns(self))
+        return;
+    const uint64_t origin = unfinished__look(self, now);
+    report_if_due(self, now);
+    budget__set_needed(self, origin);
 }

@@ -33,10 +33,8 @@ struct backlogs {
     uint64_t report_ns;               /* monotonic: when this node reports next */
 };
 
-/* Reports this node's backlogs, if that is due. */
-void backlog__report(struct host *host, uint64_t now);
-/* Reports the lambdas whose backlog in some shard nobody knows, and what parked events need, if that is due. */
-void backlog__survey(struct host *host, uint64_t now);
+/* Once a round: tells the other nodes what history this node's lambdas still need. */
+void backlog__turn(struct host *self, uint64_t now);
 void backlog__heard(struct host *host, uint16_t from, const void *data, size_t size);
 /* The earliest time at which the feed's lambda may read the feed's shard for events of any shard; UINT64_MAX: it has no
  * backlog. */

@@ -4,7 +4,8 @@
  * only if it fits on the fullest voter. History gives way first: retention trims it once half of the budget is used. */
 #include <string.h>
 
-#include "core/shard/replication/replication__.h"
+#include "core/shard/background.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/retention/retention__.h"
 #include "protocol/reservation.h"
 

@@ -6,10 +6,9 @@
 
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/entry_reader.h"
-#include "core/shard/read/read__.h"
-#include "core/shard/replication/replication__.h"
 #include "core/versions/step.h"
 
 #define PAUSE_NS          (10 * NS_PER_MS) /* between steps, so that one command carries the deletes of many puts */

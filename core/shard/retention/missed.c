@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/read/tally.h"
 #include "core/shard/retention/retention__.h"
 #include "core/versions/events.h"
 #include "core/versions/step.h"
@@ -18,27 +20,8 @@
 #include "protocol/large.h"
 #include "protocol/map/map.h"
 
-#define SPANS_MAX         32U
 #define ENTRIES_PER_LOOK  16U /* between two looks at the clock */
 #define ENTRIES_PER_ROUND 4096U
-
-struct span {
-    uint64_t end; /* its last revision; it begins after the previous span */
-    uint64_t events;
-};
-
-struct missed__tally {
-    struct missed__tally *next;
-    char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-    uint64_t registered_ns; /* earlier versions are no events */
-    uint64_t ballot;        /* under another leader the lambda may have run on */
-    uint64_t from, upto;    /* these revisions are counted */
-    uint32_t operation;     /* of the entry `from`: the lambda had taken those before it */
-    struct span spans[SPANS_MAX];
-    uint32_t span_count;
-    struct versions_fetch *fetch; /* the entry that is being read from disk */
-    bool wanted;
-};
 
 /* A lambda as this shard sees it, with or without a feed. */
 struct subscriber {
@@ -50,15 +33,6 @@ struct subscriber {
     const struct map_lambda *entry; /* without a feed */
     struct pattern **patterns;      /* of `entry`, compiled when first needed; NULL where a watch is no pattern */
 };
-
-static struct missed__tally *find(const struct replica *self, const char *name, uint64_t registered_ns)
-{
-    for (struct missed__tally *tally = self->tallies; tally != NULL; tally = tally->next)
-        if (strcmp(tally->lambda, name) == 0 && tally->registered_ns == registered_ns &&
-            tally->ballot == self->paxos.ballot)
-            return tally;
-    return NULL;
-}
 
 static void drop_unwanted(struct replica *self)
 {
@@ -81,12 +55,6 @@ static void drop_unwanted(struct replica *self)
 void missed__deinit(struct replica *self)
 {
     drop_unwanted(self);
-}
-
-void missed__attach(struct host__reader *feed)
-{
-    if (feed->feed.lambda != NULL && !feed->feed.unawaited)
-        feed->tally = find(feed->replica, feed->feed.lambda, feed->feed.after);
 }
 
 /* ---- Counting ---- */
@@ -174,7 +142,7 @@ static void add_span(struct missed__tally *self, uint64_t events)
 {
     if (events == 0)
         return;
-    if (self->span_count < SPANS_MAX)
+    if (self->span_count < MISSED_SPANS_MAX)
         self->spans[self->span_count++].events = 0;
     self->spans[self->span_count - 1].end = self->upto;
     self->spans[self->span_count - 1].events += events;
@@ -212,7 +180,7 @@ static bool count_until(struct replica *self, struct missed__tally *tally, struc
 
 static bool prepare_for(struct replica *self, struct subscriber *lambda, uint64_t time, uint64_t until_ns)
 {
-    struct missed__tally *tally = find(self, lambda->name, lambda->registered_ns);
+    struct missed__tally *tally = missed__find(self, lambda->name, lambda->registered_ns);
     uint64_t whole_from = versions_whole_from(self->versions);
     if (tally != NULL && tally->span_count == 0 && tally->upto < lambda->revision)
         tally = NULL; /* the lambda has caught up */
@@ -307,44 +275,4 @@ bool missed__prepare(struct replica *self, uint64_t time)
     }
     drop_unwanted(self);
     return done;
-}
-
-/* ---- Reporting ---- */
-
-void missed__offered(struct host__reader *feed, const struct version *version)
-{
-    struct missed__tally *tally = feed->tally;
-    if (version->revision < tally->from)
-        return;
-    for (uint32_t i = 0; i < tally->span_count; i++)
-        if (version->revision <= tally->spans[i].end) {
-            tally->spans[i].events -= tally->spans[i].events > 0;
-            return;
-        }
-}
-
-void missed__passed(struct host__reader *feed)
-{
-    struct missed__tally *tally = feed->tally;
-    uint64_t missed = 0;
-    uint32_t passed = 0;
-    for (; passed < tally->span_count && tally->spans[passed].end < feed->next_revision; passed++)
-        missed += tally->spans[passed].events;
-    tally->span_count -= passed;
-    memmove(tally->spans, tally->spans + passed, tally->span_count * sizeof(tally->spans[0]));
-    if (missed > 0 && feed->feed.missed != NULL)
-        feed->feed.missed(feed->feed.arg, missed, true);
-}
-
-void missed__uncounted(struct host__reader *feed, uint64_t from, uint64_t upto)
-{
-    const struct missed__tally *tally = feed->tally;
-    upto = upto < feed->behind_upto ? upto : feed->behind_upto;
-    if (from > upto)
-        return;
-    uint64_t revisions = upto - from + 1;
-    if (tally != NULL && tally->from <= upto && tally->upto >= from)
-        revisions -= (tally->upto < upto ? tally->upto : upto) + 1 - (tally->from > from ? tally->from : from);
-    if (revisions > 0 && feed->feed.missed != NULL)
-        feed->feed.missed(feed->feed.arg, revisions, false);
 }

@@ -12,15 +12,6 @@ struct map_lambda;
 bool missed__has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry);
 /* Is there a lambda without a feed that may have events in this shard? True if the map is unknown. */
 bool missed__awaits_feed(const struct replica *self);
-/* Gives a new feed the tally that was kept while its lambda was not running. */
-void missed__attach(struct host__reader *feed);
-/* The feed's lambda has taken this version. */
-void missed__offered(struct host__reader *feed, const struct version *version);
-/* The feed has advanced: reports what it has passed without being offered. */
-void missed__passed(struct host__reader *feed);
-/* The reader did not find these entries, or a version that it wants of this one. Reports one possible event for each
- * revision that retention has passed without a tally. */
-void missed__uncounted(struct host__reader *feed, uint64_t from, uint64_t upto);
 void missed__deinit(struct replica *self);
 
 #endif

@@ -1,7 +1,7 @@
 #include "core/shard/retention/orphans.h"
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_ledger.h"
-#include "core/shard/replication/replication__.h"
 #include "protocol/lambda/author.h"
 
 #define DELAY_NS     (3 * NS_PER_S) /* lets the last runs of a removed lambda end */

@@ -3,8 +3,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "core/shard/replication/replication__.h"
-#include "core/shard/write/write__.h"
+#include "core/shard/common/common__.h"
 #include "protocol/retained.h"
 
 /* Between these bounds, a lease lasts as long as the minimum history. */

@@ -14,10 +14,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/shard/background.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_bulk.h"
-#include "core/shard/read/read__.h"
 #include "core/shard/replication/repair.h"
-#include "core/shard/replication/replication__.h"
 #include "core/versions/backdated.h"
 #include "core/versions/corrections.h"
 #include "core/versions/step.h"

@@ -27,9 +27,6 @@ static inline bool restate__has_work(const struct restate *self)
 }
 
 void restate__deinit(struct restate *self);
-/* Call it before a mirror's or a restore's command is queued. Earlier releases apply such commands too, so the state
- * machine must learn from another one that the shard has backdated versions. */
-void restate__announce(struct replica *replica, const struct wire_command *command);
 void restate__applied(struct restate *self, struct replica *replica, const struct entry *entry);
 /* The latest safe cutoff, or UINT64_MAX. If that is before `wanted`, the next turns work to advance it. */
 uint64_t restate__cutoff(struct restate *self, struct replica *replica, uint64_t wanted, bool urgent);

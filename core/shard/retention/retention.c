@@ -4,10 +4,11 @@
 #include <string.h>
 
 #include "core/shard/activities.h"
+#include "core/shard/background.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/idempotency.h"
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/replication/replication__.h"
 #include "core/shard/retention/backfills.h"
 #include "core/shard/retention/expiry.h"
 #include "core/shard/retention/missed.h"

@@ -4,11 +4,7 @@
 
 #include "core/shard/host__.h"
 
-/* budget.c: the memory of volatile replicas. For others the first two do nothing. */
-/* Counts what the replica holds now. */
-void budget__account(struct replica *self);
-/* OK: the write fits. BUSY: it may fit soon. STORAGE_FULL: the budget is used up. */
-enum sluice_status budget__admit(struct replica *self, const struct wire_command *command) SLUICE_MUST_CHECK;
+/* budget.c: the memory of volatile replicas. */
 /* Tells all nodes the earliest time at which this node's lambdas may still read; 0: they have no unfinished event. */
 void budget__set_needed(struct host *self, uint64_t time);
 /* The earliest such time of all nodes; UINT64_MAX: there is none. */
@@ -25,13 +21,6 @@ bool budget__tight(const struct replica *self);
 /* retention.c: what the leader says of it, and its carrying out. */
 void retain__turn(struct replica *self, uint64_t now);
 uint64_t retain__next_ns(const struct replica *self);
-void retain__applied(struct replica *self, const struct entry *entry);
-/* Does its pool limit history or objects, or share the shard with pools that may? */
-bool retain__has_limits(const struct replica *self);
-uint64_t retain__compact_upto(const struct replica *self);
-/* Before a purge is queued: queues the removal of holds that this cluster map no longer has. False: the leader has yet
- * to learn that map. */
-bool retain__holds_follow(struct replica *self, uint64_t map_epoch);
 /* Memory is short: retention looks at once. Returns the bytes of history that it could still drop. */
 uint64_t retain__pressed(struct replica *self);
 /* Only if the replica has `retain`: a scope's size and limits, and a bound of the event times in the history. */
@@ -39,8 +28,6 @@ struct scope_size retain__size(const struct replica *self, uint32_t owner);
 uint64_t retain__newest_superseded(const struct replica *self);
 /* The scope whose limits apply to the key. */
 uint32_t retain__owner(const struct replica *self, struct slice key);
-/* The state machine is another one, which has counted nothing yet. */
-void retain__count_anew(struct replica *self);
 /* Just before the first entry from `revision` on; UINT64_MAX: there is none. */
 uint64_t retain__time_before(const struct replica *self, uint64_t revision);
 void retain__deinit(struct replica *self);

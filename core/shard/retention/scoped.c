@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 #include "core/versions/step.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/retained.h"

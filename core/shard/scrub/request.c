@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/scrub/scrub__.h"
 
 #define RESEND_NS (250 * NS_PER_MS)

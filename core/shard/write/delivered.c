@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_predict.h"
 #include "core/shard/write/quota.h"
-#include "core/shard/write/write__.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
 

@@ -1,6 +1,6 @@
 /* When a shard's leader proposes WIRE_COMMAND_DEDUP: see idempotency.h. */
+#include "core/shard/common/common__.h"
 #include "core/shard/machine/idempotency.h"
-#include "core/shard/replication/replication__.h"
 #include "core/versions/dedup.h"
 
 #define ASK_AGAIN_NS NS_PER_S

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/write/patch__.h"
 #include "core/shard/write/write__.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 #include "core/shard/write/quota__.h"
 
 #define LOOK_EVERY_NS    (10 * NS_PER_MS)

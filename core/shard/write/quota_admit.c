@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/write/quota__.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/step.h"

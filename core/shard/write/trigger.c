@@ -1,6 +1,7 @@
 /* Trigger pools: a write there is an event. It gets a time and goes to whoever reads the shard at this moment; nothing
  * is proposed, written or kept. The group's log serves to have one leader, and times that rise across its successors.
  */
+#include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/write/write__.h"
 

@@ -1,32 +1,15 @@
-/* Clients' requests and responses, triggers and patches. */
+/* Clients' writes, triggers and patches. */
 #ifndef SHARD_WRITE_INTERNAL_H
 #define SHARD_WRITE_INTERNAL_H
 
 #include "core/shard/host__.h"
 
 /* serve.c */
-void serve__message(struct host *self, void *link, const struct wire_header *header, const uint8_t *body);
+void serve__write(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body);
+void serve__map_change(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body);
 /* For a write that was rebuilt and checksummed, and for one that was staged. True: `body` is now last in the queue. */
 bool serve__rebuilt(struct replica *self, void *link, const struct wire_header *header, struct buf *body);
 bool serve__admit(struct replica *self, void *link, const struct wire_header *header, struct buf *body);
-void serve__written(struct replica *self, const struct host__pending *who, const struct entry *entry,
-                    const struct machine_outcome *outcome, char *reply);
-void serve__lost(struct replica *self, const struct host__pending *who);
-void serve__not_leader(struct replica *self, void *link, uint64_t request_id);
-void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
-                 unsigned count, struct buf *payload, uint32_t offset, uint32_t size);
-struct wire_header serve__header(struct host *self, uint64_t request_id, uint32_t shard, enum sluice_status status,
-                                 uint32_t flags, size_t body_size);
-void serve__text(struct host *self, void *link, const struct wire_header *request, enum sluice_status status,
-                 const char *text);
-/* What a client is told that must look elsewhere: who leads, or that nobody can. */
-void serve__elsewhere(struct replica *self, void *link, uint64_t request_id);
-/* A record as it goes to clients: fills `record`; the strings are the version's, and the type is what
- * stored_type_shown leaves of it for the request's flags. */
-void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
-                   struct wire_record *record);
-enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,
-                                 uint32_t flags, bool with_value);
 
 /* trigger.c: where a write is an event, and there is nothing to read. */
 void trigger__serve(struct replica *self, void *link, const struct wire_header *header,

@@ -5,10 +5,10 @@
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/versions/cold/blobs.h"
 #include "core/versions/cold/cursor.h"
 #include "core/versions/cold/fetch.h"
 #include "core/versions/cold/records.h"
-#include "core/versions/corruption/blobs.h"
 #include "core/versions/delta.h"
 #include "core/versions/packed/span.h"
 

@@ -273,7 +273,8 @@ void store__entry_replace(struct store *self, uint32_t group, const struct entry
 void store__entry_encode(struct store *self, uint32_t group, const struct entry *entry);
 /* Marks an entry as gone, in the batch; `value_size`: of the last version that it had. Its extents stay. */
 void store__entry_delete(struct store *self, uint32_t group, uint64_t revision, uint32_t value_size);
-void store__piece_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t piece, struct slice bytes);
+/* How many versions an entry made, where that is more than one. */
+void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
 /* store_window.c. Takes the item. True: the window is full. */
 bool store__window_add(struct store *self, struct store_item *item);
 /* Makes room in a window that this group's item has filled. */
@@ -290,8 +291,6 @@ enum sluice_status store__dedup_discard(struct store *self, const struct store_g
 void store__run_finish(struct store *self, const struct store_item *item);
 void store__run_call(const struct store_item *item);
 void store__run_discard(struct store *self, struct store_group *group);
-/* Unless it has to wait for the window. */
-void store__run_compact(struct store *self, struct store_group *group);
 /* Adds the removal of an entry that made no version to the batch. */
 void store__compact_entry(struct store *self, uint32_t group, uint64_t revision);
 void store__run_repair(struct store *self, const struct store_item *item);
@@ -305,8 +304,6 @@ void store__forget_schedule(struct store_group *group);
 bool store__stale_encode(struct store *self, const struct store_item *item);
 /* Adds the removal of the versions beyond group->written to the batch. */
 enum sluice_status store__versions_discard(struct store *self, const struct store_group *group) SLUICE_MUST_CHECK;
-/* How many versions an entry made, where that is more than one. */
-void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count);
 /* So many more bytes are dead: requests a compaction if that is worth it now. */
 void store__ask_space_back(struct store *self, uint64_t bytes);
 /* store_drop.c, likewise. A version as a cursor has met it; number 0: none. */
@@ -354,22 +351,8 @@ bool store__take_rest_mark(const char *path);
 bool store__was_set_aside(const char *path);
 enum sluice_status store__set_aside(const char *path, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* store_index.c */
-/* Queues an item that does not wait for a batch to gather. False: the queue is full. */
-bool store__queue_now(struct store *self, struct store_item *item);
-void store__hurry(struct store *self);
-/* Marks all keys of a kind as gone, in the batch. */
-void store__delete_kind(struct store *self, char kind, uint32_t group);
-/* Writes the batch as it is; false: it failed, and the store with it. */
-bool store__write_now(struct store *self, const char *what);
-/* The same, and the batch counts toward a flush. */
-bool store__write_upkeep(struct store *self, const char *what);
-/* Under the mutex. Begins a flush if that is due. */
-void store__count_written(struct store *self, uint64_t bytes);
 void *store__index_run(void *arg);
 void *store__flush_run(void *arg);
-/* Keeps the first error, and wakes everybody who waits. */
-void store__fail(struct store *self, enum sluice_status status);
-void store__ring_news(struct store *self);
 /* store_space.c */
 struct store_files {
     struct store_file {
@@ -397,8 +380,28 @@ void store__measure_space(struct store *self);
 bool store__reclaim_start(struct store *self);
 void store__reclaim(struct store *self);
 void store__reclaim_stop(struct store *self);
-bool store__stopping(struct store *self);
+
+/* store_write.c */
+/* Marks all keys of a kind as gone, in the batch. */
+void store__delete_kind(struct store *self, char kind, uint32_t group);
+/* Writes the batch as it is; false: it failed, and the store with it. */
+bool store__write_now(struct store *self, const char *what);
+/* The same, and the batch counts toward a flush. */
+bool store__write_upkeep(struct store *self, const char *what);
+/* Under the mutex. Begins a flush if that is due. */
+void store__count_written(struct store *self, uint64_t bytes);
+void store__flush_begin(struct store *self);
 /* Waits until all that was written is durable. */
 void store__flush_now(struct store *self);
+void store__piece_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t piece, struct slice bytes);
+
+/* store_state.c */
+/* Queues an item that does not wait for a batch to gather. False: the queue is full. */
+bool store__queue_now(struct store *self, struct store_item *item);
+void store__hurry(struct store *self);
+/* Keeps the first error, and wakes everybody who waits. */
+void store__fail(struct store *self, enum sluice_status status);
+void store__ring_news(struct store *self);
+bool store__stopping(struct store *self);
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/versions/background.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/hash.h"
 

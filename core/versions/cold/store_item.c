@@ -3,10 +3,11 @@
 #include <string.h>
 
 #include "core/base/panic.h"
+#include "core/versions/cold/blobs.h"
 #include "core/versions/cold/sections.h"
 #include "core/versions/cold/store__.h"
-#include "core/versions/corruption/blobs.h"
 #include "core/versions/memory.h"
+#include "core/versions/versions.h"
 
 static uint32_t offset_in(const struct buf *body, const void *data, size_t size)
 {
@@ -153,14 +154,6 @@ void store__fact_encode(struct store *self, uint32_t group, struct slice name, c
         rocksdb_writebatch_delete(self->batch, (const char *)key, key_size);
     else
         put_parts(self, key, key_size, value, size, &crc, sizeof(crc));
-}
-
-void store__piece_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t piece, struct slice bytes)
-{
-    cold_key key;
-    size_t key_size = cold__piece_key(key, group, revision, piece);
-    uint32_t crc = cold__piece_crc(bytes.data, bytes.size, key, key_size);
-    put_parts(self, key, key_size, bytes.data, bytes.size, &crc, sizeof(crc));
 }
 
 static void encode_pieces(struct store *self, uint32_t group, uint64_t revision, const struct buf *body)
@@ -311,4 +304,48 @@ void store__state_encode(struct store *self, struct store_group *group)
     state.crc = cold__state_crc(&state, group->group);
     size_t size = cold__head(key, 'S', group->group);
     rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&state, sizeof(state));
+}
+
+void store__count_encode(struct store *self, uint32_t group, uint64_t revision, uint32_t count)
+{
+    cold_key key;
+    size_t size = cold__count_key(key, group, revision);
+    const struct cold_count value = {.crc = cold__count_crc(count, key, size), .left = count};
+    rocksdb_writebatch_put(self->batch, (const char *)key, size, (const char *)&value, sizeof(value));
+}
+
+static bool has_room(struct store *self)
+{
+    return atomic_load(&self->behind_bytes) < STORE_BEHIND_BYTES_MAX &&
+           atomic_load(&self->behind_entries) < STORE_BEHIND_ENTRIES_MAX;
+}
+
+static void wait_for_room(struct store *self)
+{
+    pthread_mutex_lock(&self->mutex);
+    self->waiters++;
+    while (!has_room(self) && atomic_load(&self->error) == SLUICE_OK)
+        pthread_cond_wait(&self->progress, &self->mutex);
+    self->waiters--;
+    pthread_mutex_unlock(&self->mutex);
+}
+
+enum sluice_status store__push(struct store_group *group, struct store_item *item)
+{
+    struct store *self = group->store;
+    if (!has_room(self))
+        wait_for_room(self);
+    enum sluice_status status = (enum sluice_status)atomic_load(&self->error);
+    if (status != SLUICE_OK) {
+        store__item_destroy(item);
+        return status;
+    }
+    uint64_t cost = item->cost, bytes = atomic_fetch_add(&self->behind_bytes, cost);
+    uint64_t entries = atomic_fetch_add(&self->behind_entries, 1);
+    bool pushed = queue_push(self->queue, item);
+    ASSERT(pushed);
+    /* Once: what is behind includes the batch that is being written, and the next one should gather all the same. */
+    if (store__gathered(entries + 1, bytes + cost) && !store__gathered(entries, bytes))
+        store__hurry(self);
+    return SLUICE_OK;
 }

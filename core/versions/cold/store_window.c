@@ -4,6 +4,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/yield.h"
+#include "core/versions/background.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/store__.h"
 

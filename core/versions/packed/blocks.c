@@ -7,6 +7,7 @@
 #include <zstd.h>
 
 #include "core/base/crc.h"
+#include "core/versions/background.h"
 #include "core/versions/cold/store__.h"
 
 /* A read decodes a whole table block. */

@@ -4,8 +4,8 @@
 #define VERSIONS_PACKED_PACKER_H
 
 #include "core/versions/cold/cursor.h"
-#include "core/versions/packed/renew.h"
 #include "core/versions/packed/span.h"
+#include "core/versions/upkeep/renew.h"
 
 #define PACKER_ROWS          (3 * PAGE_ROWS_MAX)
 #define PACKER_SCRATCH_BYTES (SPAN_SLOTS * SPAN_ENTRY_BYTES_MAX)
@@ -60,11 +60,6 @@ void pages_trim(struct store *store, struct cursor *cursor, const bool removed[P
 
 /* ---- merge.c ---- */
 
-/* A window has brought `count` versions of the key, up to this one. `copies`: some of them suit a copy. */
-void merge_note(struct store *store, uint32_t group, struct slice key, uint64_t number,
-                const struct cold_record *record, size_t count, bool copies);
-/* After a window with so many versions was written. Writes the batch. */
-void merge_after_window(struct store *store, uint64_t versions);
 /* When merge_step has work; UINT64_MAX: never. */
 uint64_t merge_due_ns(const struct packer *self);
 /* Some milliseconds of work. Writes the batch. */
@@ -124,8 +119,6 @@ void blocks_deinit(struct packer *self);
 
 /* ---- tidy.c ---- */
 
-/* Has the span's blocks rewritten soon, also after a restart. */
-void tidy_request(struct store *store, struct span *span);
 /* Rewrites some spans that are due, or with `all` some of all untidy ones. Writes the batch. True: there are more. */
 bool tidy_step(struct store *store, bool all);
 /* Packs the table blocks anew, with those of these entries that have a body. The caller stores the directory. */

@@ -4,6 +4,7 @@
 #include <zstd.h>
 
 #include "core/base/crc.h"
+#include "core/versions/background.h"
 #include "core/versions/cold/store__.h"
 
 #define INLINE_BYTES      384u                         /* of values, for which a short page has room */

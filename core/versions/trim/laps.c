@@ -229,3 +229,17 @@ void trim_all(struct store_group *group)
     for (int lap = 0; lap < 2; lap++) /* one may be under way */
         run_lap(group, NEVER);
 }
+
+void trim_ask_compaction(struct store_group *group, uint64_t upto)
+{
+    struct store *store = group->store;
+    pthread_mutex_lock(&store->mutex);
+    const bool rises = upto > atomic_load(&group->trim.compact_upto);
+    if (rises) {
+        atomic_store(&group->trim.compact_upto, upto);
+        group->news = true;
+    }
+    pthread_mutex_unlock(&store->mutex);
+    if (rises)
+        store__ring_news(store);
+}

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "core/base/clock.h"
+#include "core/versions/background.h"
 #include "core/versions/cold/store__.h"
 
 #define DEAD_BYTES_MAX ((1u << 26) - 1) /* with the flags, a full column fits in a table */

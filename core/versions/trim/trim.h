@@ -3,7 +3,7 @@
  * 1. The batch that makes such bytes dead also adds them to the tally of the entry's span. For entries of an earlier
  *    format, a survey does so once.
  * 2. The store asks the shard to compact its log beyond the entry.
- * 3. A lap over the tallies replaces the entry by its trimmed form (body.h).
+ * 3. A lap over the tallies replaces the entry by its trimmed form (trimmed.h).
  *
  * - No entry beyond the shard's gaps is stored trimmed once it is applied, because a follower may have to apply it too.
  * - An operation is removed only if the index accounts for all of the entry's versions without it. Tallies are hints.
@@ -13,7 +13,7 @@
 #define VERSIONS_TRIM_TRIM_H
 
 #include "core/versions/packed/span.h"
-#include "core/versions/trim/body.h"
+#include "core/versions/trimmed.h"
 
 struct store;
 struct store_group;
@@ -57,8 +57,6 @@ void tally_clear(struct tally *self, uint64_t revision);
 void tally_put(struct store *store, const struct tally *self);
 /* The same, and has a lap visit it. */
 void tally_submit(struct store_group *group, const struct tally *self);
-/* Tallies the group's part of the window. */
-void tally_window(struct store_group *group);
 /* A repair has written the entry, perhaps with bytes that were trimmed before. */
 void tally_repaired(struct store_group *group, const struct entry *entry);
 /* Surveys at most one span. Writes the batch. NOT_FOUND: the survey is complete. */
@@ -96,14 +94,14 @@ uint64_t trim_due_ns(const struct store *store);
 void trim_step(struct store *store);
 /* All that can be done for the group now. */
 void trim_all(struct store_group *group);
+/* Any thread. */
+void trim_ask_compaction(struct store_group *group, uint64_t upto);
 
-/* ---- log.c: the reactor's ---- */
+/* ---- trimmed_log.c: the reactor's ---- */
 
 /* Can trimming explain that the stored entry has another body than this copy? */
 bool trim_may_differ(const struct versions *versions, const struct entry *copy);
 /* May this copy replace a corrupt entry? BUSY: not before this replica has dropped what the copy's sender has. */
 enum sluice_status trim_admit_repair(struct versions *versions, const struct entry *copy) SLUICE_MUST_CHECK;
-/* Any thread. */
-void trim_ask_compaction(struct store_group *group, uint64_t upto);
 
 #endif

@@ -1,7 +1,7 @@
 /* When a full follower may erase its replica, and which readers yield to a full disk. */
 #include <criterion/criterion.h>
 
-#include "core/shard/replication/replication__.h"
+#include "core/shard/common/common__.h"
 #include "protocol/retained.h"
 #include "tests/unit/shard/small.h"
 

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "protocol/release.h"

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "core/shard/retention/retention__.h"
+#include "core/shard/background.h"
 #include "tests/unit/shard/small.h"
 
 #define VALUE_BYTES 1000

@@ -2,7 +2,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/versions/trim/log.h"
+#include "core/versions/cold/store__.h"
+#include "core/versions/trimmed_log.h"
 #include "packed.h"
 
 #define SAMPLE_BYTES 24u

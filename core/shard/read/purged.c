@@ -1,0 +1,58 @@
+#include "core/shard/read/purged.h"
+
+#include <string.h>
+
+#include "core/shard/read/read__.h"
+#include "core/versions/floors.h"
+
+static bool wants(const struct host__reader *reader, const struct floor *floor)
+{
+    return floor->mark.last_time > reader->after_time && watch__wants(reader, floor->key.data, floor->key.size);
+}
+
+bool purged__from_watch(struct host__reader *reader)
+{
+    const struct floor *newest = floors_newest(reader->replica->versions);
+    uint64_t next = reader->next_revision, checked = reader->purges_checked > next ? reader->purges_checked : next;
+    for (const struct floor *floor = newest; floor != NULL && floor->mark.revision > checked; floor = floor->older) {
+        const struct floor_mark *mark = &floor->mark;
+        if ((mark->last_revision > next ||
+             (mark->last_revision == next && mark->last_operation >= reader->next_operation)) &&
+            wants(reader, floor))
+            return true;
+    }
+    reader->purges_checked = newest == NULL ? 0 : newest->mark.revision;
+    return false;
+}
+
+bool purged__after_time(const struct host__reader *reader)
+{
+    for (const struct floor *floor = floors_newest(reader->replica->versions);
+         floor != NULL && floor->mark.time > reader->after_time; floor = floor->older)
+        if (wants(reader, floor))
+            return true;
+    return false;
+}
+
+uint64_t purged__from_range(const struct replica *replica, const struct wire_query *query)
+{
+    if ((query->flags & WIRE_QUERY_SKIP_PURGED_LATER) != 0)
+        return 0;
+    for (const struct floor *floor = floors_newest(replica->versions);
+         floor != NULL && floor->mark.time >= query->time_from; floor = floor->older) {
+        /* A purge after the range's end may have come between two of its pages, and left a part of the key. */
+        if ((query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && floor->mark.time <= query->time_to)
+            break;
+        if (query->time_to >= floor->mark.from_time && floor->key.size >= query->key_size &&
+            memcmp(floor->key.data, wire_query_key(query), query->key_size) == 0)
+            return floor->mark.time;
+    }
+    return 0;
+}
+
+/* A closed prefix alone is not enough: the creation of its pool may yet fail. */
+bool purged__left_behind(const struct replica *replica, const char *key, size_t size)
+{
+    const struct host_env *env = &replica->host->env;
+    return machine_prefix_closed(replica->machine, key, size) && !env->owns(env->arg, replica->group, key, size);
+}
