@@ -182,9 +182,7 @@ static void receive_relay(struct host *self, uint16_t from, uint32_t group, cons
 static void dispatch(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *bytes,
                      size_t size, struct buf *payload)
 {
-    if (header->kind == PEER_PAXOS)
-        peers__receive_paxos(self, from, header, bytes, size, payload, false);
-    else if (header->kind == PEER_RELAY)
+    if (header->kind == PEER_RELAY)
         receive_relay(self, from, header->group, bytes, size, payload);
     else if (header->kind == PEER_PAIRS)
         receive_pairs(self, from, header, bytes, size);
@@ -213,7 +211,7 @@ void host_peer_message(struct host *self, uint16_t from, const void *data, size_
 void host_peer_payload(struct host *self, uint16_t from, const void *data, size_t size, struct buf *payload)
 {
     struct peers__message message;
-    if (peers__open(self, from, data, size, payload, &message))
+    if (peers__receive(self, from, data, size, payload, &message))
         dispatch(self, from, &message.header, message.body, message.size, message.payload);
 }
 

@@ -66,7 +66,7 @@ static void disclaim(struct host *self, uint16_t from, uint32_t group, const uin
     peers__send(self, from, &header, parts, 2);
 }
 
-void peers__receive_paxos(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
+static void receive_paxos(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
                           size_t size, struct buf *payload, bool direct)
 {
     struct replica *replica = host__replica(self, header->group);
@@ -89,13 +89,17 @@ static void damaged(const struct host *self, uint16_t from)
         }
 }
 
-bool peers__open(struct host *self, uint16_t from, const void *data, size_t size, struct buf *payload,
-                 struct peers__message *out)
+/* Without `out`, the message has come by the direct path. */
+bool peers__receive(struct host *self, uint16_t from, const void *data, size_t size, struct buf *payload,
+                    struct peers__message *out)
 {
+    const bool direct = out == NULL;
     const uint8_t *bytes = (const uint8_t *)data + sizeof(struct peer_header);
     struct peer_header header;
     if (size < sizeof(header) || from == 0 || from >= PAIRS_NODES_MAX || !self->peer_added[from]) {
         LOG_WARN("shard", "a peer message of %zu bytes from node %u was dropped", size, from);
+        if (direct)
+            damaged(self, from);
         return false;
     }
     memcpy(&header, data, sizeof(header));
@@ -105,6 +109,8 @@ bool peers__open(struct host *self, uint16_t from, const void *data, size_t size
                       "node %u sent a message of peer protocol version %u, but this node supports %u to %u; if this "
                       "continues, upgrade the older node, one release at a time",
                       from, header.version, PEER_VERSION_MIN, PEER_VERSION);
+        if (direct)
+            damaged(self, from);
         return false;
     }
     size -= sizeof(header);
@@ -115,21 +121,24 @@ bool peers__open(struct host *self, uint16_t from, const void *data, size_t size
     }
     if (peer_header_check(&header, bytes, size) != SLUICE_OK) {
         LOG_WARN("shard", "dropped a message from node %u that was corrupted in transit", from);
+        if (direct)
+            damaged(self, from);
         return false;
     }
     hlc_merge(&self->clock, header.time);
+    if (header.kind == PEER_PAXOS) {
+        receive_paxos(self, from, &header, bytes, size, payload, direct);
+        return false;
+    }
+    if (direct) {
+        LOG_WARN("shard", "node %u sent a message of kind %u, which the direct path does not allow", from, header.kind);
+        return false;
+    }
     *out = (struct peers__message){header, bytes, size, payload};
     return true;
 }
 
 void peers__direct_message(struct host *self, uint16_t from, const void *data, size_t size)
 {
-    struct peers__message message;
-    if (!peers__open(self, from, data, size, NULL, &message))
-        damaged(self, from);
-    else if (message.header.kind != PEER_PAXOS)
-        LOG_WARN("shard", "node %u sent a message of kind %u, which the direct path does not allow", from,
-                 message.header.kind);
-    else
-        peers__receive_paxos(self, from, &message.header, message.body, message.size, NULL, true);
+    (void)peers__receive(self, from, data, size, NULL, NULL);
 }

@@ -26,11 +26,9 @@ struct peers__message {
     size_t size;
     struct buf *payload; /* what follows the body, or NULL */
 };
-/* Validates a message and merges its time into the clock. `out` borrows its bytes. False: it was logged and dropped. */
-bool peers__open(struct host *self, uint16_t from, const void *data, size_t size, struct buf *payload,
-                 struct peers__message *out) SLUICE_MUST_CHECK;
-void peers__receive_paxos(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
-                          size_t size, struct buf *payload, bool direct);
+/* Validates a message, and takes in one of Paxos. True: it is of another kind, and `out` borrows it for the caller. */
+bool peers__receive(struct host *self, uint16_t from, const void *data, size_t size, struct buf *payload,
+                    struct peers__message *out);
 void peers__direct_message(struct host *self, uint16_t from, const void *data, size_t size);
 enum peers__manner {
     PEERS__DIRECT, /* it came by the direct path, which has no references */

@@ -1,4 +1,4 @@
-/* Reads a replica from the disk, as a pass does, before a shrink drops the other copies (replication/shrink.h). */
+/* Reads a replica from the disk, as a pass does, before a shrink drops the other copies (shrink.h). */
 #ifndef SHARD_SCRUB_SURVIVOR_H
 #define SHARD_SCRUB_SURVIVOR_H
 

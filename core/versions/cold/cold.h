@@ -55,9 +55,9 @@
  *  'P'                                          → struct cold_progress: how far a snapshot has been taken in
  *  'R'                                          → the same: up to where compaction or a snapshot may have left
  *                                                 revisions out
- *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: packed/renew.c (from format 6)
+ *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: upkeep/renew.c (from format 6)
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
- *  'Y'                                          → how far older data is converted: packed/convert.c (from format 6)
+ *  'Y'                                          → how far older data is converted: upkeep/convert.c (from format 6)
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 

@@ -1,4 +1,4 @@
-/* Trims entries (trim/body.h) of a shard without a store. The reactor copies what stays, so an entry is trimmed only
+/* Trims entries (trimmed.h) of a shard without a store. The reactor copies what stays, so an entry is trimmed only
  * once half of it is dead. */
 #include <sys/param.h>
 
