@@ -4,6 +4,7 @@
 
 #include "core/shard/common/common__.h"
 #include "core/shard/read/causes.h"
+#include "core/shard/read/entry_reader.h"
 #include "core/shard/read/list_scopes.h"
 #include "core/shard/read/purged.h"
 #include "core/shard/read/read__.h"
@@ -21,9 +22,9 @@ struct page {
     uint64_t until_ns; /* monotonic */
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
-    bool replaced_only; /* see protocol/retained.h */
-    bool tagged;        /* a listing with origin tags */
-    uint64_t tag;       /* of the version that is being visited */
+    bool replaced_only;        /* see protocol/retained.h */
+    struct entry_reader *tags; /* not NULL: a listing with origin tags */
+    uint64_t tag;              /* of the version that is being visited */
     enum sluice_status status;
     uint64_t damaged;        /* looking for the entry that can't be read: its revision */
     uint32_t skipped;        /* keys */
@@ -71,7 +72,7 @@ static bool page_visit(void *arg, const struct version *version)
     }
     const size_t at = page->body.size;
     page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
-    if (page->tagged && page->status == SLUICE_OK)
+    if (page->tags != NULL && page->status == SLUICE_OK)
         ((struct wire_record *)(void *)(page->body.data + at))->epoch = page->tag;
     page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
     return page->status == SLUICE_OK;
@@ -137,17 +138,14 @@ static enum sluice_status was_replaced(const struct page *page, const struct ver
 /* A backdated version stands for its key's current value, which has another origin. */
 static enum sluice_status find_tag(struct page *page, const struct version *version)
 {
-    struct entry entry;
-    struct wire_operation_view view;
     page->tag = 0;
-    if (version->time < page->query->epoch || version_is_backdated(version))
+    if (version->time < page->query->epoch || version_is_backdated(version) ||
+        repair__lost(page->replica, version->revision))
         return SLUICE_OK;
-    const enum sluice_status status = causes__read(page->replica->versions, version, &entry, &view);
-    if (status != SLUICE_OK)
-        return status;
-    page->tag = causes__tag(page->replica->group, (const void *)entry.body->data, &view, version);
-    buf_unref(entry.body);
-    return SLUICE_OK;
+    const enum sluice_status status = entry_reader__find(page->tags, version);
+    if (status == SLUICE_OK)
+        page->tag = causes__tag(page->replica->group, page->tags->command, &page->tags->view, version);
+    return status;
 }
 
 /* For a query with a cut, tags or a filter, whose walk has no values: only those of visible versions are read. */
@@ -167,7 +165,7 @@ static bool sparse_visit(void *arg, const struct version *version)
         page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
     else if (seen && page->replaced_only)
         page->status = was_replaced(page, version, &seen);
-    if (seen && page->tagged && page->status == SLUICE_OK)
+    if (seen && page->tags != NULL && page->status == SLUICE_OK)
         page->status = find_tag(page, version);
     if (page->status != SLUICE_OK)
         return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
@@ -310,6 +308,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                        const struct wire_query *query, uint32_t tries)
 {
     char passed[WIRE_KEY_BYTES_MAX];
+    struct entry_reader log = {.replica = self};
     struct page page = {.replica = self,
                         .query = query,
                         .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ? passed : NULL,
@@ -319,9 +318,10 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .flags = header->flags,
                         .waited = tries > 0,
                         .replaced_only = query->object_version != 0,
-                        .tagged = causes__wanted(query),
+                        .tags = causes__wanted(query) ? &log : NULL,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
-    const bool sparse = query->filter_size > 0 || page.replaced_only || (page.tagged && query->epoch <= query->at);
+    const bool sparse =
+        query->filter_size > 0 || page.replaced_only || (page.tags != NULL && query->epoch <= query->at);
     page.visit = sparse ? sparse_visit : page_visit;
     struct versions_range range = {
         .prefix = {wire_query_key(query), query->key_size},
@@ -346,6 +346,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
         page.visit = sparse_visit;
         status = list_scopes__walk(self, query, &range, current_visit, &page, &lost_scope);
     }
+    entry_reader__close(&log);
     if (status == SLUICE_OK)
         status = page.status;
     page.status = SLUICE_OK;

@@ -1,10 +1,12 @@
 """Backups that the released programs wrote, and the released CLI against this store."""
 
+import json
 import signal
 
 import pytest
 from backup_tools import Store, stream_of
 from harness import BUILD
+from mixed import LEVEL, Mixed
 
 
 def upgrade(store):
@@ -91,3 +93,38 @@ def test_a_released_chain_across_a_restore_neither_verifies_nor_starts_to_restor
         assert target.contents() == {}
         target.works("restore", "--at", good, tmp_path)
         assert target.contents() == {"plan": "good"}
+
+
+@pytest.mark.long
+def test_level_5_reads_the_backups_of_a_partial_upgrade_and_the_chain_continues(released_5, tmp_path):
+    def relay_and_back_up(value, cli):
+        site.cli("put", "in/a", input=value)
+        site.wait_for(lambda: site.http().get("out/a").body == value.encode(), 60, "the lambda does not run")
+        assert "no lambdas" not in site.cli("backup", *(["--history"] if value == "1" else ["--since", tmp_path]), tmp_path, build=cli).stderr
+
+    def restored(server, cli):
+        with Store(server) as target:
+            target.build = cli
+            target.works("restore", tmp_path)
+            target.works("lambda", "get", "relay")
+            return target.contents()["out/a"]
+
+    site = Mixed(BUILD, released_5, nodes=2)
+    site.nodes[2].command[0] = str(released_5 / "sluiced")
+    with site:
+        site.cli("lambda", "put", released_5 / "lambdas/relay.so", "--config", json.dumps({"from": "in/", "to": "out/"}))
+        relay_and_back_up("1", BUILD)
+        site.gateway.kill(signal.SIGTERM)
+        site.gateway.command[0] = str(BUILD / "sluice-gateway")
+        site.gateway.start()
+        site.wait_ready()
+        relay_and_back_up("2", BUILD)
+        site.replace(2, BUILD / "sluiced", LEVEL)
+        site.wait_level(LEVEL)
+        relay_and_back_up("3", released_5)
+        assert restored(released_5, released_5) == "3"
+        relay_and_back_up("4", BUILD)
+    assert restored(BUILD, BUILD) == "4"
+    with Store(released_5) as target:
+        assert "newer format" in target.fails("restore", tmp_path)
+        assert target.contents() == {}

@@ -349,19 +349,43 @@ def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_p
 
 @pytest.mark.long
 def test_an_origins_cut_has_no_limit_of_side_results(store, target, tmp_path):
+    store.put_pool("many", shards=1)
     install(store, tmp_path, "side", target="side", extra='[context.put(f"many/{n}", value) for n in range(1000)]')
     install(store, tmp_path, "one", target="mid")
     install(store, tmp_path, "two", "--cut", "origin", source="mid", extra='value = context.get("many/999").value')
     disable(store, "one")
-    expected = [str(number) for number in range(34)]
-    for value in expected:
-        store.put("in/a", value)
-        await_value(store, "side/a", value)
+    names = [f"{number:02}" for number in range(34)]
+    for name in names:  # each write of a run is a commit, and only the runs of different keys share a flush
+        store.put(f"in/{name}", name)
+    for n in range(0, 1000, 50):
+        store.wait_for(lambda n=n: store.client.get(f"many/{n}", f"?version={len(names)}").status == 200, 120, "the writes stall")
+    for name in names:
+        await_value(store, f"side/{name}", name)
     assert "lacks" not in store.cli("backup", "--timeout", "60", tmp_path / "b").stderr
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "one")
-    await_handled(target, "two", len(expected))
-    assert values(target, "out/a") == expected
+    await_handled(target, "two", len(names))
+    assert values(target, "out/") == names
+
+
+@pytest.mark.long
+def test_a_parked_event_does_not_change_what_a_backup_has_of_later_writes(store, target, tmp_path):
+    install(store, tmp_path, "copy", extra="assert False")
+    store.put("in/a", "1")
+    store.wait_for(lambda: status(store, "copy")["parked_events"], 30, "nothing is parked")
+    for pool, policy in ("brief", {"retention": {"ttl": "100ms"}}), ("memory", {"kind": "volatile"}), ("rows", {}):
+        assert store.put_pool(pool, shards=1, **policy).status in (200, 201)
+    with sluice.Client(store.url, timeout=60) as client:
+        client.put("brief/a", "1")
+        client.put_many((f"rows/{n % 20}", n, 1.7e9 + n) for n in range(100))
+        client.put_many([("rows/1", -1, 1.7e9 + 1)], replace=True)
+        client.delete("rows/2")
+        store.wait_for(lambda: store.client.get("brief/a").status == 404, 30, "nothing expires")
+        restart(store)
+        client.put("memory/a", "1")
+    store.backup(tmp_path / "b")
+    restore(target, tmp_path / "b")
+    assert target.contents() == store.contents()
 
 
 @pytest.mark.long
