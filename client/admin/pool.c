@@ -326,11 +326,14 @@ static void begun(struct ask *ask, const struct reply *reply)
 static bool saves_files(struct pool_job *self, void (*go)(struct job *job))
 {
     const struct map *map = self->job.client->map;
-    if (self->prefix[0] != '\0' || self->copies.job != NULL || map->lambda_count == 0 || copies__needed(map) ||
+    if (self->prefix[0] != '\0' || self->copies.job != NULL ||
         json_object_size(json_object_get(self->policy, "retention")) == 0)
         return false;
-    if (!change__renew(&self->change, &self->job, go))
-        copies__make(&self->copies, &self->job, go);
+    if (change__renew(&self->change, &self->job, go))
+        return true;
+    if (map->lambda_count == 0 || copies__needed(map))
+        return false;
+    copies__make(&self->copies, &self->job, go);
     return true;
 }
 

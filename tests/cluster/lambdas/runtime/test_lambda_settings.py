@@ -42,7 +42,9 @@ def test_an_identical_version_keeps_the_rollback(store):
 
 
 @pytest.mark.deep
-def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback():
+@pytest.mark.long_variants("apply", "released-cli")
+@pytest.mark.parametrize("way", ["set", "apply", "released-cli"])
+def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback(way, request, tmp_path):
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as store:
         store.cli("lambda", "put", BUILD / "lambdas/hello.so", "--name", "same")
         first = settings(store, "same", "sha256")
@@ -51,7 +53,11 @@ def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback():
         second = settings(store, "same", "sha256")
         put(store, "same", "--canary", 0.5)
         assert store.http().call("DELETE", "/v1/lambdas/same/canary").status == 200
-        store.cli("pool", "set", "/", "--policy", '{"retention": {"age": "1s"}}')
+        if way == "apply":
+            (tmp_path / "site.yaml").write_text("pools: {/: {retention: {age: 1s}}}")
+            store.cli("apply", "--yes", tmp_path / "site.yaml")
+        else:
+            store.cli("pool", "set", "/", "--policy", '{"retention": {"age": "1s"}}', build=BUILD if way == "set" else request.getfixturevalue("released_5"))
         store.wait_for(lambda: store.http().get("_sluice/lambdas/same", "?version=4").status == 410, 60, "retention keeps the files")
         for expected in first, second:
             store.cli("lambda", "rollback", "same")
