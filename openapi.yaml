@@ -458,7 +458,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
         - {name: gaps, in: query, description: "If a pool below the prefix no longer has that time, name it in `gaps` and list the others, instead of 410. If the first page read the present by commit time, that pool is listed too, at a later time.", schema: {type: boolean, default: false}}
-        - {name: deleted, in: query, description: "Also list deleted and expired keys, as their tombstones, until retention removes those. Not with `clock=source`.", schema: {type: boolean, default: false}}
+        - {name: deleted, in: query, description: "Also list deleted and expired keys, as tombstones with `deleted: true`, until retention removes those. Not with `clock=source`.", schema: {type: boolean, default: false}}
         - {name: delimiter, in: query, description: One printable ASCII character. Keys that contain it after the prefix are grouped into `prefixes`., schema: {type: string, minLength: 1, maxLength: 1}, example: /}
         - {name: start_after, in: query, description: "Only keys and groups that sort after this text, bytewise. A group that contains it is left out, so the last key or group of a page gives the next page. `cursor` takes precedence.", schema: {type: string, maxLength: 1024}}
         - {name: limit, in: query, description: Maximum number of objects and prefixes together., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
@@ -3358,7 +3358,7 @@ components:
       type: object
       required: [objects, prefixes, at, at_ns]
       properties:
-        objects: {type: array, items: {$ref: "#/components/schemas/Facts", required: [content_type]}}
+        objects: {type: array, items: {$ref: "#/components/schemas/Facts", anyOf: [{required: [content_type]}, {required: [deleted]}]}}
         prefixes: {type: array, items: {type: string}}
         at: {$ref: "#/components/schemas/Time"}
         at_ns: {$ref: "#/components/schemas/Nanoseconds"}

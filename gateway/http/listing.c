@@ -62,7 +62,8 @@ static void on_list(void *arg, const struct sluice_answer *answer)
     emit_text(&json, "{\"objects\":[");
     for (size_t i = 0; i < answer->object_count; i++) {
         emit_text(&json, i > 0 ? ",{" : "{");
-        emit_object(&json, &answer->objects[i], EMIT_CONTENT_TYPE | EMIT_OBJECT_TIME);
+        emit_object(&json, &answer->objects[i],
+                    EMIT_OBJECT_TIME | (answer->objects[i].deleted ? EMIT_DELETED : EMIT_CONTENT_TYPE));
         emit_char(&json, '}');
     }
     emit_text(&json, "],\"prefixes\":[");
