@@ -7,11 +7,13 @@ import { detectionsOf, frameOf, keyInLabel } from '../objects/detections.js';
 import { list } from '../objects/reads.js';
 import { valueOf } from '../objects/values.js';
 import { max, min, timeOf } from '../time/time.js';
-import { isCamera, samples } from './samples.js';
+import { hasCameraName, isCamera, isReading, samples } from './samples.js';
 
 const PAGE = 500;
 const FOLDERS_MAX = 64;
-const RESULT_KEYS_MAX = 256;
+const RESULT_KEYS_MAX = 256; // and as many deleted ones
+const SMALL_KEYS_MAX = 2048; // whose values are read, so that sensors do not take those places
+const SMALL_BYTES_MAX = 1024;
 const RESULT_BYTES_MAX = 64 * 1024;
 const FRESH_MS = 2000;
 const causes = new Map(); // result key -> the key of the frame that caused one of its versions
@@ -20,11 +22,11 @@ let recent = null;
 const lastSegment = (key) => key.slice(key.lastIndexOf('/') + 1);
 
 // A folder with many keys is searched by its subfolders, breadth first, so that it does not hide the others.
-async function walk(root, signal) {
+async function walk(root, deleted, signal) {
   const versions = new Map();
   let now;
   const read = async (query) => {
-    const page = await list({ ...query, limit: PAGE, deleted: true }, {}, signal);
+    const page = await list({ ...query, limit: PAGE, deleted }, {}, signal);
     for (const each of page.objects) versions.set(each.key, each);
     now = BigInt(page.at_ns);
     return page;
@@ -38,6 +40,14 @@ async function walk(root, signal) {
     folders = pages.map(({ prefixes }) => prefixes).sort((a, b) => a.length - b.length).flat();
   }
   return { versions: [...versions.values()], partial, now };
+}
+
+// Deleted keys must not use up the limits of the others.
+async function latestVersions(root, signal) {
+  const all = await walk(root, true, signal);
+  if (!all.partial || !all.versions.some(({ deleted }) => deleted)) return all;
+  const { versions, now } = await walk(root, false, signal);
+  return { versions: [...new Map([...all.versions, ...versions].map((each) => [each.key, each])).values()], partial: true, now };
 }
 
 // The only one of `keys` in the deepest folder that they share with `key`. On a hub, several sites have a gate.
@@ -71,19 +81,22 @@ async function detectorOf({ result, empty }, namesakes, signal) {
 }
 
 async function search(prefix, signal) {
-  const { versions, partial, now } = await walk(prefix, signal);
+  const { versions, partial, now } = await latestVersions(prefix, signal);
   for (const frame of versions.filter(isCamera)) samples.set(frame.key, { frame });
   const streams = versions.map(({ key }) => key).filter((key) => samples.get(key)?.frame);
   const sampled = new Set(samples.keys()); // searchHistory() can add more meanwhile
   const names = Map.groupBy(streams, lastSegment);
-  const rank = ({ key, labels }) => 2 * Boolean(labels?.frame || samples.has(key)) + names.has(lastSegment(key));
+  const rank = ({ key, labels }) => 4 * Boolean(labels?.frame || samples.has(key)) + 2 * names.has(lastSegment(key)) + hasCameraName(key);
   const mayBeResult = (each) => !each.deleted && each.size <= RESULT_BYTES_MAX && !/^(image|video)\//i.test(each.content_type) && (streams.length > 0 || each.labels?.frame);
   const candidates = versions.filter((each) => !samples.get(each.key)?.frame && (each.version > 1 || mayBeResult(each)))
     .sort((a, b) => rank(b) - rank(a) || b.version - a.version);
-  const examined = candidates.slice(0, RESULT_KEYS_MAX);
-  const keys = examined.filter(mayBeResult).map(({ key }) => key);
+  const { live = [], gone = [] } = Object.groupBy(candidates, ({ deleted }) => (deleted ? 'gone' : 'live'));
+  const keys = live.slice(0, SMALL_KEYS_MAX).filter((each, index) => mayBeResult(each) && (index < RESULT_KEYS_MAX || each.size <= SMALL_BYTES_MAX)).map(({ key }) => key);
   const { objects = [] } = keys.length > 0 ? await send('POST', 'v1/snapshot', { json: { keys }, signal }).catch(orError) : {};
   const values = new Map(objects.map(({ key, data }) => [key, data]));
+  const isSensor = (each) => rank(each) < 2 && isReading(decodeText(fromBase64(values.get(each.key) ?? ''), true));
+  const { sensors = [], others = [] } = Object.groupBy(live, (each) => (isSensor(each) ? 'sensors' : 'others'));
+  const examined = [[...others, ...sensors], gone].flatMap((group) => group.slice(0, RESULT_KEYS_MAX));
   const detectors = (await mapLimited(examined, async (each) => {
     const latest = mayBeResult(each) && await asResult(each, values.get(each.key), signal);
     // An empty list without a label tells less than an earlier result.
@@ -99,13 +112,15 @@ async function search(prefix, signal) {
   const mains = new Map(detectors.filter(({ camera }) => streams.includes(camera)).map(({ stream, camera }) => [stream, camera]));
   const substreams = new Map([...mains].map(([stream, camera]) => [camera, stream]));
   const cameraOf = (stream) => mains.get(stream) ?? stream;
-  const cameras = [...new Set([...streams, ...detectors.map(({ stream }) => stream)].map(cameraOf))].sort(compareKeys)
+  // The wall has room only for the first cameras.
+  const removed = new Set(versions.filter(({ deleted }) => deleted).map(({ key }) => key));
+  const cameras = [...new Set([...streams, ...detectors.map(({ stream }) => stream)].map(cameraOf))].sort((a, b) => removed.has(a) - removed.has(b) || compareKeys(a, b))
     .map((key, index) => ({ key, hue: index % 6, stream: substreams.get(key) ?? key, detectors: detectors.filter(({ stream }) => cameraOf(stream) === key) }));
   const used = new Set([...streams, ...detectors.map(({ key }) => key)]);
   const withData = (each) => (each.deleted ? samples.get(each.key).frame ?? samples.get(each.key).result : each);
   const newest = min(now, max(1n, ...versions.filter(({ key }) => used.has(key)).map((each) => timeOf(withData(each), 'object'))));
-  const unknown = examined.filter(({ key, version }) => version > 1 && !sampled.has(key));
-  return { cameras, newest, unknown, partial: partial || candidates.length > RESULT_KEYS_MAX };
+  const unknown = examined.filter(({ key, version }) => version > 1 && !sampled.has(key)).map((each) => ({ ...each, likely: rank(each) > 0 }));
+  return { cameras, newest, unknown, partial: partial || candidates.length > examined.length };
 }
 
 // {prefix, cameras, newest, unknown, partial, error}. A camera is {key, hue, stream, detectors}. `newest` is the event time

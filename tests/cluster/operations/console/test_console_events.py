@@ -50,10 +50,44 @@ def test_cameras_and_detectors_are_found_whatever_their_latest_version_is(page, 
         client.delete("ended/deleted")
         client.delete("ended/cams/deleted")
     lan.wait_for(lambda: http.call("GET", "/v1/objects/ended/expired/key").status == 404, 30, "nothing expires")
+    listed = http.call("GET", "/v1/objects?prefix=ended/&deleted=true").json["objects"]
+    assert [each["key"] for each in listed if each.get("deleted")] == ["ended/cams/deleted", "ended/deleted", "ended/expired/key"]
     page.open(lan.http_port, f"cameras?prefix=ended/&at={time_of(1)}", LAN_HOST)
     page.see_exactly("#found, .event .label", ["4 events", "error", "empty", "deleted", "expired/key"])
-    page.see_exactly(".screen .name", [f"ended/cams/{name}" for name in ("deleted", "failed", "gone")])
-    page.see_exactly(".stage .name", ["ended/cams/deleted", "ended/cams/failed"])
+    page.see_exactly(".screen .name", [f"ended/cams/{name}" for name in ("failed", "gone", "deleted")])
+    page.see_exactly(".stage .name", ["ended/cams/failed", "ended/cams/deleted"])
+
+
+@pytest.mark.long
+def test_deleted_keys_and_sensors_hide_no_camera_or_detector(page, lan):
+    http = lan.http()
+    call_json(http, "PUT", "/v1/pools/crowd", {"shards": 1})
+    for operation in {"op": "put", "data": ""}, {"op": "delete"}:
+        call_json(http, "POST", "/v1/batch", {"operations": [operation | {"key": f"crowd/a{n}"} for n in range(600)]})
+    for camera in "crowd/cam-gate", "crowd/cam-yard":
+        put_pictures(http, camera, range(2))
+    put(http, "crowd/cam-yard", "offline", "text/plain")
+    put_result(http, "crowd/found", 0, "fox")
+    with sluice.Client(lan.url, timeout=60) as client:
+        client.put_many((f"crowd/sensors/{n}", {"temperature": 20.5, "battery": 90}, time_of(number)) for n in range(300) for number in range(5))
+    assert page.open(lan.http_port, "cluster", LAN_HOST).run("""
+      const site = await (await import('/console/cameras/site.js')).findSite('crowd/');
+      return [...site.cameras, site.unknown[0]].map(({key}) => key);
+    """) == ["crowd/cam-gate", "crowd/found", "crowd/cam-yard"]
+
+
+def test_the_search_for_cameras_scans_no_sensor_and_no_whole_history(page, lan):
+    values = {"number": 20, "row": {"cow": "Berta", "steps": 3}, "error": {"error": 500}}
+    with sluice.Client(lan.url, timeout=60) as client:
+        client.put_many((f"plain/{name}", value, time_of(number)) for name, value in values.items() for number in range(5))
+    assert page.open(lan.http_port, "cluster", LAN_HOST).run("""
+      const {searchHistory} = await import('/console/cameras/samples.js');
+      const {unknown} = await (await import('/console/cameras/site.js')).findSite('plain/');
+      const [real, urls] = [fetch, []];
+      window.fetch = (request) => urls.push(decodeURIComponent(request.url)) && real(request);
+      for (const each of unknown) await searchHistory(each, null);
+      return urls.filter((url) => url.includes('detections')).map((url) => [/plain.(\\w+)/.exec(url)[1], url.includes('from=')]);
+    """) == [["error", True]]
 
 
 @pytest.mark.long_variants("pictures")
@@ -84,7 +118,7 @@ def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page,
     if kind == "video":
         page.click(".event:has(canvas)")
         see_frame(page, ".screen", 11)
-    put_result(http, found, 2 * MINUTE, "owl", Sluice_Labels=f"frame={camera}")
+    put_result(lan.http(), found, 2 * MINUTE, "owl", Sluice_Labels=f"frame={camera}")
     end_pauses(page)
     page.see_exactly(".event .label", ["fox", "owl", "cat", "fox"])
 
