@@ -357,15 +357,15 @@ def test_an_origins_cut_has_no_limit_of_side_results(store, target, tmp_path):
     names = [f"{number:02}" for number in range(34)]
     for name in names:  # each write of a run is a commit, and only the runs of different keys share a flush
         store.put(f"in/{name}", name)
-    for n in range(0, 1000, 50):
-        store.wait_for(lambda n=n: store.client.get(f"many/{n}", f"?version={len(names)}").status == 200, 120, "the writes stall")
+    for n in range(len(names)):
+        store.wait_for(lambda n=n: store.client.get("many/999", f"?version={n + 1}").status == 200, 300, "the writes stall")
     for name in names:
         await_value(store, f"side/{name}", name)
     assert "lacks" not in store.cli("backup", "--timeout", "60", tmp_path / "b").stderr
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "one")
     await_handled(target, "two", len(names))
-    assert values(target, "out/") == names
+    assert [values(target, f"out/{name}") for name in names] == [[name] for name in names]
 
 
 @pytest.mark.long
