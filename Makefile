@@ -174,6 +174,8 @@ $(call unit,client): LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 $(call unit,shard): LDFLAGS += -Wl,--wrap=rocksdb_release_snapshot
 # tests/unit/shard/test_retention.c counts these reads.
 $(call unit,shard): LDFLAGS += -Wl,--wrap=versions_header
+# This turns on the checks of core/base/audit.h.
+$(call unit,shard) $(call unit,cluster): $(out)/tests/unit/versions/audit.c.o
 $(call unit,versions) $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o
 # A sweep deletes between two steps of a read (test_sweep_races.c).
 $(call unit,versions): LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "core/base/audit.h"
 #include "tests/sim/balance.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/dispatch.h"
@@ -70,6 +71,7 @@ int main(int argc, char **argv)
     struct sim_totals totals = {0};
     bool healing = false, balance = false, slow_disks = false;
     int option;
+    audit_enabled = true;
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
         if (option == 's')
             seed = strtoull(optarg, NULL, 10);

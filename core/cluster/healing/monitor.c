@@ -1,10 +1,18 @@
-/* Every storage node measures how long no node has heard each other one. The map's leader acts on its measurements. */
+/* Finds dead nodes (docs/design/membership.md, "Dead nodes"). On each tick, a storage node:
+ *
+ * 1. tells the others which nodes it hears and how much space it has;
+ * 2. counts how long no node has heard each peer, but only while it hears a majority itself;
+ * 3. marks nodes as dead, recovered or low on space, if it is the map's leader;
+ * 4. requests the moves of the shards that it leads (replace.c).
+ *
+ * Invariant: a node marks no peer as dead that it hears, and none at all while it is in a minority. */
 #include "core/cluster/healing/monitor.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/panic.h"
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/participant__.h"
 #include "core/cluster/placement.h"
@@ -202,6 +210,8 @@ static void decide(struct participant *self, const struct map *map, uint64_t now
         if (calm && node->returned_ns >= (after_ns == REPLACE_NEVER ? DEFAULT_AFTER_NS : after_ns))
             recovered |= healing__bit(id);
     }
+    ASSERT(self->monitor.leads_map && self->monitor.minority_ticks == 0);
+    ASSERT((dead & (own_report(self)->hears | recovered)) == 0);
     const uint64_t low = low_on_space(self, map, topology.low_space);
     const bool space_news = low != topology.low_space && now >= self->monitor.space_due_ns;
     if (dead == 0 && recovered == 0 && !space_news && !replicas__heal_group(map, silent, &group))

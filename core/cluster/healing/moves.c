@@ -1,7 +1,14 @@
-/* The changes that record which nodes are dead or low on space, and that move single replicas away from them. */
+/* The changes that record which nodes are dead or low on space, and that move single replicas away from them.
+ *
+ * 1. Skip a requested move if its node has returned or its shard has moved since.
+ * 2. Choose the target (target.c).
+ * 3. Put it in the old replica's place and reserve the space, so that two leaders cannot count on the same bytes.
+ *
+ * Invariant: a move drops no data. The old replica stays in the map, as a leaving one. */
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "core/base/panic.h"
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/placement.h"
 
@@ -58,12 +65,16 @@ bool healing__place(struct map *map, struct target_loads *loads, const struct ta
     replicas__take(shard, 0, &placement);
     while (at < placement.count && placement.nodes[at] != request.from)
         at++;
+    ASSERT(request.from == 0 ? at < MAP_REPLICAS_MAX : at < placement.count);
+    ASSERT(((map_wanted(shard) | loads->topology.dead | ~targets->healthy) & healing__bit(to)) == 0);
     placement.nodes[at] = to;
     placement.count = MAX(placement.count, at + 1);
     if (!replicas__give(map, &placement, shard)) {
         (void)snprintf(lacking, TARGET_TEXT_BYTES, "the end of its earlier moves");
         return false;
     }
+    ASSERT(shard->replicas[at].node == to);
+    ASSERT(request.from == 0 || map_replica_find(shard, request.from) != NULL);
     shard->replicas[at].reserved_bytes = request.bytes;
     loads->reserved_bytes[to] += request.bytes;
     loads->replicas[to]++;

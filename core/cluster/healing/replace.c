@@ -1,7 +1,13 @@
 /* A shard's leader requests the moves away from dead nodes. It knows the shard's size and which nodes it can reach,
- * and a shard without a quorum stays where its data is. */
+ * and a shard without a quorum stays where its data is.
+ *
+ * 1. Count the running moves of the shards that this node leads.
+ * 2. Find their replicas on dead nodes, and on targets that have stayed full.
+ * 3. While fewer than MOVES_MAX run, measure each such shard and check that it has a target.
+ * 4. Request those moves in one change of the map (moves.c). */
 #include <string.h>
 
+#include "core/base/panic.h"
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/participant__.h"
 
@@ -103,6 +109,7 @@ void replace__look(struct participant *self, const struct map *map, struct activ
     look.moves = json_array();
     host_each_group(self->host, count_running, &look);
     host_each_group(self->host, look_at_shard, &look);
+    ASSERT(json_array_size(look.moves) <= MOVES_MAX);
     if (activities == NULL && json_array_size(look.moves) > 0)
         monitor__propose(self, json_pack("{s:s, s:o, s:O}", "change", "replicas_replace", "targets",
                                          targets_json(&look.targets), "moves", look.moves));

@@ -1,8 +1,15 @@
-/* Changes the replica count of a pool, and of the internal pools that store data for it. No other shard moves. */
+/* Changes the replica count of a pool, and of the internal pools that store data for it. No other shard moves.
+ *
+ * 1. For a higher count, choose a target for each new replica, as for a move.
+ * 2. For a lower one, drop the replicas that are needed least. A majority of those that stay must be sound.
+ * 3. Repeat that for the pools of its chunks, and for the internal pools that follow the root pool.
+ *
+ * If one shard cannot change, the whole change is refused. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/panic.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/placement.h"
@@ -78,6 +85,8 @@ static void resize_shard(struct resizing *self, struct map_shard *shard, uint32_
     while (self->edit->change->outcome == SLUICE_OK && shard->replica_count < count)
         if (!healing__place(self->edit->next, &self->loads, &self->targets, request, lacking))
             refuse(self, shard, "needs ", lacking);
+    ASSERT(self->edit->change->outcome != SLUICE_OK ||
+           shard->replica_count == (shrinks ? self->edit->next->pools[shard->pool].replicas : count));
 }
 
 /* Unless `exact`, the pool takes as many replicas as it has nodes for. */

@@ -1,3 +1,9 @@
+/* Chooses the target of a move (docs/design/membership.md, "Dead nodes"):
+ *
+ * 1. Take the nodes that run, have no corrupt database and match the pool's selector.
+ * 2. Keep those that leave the shard spread over zones and hosts as well as before.
+ * 3. Keep those with free space for the shard and for further writes.
+ * 4. Prefer the best spread, then a node that is not low on space, one that still has the data, and the emptiest. */
 #include "core/cluster/healing/target.h"
 
 #include <stdio.h>

@@ -1,5 +1,12 @@
 /* A follower's part in staged writes: it keeps and syncs the bodies that its leader has sent ahead of their entries.
- * Holding one promises nothing. Only the entry's acknowledgement counts toward a commit. */
+ * Holding one promises nothing. Only the entry's acknowledgement counts toward a commit.
+ *
+ * 1. Keep the body, or decline it if the memory for waiting requests is used up.
+ * 2. Sync its large values to the value files, and tell the leader.
+ * 3. Hand it to the ACCEPT that refers to it, if its size and checksum match.
+ * 4. Drop it once the entry is in the log, the ballot has changed, or it has stayed unused.
+ *
+ * Invariants: a body is held once, no held body counts as still on its way, and the first one expires first. */
 #include <stdlib.h>
 
 #include "core/shard/bodies/bodies__.h"
@@ -36,6 +43,7 @@ static void drop(struct replica *self, struct ahead__body *held)
 
 static void keep(struct replica *self, const struct peer_body *message, struct buf *body)
 {
+    ASSERT(body != NULL); /* peer_body_read refuses the message otherwise */
     struct ahead__body *held = host__load_room(self, body->size) ? malloc(sizeof(*held)) : NULL;
     if (held == NULL) {
         bodies__tell(self, paxos_ballot_node(message->ballot), PEER_BODY_DECLINED, message->number);
@@ -78,6 +86,18 @@ bool ahead__expected(const struct replica *self, const struct wire_reference *re
 {
     return reference->ballot == self->paxos.ballot &&
            (self->bodies->passed_ballot != reference->ballot || self->bodies->passed < reference->time);
+}
+
+uint64_t ahead__audit(const struct replica *self)
+{
+    uint64_t bytes = 0;
+    for (const struct ahead__body *held = self->bodies->ahead; held != NULL; held = held->next) {
+        ASSERT(find(self, held->ballot, held->number) == held);
+        ASSERT(!ahead__expected(self, &(struct wire_reference){.ballot = held->ballot, .time = held->number}));
+        ASSERT(held->until_ns >= ahead__next_ns(self));
+        bytes += held->body->size;
+    }
+    return bytes;
 }
 
 void ahead__pump(struct replica *self)

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/shard/bodies/bodies__.h"
 #include "core/shard/common/common__.h"
 
@@ -13,12 +14,21 @@ struct bodies *bodies__of(struct replica *self)
     return self->bodies;
 }
 
+/* Every body that waits here counts toward the memory for waiting requests. */
+static void audit(const struct replica *self)
+{
+    refer__audit(self);
+    ASSERT(stage__audit(self) + defer__audit(self) + ahead__audit(self) <= self->load_bytes);
+}
+
 void bodies__pump(struct replica *self)
 {
     refer__pump(self);
     stage__pump(self);
     defer__pump(self);
     ahead__pump(self);
+    if (audit_enabled)
+        audit(self);
 }
 
 bool bodies__busy(const struct replica *self)

@@ -42,9 +42,12 @@ void refer__queued(struct replica *self, const struct wire_reference *reference,
 void refer__missed(struct replica *self, uint16_t node, uint64_t index);
 /* Of the uncommitted entries whose bodies were sent ahead. */
 uint64_t refer__ahead_bytes(const struct replica *self);
+void refer__audit(const struct replica *self);
 void refer__pump(struct replica *self);
 void refer__destroy(struct replica *self);
 
+/* This audit and the two below return their list's part of replica.load_bytes. */
+uint64_t defer__audit(const struct replica *self);
 void defer__pump(struct replica *self);
 uint64_t defer__next_ns(const struct replica *self);
 void defer__destroy(struct replica *self);
@@ -54,11 +57,13 @@ void ahead__heard(struct replica *self, const struct peer_body *message, struct 
 /* The body for the entry at `index`, with a reference; NULL: it is not here. */
 struct buf *ahead__take(struct replica *self, const struct wire_reference *reference, uint32_t crc, uint64_t index);
 bool ahead__expected(const struct replica *self, const struct wire_reference *reference);
+uint64_t ahead__audit(const struct replica *self);
 void ahead__pump(struct replica *self);
 uint64_t ahead__next_ns(const struct replica *self);
 void ahead__destroy(struct replica *self);
 
 void stage__answered(struct replica *self, uint16_t from, const struct peer_body *message);
+uint64_t stage__audit(const struct replica *self);
 void stage__pump(struct replica *self);
 uint64_t stage__next_ns(const struct replica *self);
 void stage__destroy(struct replica *self);

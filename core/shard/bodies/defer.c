@@ -1,6 +1,14 @@
-/* A reference is small, and can overtake the bytes that it names. The follower then holds the ACCEPT, and those behind
- * it, until the bytes arrive. If they do not, it cuts the message short and asks for the full entry. An ACCEPT
- * also waits here for the reads of lookahead.h. */
+/* A reference is small, and can overtake the bytes that it names (docs/design/consensus.md, "Handed-on values").
+ * The follower then:
+ *
+ * 1. holds the ACCEPT, and those behind it;
+ * 2. asks the leader for a response on a staged body's stream, which tells a lost body from a slow link;
+ * 3. delivers the messages in order once the bytes have arrived;
+ * 4. or else cuts the ACCEPT short, and asks for the full entry.
+ *
+ * An ACCEPT also waits here for the direct path, and for the reads of lookahead.h.
+ *
+ * Invariants: at most two windows of messages wait, in the order of arrival. Only the first one has been tried. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -98,6 +106,7 @@ static struct defer__message *append(struct replica *self, const uint8_t *data, 
 static void drop_first(struct replica *self)
 {
     struct defer__message *message = self->bodies->deferred;
+    ASSERT(message != NULL && self->bodies->deferred_count > 0);
     DL_DELETE(self->bodies->deferred, message);
     self->bodies->deferred_count--;
     host__load_drop(self, weight(message->size, message->payload));
@@ -148,6 +157,19 @@ void defer__cut_short(struct replica *self, struct paxos_message *message, uint3
     message->entry_count = count;
     self->host->figures.references_missed++;
     bodies__send(self, message->from, &missing, NULL);
+}
+
+uint64_t defer__audit(const struct replica *self)
+{
+    const struct defer__message *first = self->bodies->deferred;
+    uint64_t bytes = 0;
+    uint32_t count = 0;
+    for (const struct defer__message *message = first; message != NULL; message = message->next, count++) {
+        ASSERT(message == first || (message->awaited.magic == 0 && message->prev->arrived_ns <= message->arrived_ns));
+        bytes += weight(message->size, message->payload);
+    }
+    ASSERT(count == self->bodies->deferred_count && count <= 2 * self->host->options.window);
+    return bytes;
 }
 
 void defer__pump(struct replica *self)

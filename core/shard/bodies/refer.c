@@ -1,7 +1,15 @@
-/* A leader's record of which entries it can send as references, and to which followers. */
+/* A leader's record of which entries it can send as references, and to which followers.
+ *
+ * 1. Note the reference when its body is queued.
+ * 2. File it under the entry's index when that is proposed.
+ * 3. Send it instead of the bytes. A follower that lacks the source gets that entry and the waiting ones in full.
+ *
+ * Invariant: the noted bodies are all in replica.queued, in the same order. They are matched by address, so a stale
+ * note could attach its reference to another write. */
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/shard/bodies/bodies__.h"
 
 /* A follower that lacks one source probably lacks the next ones too, and each miss costs it a round trip. */
@@ -29,6 +37,8 @@ static struct refer__slot *slot_of(const struct replica *self, uint64_t index)
 
 void refer__queued(struct replica *self, const struct wire_reference *reference, uint64_t nodes, void *ticket)
 {
+    ASSERT(self->queued_count > 0);
+    AUDIT(reference->size <= self->queued[self->queued_count - 1].body->size);
     struct bodies *bodies = bodies__of(self);
     if (bodies != NULL && bodies->slots == NULL)
         bodies->slots = calloc(self->host->options.window, sizeof(*bodies->slots));
@@ -108,6 +118,15 @@ void refer__refusing(struct replica *self, const struct buf *body)
 {
     if (self->bodies->queued != NULL && self->bodies->queued->body == body)
         drop_first(self, &self->bodies->queued);
+}
+
+void refer__audit(const struct replica *self)
+{
+    const struct refer__queued *unmatched = self->bodies->queued;
+    for (uint32_t i = 0; unmatched != NULL && i < self->queued_count; i++)
+        if (self->queued[i].body == unmatched->body)
+            unmatched = unmatched->next;
+    ASSERT(unmatched == NULL);
 }
 
 void refer__pump(struct replica *self)

@@ -1,5 +1,11 @@
 /* Finds the value that a reference names, and rebuilds a command around it. Sources are entries that the node has in
- * memory anyway: nothing is kept for references, and nothing is read from disk for them. */
+ * memory anyway: nothing is kept for references, and nothing is read from disk for them.
+ *
+ * 1. Find the source by its shard and index. It may be an earlier entry of the same ACCEPT.
+ * 2. Compare its epoch, ballot and timestamp, and take the operation's value.
+ * 3. Join the command's head and that value, and verify the rebuilt body's checksum.
+ *
+ * References come from peers and clients, so any mismatch only means that the source is missing. */
 #include <string.h>
 
 #include "core/base/memory/shared.h"

@@ -1,6 +1,13 @@
 /* A leader stages a large write: it sends and syncs the body before the write takes a place in the log, where every
  * later entry would wait for it. The write is then admitted as if it had only just arrived. Until then it has no
- * timestamp and reserves nothing but memory, so it is no different from a request that is still in the network. */
+ * timestamp and reserves nothing but memory, so it is no different from a request that is still in the network.
+ *
+ * 1. Send the body to the followers that keep up, on a stream of its own, and sync it to the value files.
+ * 2. Wait until the leader and a quorum are done, no quorum can respond, or the time is up.
+ * 3. Admit the write. Its ACCEPT refers to the body (refer.c).
+ * 4. If the write is refused, tell the followers to drop the body.
+ *
+ * Invariant: staged writes keep their order, and their numbers rise in that order. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -160,6 +167,17 @@ uint64_t stage__next_ns(const struct replica *self)
     for (const struct stage__write *write = self->bodies->staged; write != NULL; write = write->next)
         next = MIN(next, write->until_ns);
     return next;
+}
+
+uint64_t stage__audit(const struct replica *self)
+{
+    uint64_t bytes = 0;
+    for (const struct stage__write *write = self->bodies->staged; write != NULL; write = write->next) {
+        ASSERT(write->next == NULL || write->number < write->next->number);
+        ASSERT((write->sent & paxos_mask(self->paxos.options.node)) == 0);
+        bytes += write->body->size;
+    }
+    return bytes;
 }
 
 void stage__pump(struct replica *self)

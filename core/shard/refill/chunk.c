@@ -1,6 +1,12 @@
-/* A snapshot's chunks of entries. */
+/* A snapshot's chunks of entries.
+ *
+ * 1. Gather the entries that are kept, until the chunk is full, the time is up, or one has to be read or repaired.
+ * 2. Encode the deduplication records of that range, and then each entry with the numbers of its versions.
+ *
+ * Invariant: the entries ascend within the range that the chunk's head names. */
 #include <string.h>
 
+#include "core/base/audit.h"
 #include "core/shard/host__.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/export.h"
@@ -61,10 +67,21 @@ static uint8_t *encode_entry(const struct export_entry *item, const struct expor
     return at;
 }
 
+static bool is_in_order(const struct export_run *run)
+{
+    const struct export_entry *items = (const void *)run->entries.data;
+    uint64_t next = run->first;
+    for (size_t i = 0; i < run->count; next = items[i++].entry.index + 1)
+        if (items[i].entry.index < next)
+            return false;
+    return next <= run->next;
+}
+
 struct buf *chunk__encode(const struct export_run *run, struct peer_snapshot head)
 {
     const struct dedup_record *records = (const void *)run->records.data;
     const struct export_entry *items = (const void *)run->entries.data;
+    AUDIT(is_in_order(run));
     head.type = PEER_SNAPSHOT_ENTRIES;
     head.count = run->count;
     head.first = run->first;

@@ -4,6 +4,10 @@
  * a chunk's read to its acknowledgement, so it covers the disk, the link and the processors alike. They also stay
  * faster than the writes to their shards, or they would never end.
  *
+ * 1. Each round adds that time to one credit, and the written bytes to another.
+ * 2. A chunk begins if either credit is left, or if a quorum needs the receiver.
+ * 3. The chunk's time and bytes are charged to the credits.
+ *
  * Pages of the log have a rate instead. So do snapshots, if the operator has set one. */
 #include <sys/param.h>
 
@@ -121,6 +125,7 @@ void pace__begin(struct host *self, uint64_t written_bytes)
     const int64_t passed = (int64_t)(now - from), busy = (int64_t)(MAX(from, MIN(now, pace->busy_until_ns)) - from);
     pace->looked_ns = now;
     adapt_share(pace, self->figures.applied + self->figures.reads);
+    ASSERT(busy >= 0 && busy <= passed && pace->doublings <= DOUBLINGS_MAX);
     pace->credit_ns += passed - busy + (busy << pace->doublings) / BUSY_SHARE - (pace->sending ? passed : 0);
     pace->credit_ns = MAX(MIN(pace->credit_ns, CREDIT_NS_MAX), -DEBT_NS_MAX);
     pace->credit_bytes +=

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/shard/host__.h"
 
 #define FADE 0.9 /* the weight of the earlier samples in a rate */
@@ -29,6 +30,7 @@ void progress__sent(struct replica *self, uint16_t node, uint64_t first, uint64_
 {
     struct refill__peer *peer = &self->host->refill.peers[node];
     struct refill__follower *follower = find(self, node);
+    AUDIT(first + entries <= next);
     if (follower == NULL) {
         follower = malloc(sizeof(*follower));
         if (follower == NULL)

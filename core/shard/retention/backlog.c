@@ -1,4 +1,10 @@
-/* A report counts for one to two periods. That covers a change of leader, and a result's way to the next stage of its
+/* Keeps the history that lambdas with a backlog may still read. Each node:
+ *
+ * 1. reports to all nodes the origin of each lambda's oldest unfinished event, and the origins of parked events;
+ * 2. reports the earliest possible event of a lambda whose backlog no leader knows;
+ * 3. holds retention at the earliest reported origin, in the pools that the lambda may read.
+ *
+ * A report counts for one to two periods. That covers a change of leader, and a result's way to the next stage of its
  * pipeline. A lambda that keeps up is never reported, because the minimum history covers its reads. */
 #include "core/shard/retention/backlog.h"
 
@@ -41,6 +47,8 @@ static void add(struct backlog_set *self, struct backlog backlog)
         self->items[self->count++] = backlog;
     else if (backlog.origin < self->items[at].origin)
         self->items[at].origin = backlog.origin;
+    /* A full set loses no report: its last item then stands for all lambdas. */
+    ASSERT(at < self->count && (self->items[at].lambda == backlog.lambda || self->items[at].lambda == 0));
 }
 
 /* Forgets old reports, and returns the set for new ones. */

@@ -73,8 +73,17 @@ uint64_t budget__needed(const struct host *self)
     return least;
 }
 
+bool budget__adds_up(const struct host *self)
+{
+    uint64_t bytes = 0;
+    for (const struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
+        bytes += replica->budget_bytes;
+    return bytes == self->budget.own.bytes;
+}
+
 void budget__release(struct replica *self)
 {
+    ASSERT(self->budget_bytes <= self->host->budget.own.bytes);
     self->host->budget.own.bytes -= self->budget_bytes;
     self->budget_bytes = 0;
 }

@@ -1,7 +1,13 @@
-/* The log is in the order of age, so the leader walks it from its oldest entry and proposes a delete for each version
- * that is still its object's latest. Every delete names that version, and is skipped if a client has written the key
- * meanwhile. Replicas therefore read no clock, and watches, lambdas and backups see ordinary deletes. Retention later
- * removes the values and the tombstones. Where only the disk has the log, an index walk finds the latest versions. */
+/* Deletes objects by a pool's TTL and size limit (docs/design/storage.md, "Expiry and purges"). The leader:
+ *
+ * 1. walks the log, which is in the order of age, from its oldest entry; on disk, with an index walk;
+ * 2. proposes a conditional delete for each version that is still the latest, until it meets one that is not due;
+ * 3. continues once those deletes are applied, or starts again if they are lost or the ballot has changed.
+ *
+ * Replicas read no clock, and watches, lambdas and backups see ordinary deletes. Retention later removes the values and
+ * the tombstones.
+ *
+ * Invariant: no step begins while it awaits the deletes of another, whose bytes would count as excess twice. */
 #include "core/shard/retention/expiry.h"
 
 #include <string.h>
@@ -294,9 +300,11 @@ static uint64_t take_step(struct expiry *self, struct replica *replica)
                         .until_ns = host__now(host) + HOST__PAGE_NS};
     if (self->ttl_ns != 0 && !clock__skewed(host))
         step.cutoff = clock__before(host, self->ttl_ns);
+    ASSERT(replica->leading && self->ballot == replica->paxos.ballot && self->proposed == 0);
     enum sluice_status status = walk(&step);
     self->stopped = status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     propose(&step);
+    ASSERT(self->proposed <= COMMANDS_MAX);
     bytes_free(&step.command);
     if (step.lost)
         self->ballot = 0;

@@ -1,14 +1,18 @@
-/* Removed versions cannot be counted afterwards. So before the leader proposes a cutoff that passes a lambda, it
- * tallies the lambda's events up to that cutoff. Some of them survive, for example as an object's latest version, and
- * each one that the lambda takes later is subtracted. What remains when its feed has passed a span is the number
- * missed.
+/* Counts the events that a lambda misses. Removed versions cannot be counted afterwards, so the leader:
  *
- * Tallies live in the leader's memory. A lambda that keeps up has none. */
+ * 1. tallies the lambda's events up to a cutoff that passes it, as a span, before it proposes that cutoff;
+ * 2. subtracts each one that the lambda still takes, for example because it is an object's latest version;
+ * 3. reports the rest as missed when the feed has passed the span.
+ *
+ * Tallies live in the leader's memory. A lambda that keeps up has none.
+ *
+ * Invariant: spans ascend without overlap, so no event counts twice. */
 #include "core/shard/retention/missed.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/audit.h"
 #include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/tally.h"
@@ -142,6 +146,7 @@ static void add_span(struct missed__tally *self, uint64_t events)
 {
     if (events == 0)
         return;
+    AUDIT(self->upto >= (self->span_count == 0 ? self->from : self->spans[self->span_count - 1].end + 1));
     if (self->span_count < MISSED_SPANS_MAX)
         self->spans[self->span_count++].events = 0;
     self->spans[self->span_count - 1].end = self->upto;

@@ -1,3 +1,9 @@
+/* Drops what removed lambdas have left in a shard. Shortly after the map has changed or a ledger was opened, the
+ * leader:
+ *
+ * 1. gathers the IDs that the state machine could forget;
+ * 2. marks those that belong to a lambda or a backfill in the map;
+ * 3. proposes to forget the others, and searches again until none is left. */
 #include "core/shard/retention/orphans.h"
 
 #include "core/shard/common/common__.h"

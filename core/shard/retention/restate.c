@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/shard/background.h"
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_bulk.h"
@@ -173,6 +174,24 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
         if (key != NULL && find_backdated(replica, name, &latest) == SLUICE_NOT_FOUND)
             forget(self, key);
     }
+}
+
+static bool counts_match(const struct restate *self)
+{
+    size_t inherited = 0, corrected = 0;
+    for (const struct restate_key *key = self->keys; key != NULL; key = key->hh.next) {
+        inherited += key->since == 0;
+        corrected += key->check_ns != 0;
+    }
+    return inherited == self->inherited && corrected == self->corrected;
+}
+
+bool restate__allows(const struct restate *self, uint64_t cutoff)
+{
+    for (const struct restate_key *key = self->keys; key != NULL; key = key->hh.next)
+        if (key->since <= cutoff)
+            return false;
+    return !self->scanning;
 }
 
 uint64_t restate__cutoff(struct restate *self, struct replica *replica, uint64_t wanted, bool urgent)
@@ -434,6 +453,7 @@ void restate__turn(struct restate *self, struct replica *replica, uint64_t now)
         if (status != SLUICE_OK && status != SLUICE_AGAIN)
             LOG_WARN("shard", "group=%u retention waits for the current values of an import: %s", replica->group,
                      sluice_status_text(status));
+        AUDIT(counts_match(self));
         self->due_ns = now + (status == SLUICE_AGAIN ? STEP_NS : IDLE_NS);
     }
     host__due(replica->host, self->due_ns);

@@ -30,6 +30,8 @@ void restate__deinit(struct restate *self);
 void restate__applied(struct restate *self, struct replica *replica, const struct entry *entry);
 /* The latest safe cutoff, or UINT64_MAX. If that is before `wanted`, the next turns work to advance it. */
 uint64_t restate__cutoff(struct restate *self, struct replica *replica, uint64_t wanted, bool urgent);
+/* For audits: does this cutoff keep the invariant for every key? */
+bool restate__allows(const struct restate *self, uint64_t cutoff);
 void restate__turn(struct restate *self, struct replica *replica, uint64_t now);
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/audit.h"
 #include "core/shard/activities.h"
 #include "core/shard/background.h"
 #include "core/shard/common/common__.h"
@@ -534,7 +535,8 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
     uint64_t age = limits.age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, limits.age_ns);
     uint64_t bytes = limits.size_time;
-    uint64_t limit = time_of_minimum(self), memory = time_of_memory(self);
+    const uint64_t minimum = time_of_minimum(self);
+    uint64_t limit = minimum, memory = time_of_memory(self);
     if (memory != 0)
         memory = lower(memory, time_of_readers(self, kept / VOLATILE_SHARE));
     uint64_t all = higher(lower(higher(age, bytes), limit), memory);
@@ -565,6 +567,10 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
         rules[count++] = (struct wire_retain_rule){.time = all, .keep = 1};
     if (limits.count > 0 && limit > all && passes(state, limit, limits.count))
         rules[count++] = (struct wire_retain_rule){.time = limit, .keep = limits.count};
+    for (uint32_t i = 0; i < count; i++) {
+        ASSERT(rules[i].time <= feeds && (self->memory_only || rules[i].time <= minimum));
+        AUDIT(restate__allows(&retain->restate, rules[i].time));
+    }
     return count;
 }
 
@@ -613,11 +619,13 @@ static void decide(struct replica *self)
     struct wire_retain_rule rules[SCOPES_MAX][2];
     uint32_t counts[SCOPES_MAX] = {0};
     uint64_t cutoff = 0;
+    ASSERT(self->leading);
     retain->held_by = NULL;
     if (retain->scoped.incomplete)
         scoped__propose_missing(&retain->scoped, self);
     for (uint32_t scope = 0; !retain->scoped.incomplete && scope < versions_scope_count(self->versions); scope++) {
         counts[scope] = choose_rules(self, scope, rules[scope]);
+        ASSERT(counts[scope] < 2 || rules[scope][0].time < rules[scope][1].time);
         if (counts[scope] > 0)
             cutoff = higher(cutoff, rules[scope][counts[scope] - 1].time);
     }
@@ -727,6 +735,7 @@ static void look_at_budget(struct replica *self)
 {
     struct host__retain *retain = self->retain;
     budget__account(self);
+    AUDIT(budget__adds_up(self->host));
     retain->share = budget__share(self);
     retain->tight = budget__tight(self);
     retain->tail = volatile_tail(self);

@@ -1,4 +1,14 @@
-/* Retention, and the memory budget of volatile replicas. */
+/* The memory budget of volatile replicas, and retention's steps (docs/design/storage.md, "Retention"):
+ *
+ * 1. The leader turns each scope's limits into a cutoff.
+ * 2. It holds the cutoff back for lambdas, mirrors, imports and backups.
+ * 3. It counts the events that lambdas will miss (missed.c), and proposes the cutoff with the holds.
+ * 4. The log commits it, and reads follow it immediately.
+ * 5. Each replica deletes the expired versions in the background, and compacts its log up to the entries that it keeps
+ *    for lagging followers.
+ *
+ * Invariants: no cutoff passes a reader that retention waits for. Only a volatile shard cuts into the minimum history.
+ */
 #ifndef SHARD_RETENTION_INTERNAL_H
 #define SHARD_RETENTION_INTERNAL_H
 
@@ -17,6 +27,8 @@ uint64_t budget__share(const struct replica *self);
 enum sluice_status budget__keeps_history(const struct replica *self, uint64_t bytes);
 /* Are three quarters of the budget used, on any voter? */
 bool budget__tight(const struct replica *self);
+/* For audits: is the node's usage the sum of its replicas' parts? */
+bool budget__adds_up(const struct host *self);
 
 /* retention.c: what the leader says of it, and its carrying out. */
 void retain__turn(struct replica *self, uint64_t now);

@@ -1,8 +1,16 @@
+/* Turns limits in bytes into cutoffs:
+ *
+ * 1. Start from the state machine's stored samples of its superseded bytes.
+ * 2. Add a sample after each step of time or of bytes, and thin them out when the array is full.
+ * 3. For a limit, take the time of the oldest sample since which no more than that was superseded.
+ *
+ * Invariants: there is always a sample, and the last one is not ahead of the state machine's count. */
 #include "core/shard/retention/samples.h"
 
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/shard/retention/scoped.h"
 
 /* In a persistent shard with several scopes, the samples only bound the wait for readers, which concerns the strictest
@@ -25,6 +33,7 @@ void samples__init(struct samples *self, const struct replica *replica, uint64_t
 {
     const struct machine_sample *kept = NULL;
     const uint32_t kept_count = machine_samples(replica->machine, &kept);
+    ASSERT(kept_count <= MACHINE_SAMPLES_MAX); /* a state with more is refused as corrupt */
     *self = (struct samples){.step_ns = period_ns / 4 + 1, .period_ns = period_ns};
     /* Bytes count from the first sample on, unless those before it are still there too. */
     if (!replica->memory_only && keeps_all_superseded(replica, kept, kept_count))
@@ -61,12 +70,15 @@ void samples__add(struct samples *self, const struct replica *replica, struct ma
 {
     if (self->count == SAMPLES_MAX)
         thin_out(self, replica);
+    ASSERT(self->count > 0 && self->count < SAMPLES_MAX);
+    AUDIT(samples__last(self)->bytes < sample.bytes);
     self->items[self->count++] = sample;
 }
 
 uint64_t samples__time_of(const struct samples *self, const struct replica *replica, uint64_t most)
 {
     const uint64_t now = machine_superseded(replica->machine);
+    AUDIT(samples__last(self)->bytes <= now);
     for (uint32_t i = 0; i < self->count; i++)
         if (now - self->items[i].bytes <= most)
             return i == 0 ? 0 : self->items[i].time;

@@ -1,9 +1,18 @@
+/* Applies the limits of shared pools (docs/design/storage.md, "Shared pools"):
+ *
+ * 1. Give each scope an owner: itself, or the enclosing pool's scope if its own pool was removed.
+ * 2. Propose a scope for each pool that the map has and the log lacks. Remove nothing until then.
+ * 3. For a TTL or a limit in bytes, measure the owner's scopes from the index, once for each new leader.
+ * 4. Run one expiry for each owner, and give retention its limits.
+ *
+ * Invariant: an owner owns itself, so exactly one pool's limits apply to a key. */
 #include "core/shard/retention/scoped.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/shard/common/common__.h"
 #include "core/versions/step.h"
 #include "protocol/map/shared_pools.h"
@@ -171,7 +180,9 @@ static uint64_t history_bytes_max(const struct map_limits *limits)
 
 struct scope_limits scoped__limits(const struct scoped *self, const struct replica *replica, uint32_t scope)
 {
+    ASSERT(scope < self->count && self->items[scope].is.owner < self->count);
     const struct assignment *owner = &self->items[self->items[scope].is.owner].is;
+    AUDIT(owner->owner == self->items[scope].is.owner && (owner->members & scope_bit(scope)) != 0);
     const struct machine_objects *objects = machine_usage_objects(replica->machine, owner->members);
     const uint64_t size = owner->limits.max_bytes;
     uint64_t most = history_bytes_max(&owner->limits);

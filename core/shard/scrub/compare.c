@@ -1,11 +1,17 @@
 /* Compares a replica with the other voters, one range of its index at a time.
  *
+ * 1. Send the sum of the range's digests. A peer with another sum responds with each digest and its applied revision.
+ * 2. Wait until this replica has applied that revision.
+ * 3. Read each version that a peer lacks, as a client would.
+ * 4. After the last range, read the corrupt entries without a key once more, and conclude (rebuild.c).
+ *
  * Replicas drop versions at different times, so unequal digests prove nothing. But a version never becomes readable
  * again once the log has removed it. If a peer lacks a version, and this replica can still read it after applying all
  * that the peer had applied, the two have diverged. Each peer's own pass checks the other direction. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/audit.h"
 #include "core/shard/scrub/scrub__.h"
 
 #define RANGE_VERSIONS           (SCRUB_DIGESTS_MAX / 2)
@@ -29,9 +35,19 @@ static void list_from(struct scrub *self, const struct verify_place *from)
     scrub__read(self, VERIFY_INDEX, STEP_INDEX);
 }
 
+static bool is_ascending(const struct bytes *list)
+{
+    const uint64_t *items = (const void *)list->data;
+    for (size_t i = 1; i < list->size / sizeof(*items); i++)
+        if (items[i - 1] >= items[i])
+            return false;
+    return true;
+}
+
 void scrub__compare(struct scrub *self)
 {
     struct scrub__visit *visit = &self->visit;
+    AUDIT(is_ascending(&self->corrupt));
     visit->voters = visit->replica->paxos.members.voters;
     visit->peers = visit->replica->machine == NULL ? 0 : visit->voters & ~paxos_mask(self->host->options.pairs.node);
     list_from(self, &(const struct verify_place){0});
@@ -106,6 +122,7 @@ static enum sluice_status look_up(struct scrub__visit *visit, struct slice key, 
 static void diverges(struct scrub *self, struct slice key, const struct verify_row *row, uint64_t lacking)
 {
     struct scrub__visit *visit = &self->visit;
+    ASSERT(lacking != 0 && scrub__applied(visit->replica) >= visit->peers_applied);
     const bool renumbered = peers_without(self, row, VERIFY_DETAIL_BITS) == 0;
     const bool maybe_deleted = verify_may_be_deleted(visit->replica->versions, key, row);
     const bool in_majority =

@@ -1,4 +1,11 @@
-/* When a pass runs, how fast, and its steps up to the comparison. */
+/* Schedules and paces a pass (docs/design/scrub.md, "Verification"), which:
+ *
+ * 1. flushes the WAL's entries, drops the blob files from the caches, and verifies the tables;
+ * 2. verifies each replica's replicated state and entries;
+ * 3. rewrites a corrupt entry from memory or from a replica, and reads it back;
+ * 4. verifies the replica's index, and compares it with the other voters (compare.c).
+ *
+ * Invariant: a pass visits a replica exactly in the steps from STEP_STATE to STEP_ERASE. */
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -58,6 +65,7 @@ static void set_pace(struct scrub *self)
 
 void scrub__enter(struct scrub *self, enum scrub__step step)
 {
+    ASSERT((self->visit.replica != NULL) == (step >= STEP_STATE && step <= STEP_ERASE));
     self->step = step;
     self->steps++;
     self->waiting_ns = host__turn(self->host);

@@ -1,5 +1,10 @@
 /* Erases a replica that disagrees with all others, so that they refill it.
  *
+ * 1. Ask all other voters for their consent.
+ * 2. Give up leadership.
+ * 3. Compare again to cover newer writes, and repeat the request.
+ * 4. Erase the replica, which rejoins without a vote.
+ *
  * Each of the others must have verified its own copy, and found all its versions on a majority. An outvoted replica
  * never consents, so two cannot erase themselves at once. Passes take shards in the same order, so no waits form a
  * cycle. */
@@ -66,6 +71,7 @@ static bool keeps_replica(struct scrub *self, const char *reason)
 
 static void ask_consent(struct scrub *self)
 {
+    ASSERT(self->visit.outvoted && self->visit.flawed); /* so it refuses its own consent meanwhile */
     self->request.type = SCRUB_CONSENT;
     self->request.revision = scrub__applied(self->visit.replica);
     self->visit.asked_ns = host__turn(self->host);
@@ -101,6 +107,8 @@ void scrub__await_consent(struct scrub *self, struct verify_job *job)
     } else if (host__turn(self->host) > visit->asked_ns + CONSENT_NS) {
         ask_consent(self);
     } else {
+        ASSERT(visit->outvoted && !visit->needed && !replica->memory_only);
+        ASSERT(visit->awaited == 0 && paxos_mask_count(visit->peers) >= 2);
         LOG_WARN("scrub", "group=%u this replica differs from all others, which are verified", replica->group);
         self->rebuilt = replica->group + UINT64_C(1);
         self->host->disk.outdated = replica->group + 1;

@@ -1,4 +1,9 @@
-/* A node's checks share one verifier. The tables come first, since they hold the index and the short values. */
+/* Reads a replica that stays from the disk (docs/design/scrub.md, "Dropping a replica"):
+ *
+ * 1. Verify the node's tables, which hold the index and the short values, in a round that begins after the check did.
+ * 2. Verify the replica's own values, and stop at a corrupt one for shrink.c to repair.
+ *
+ * Invariant: a node's checks share one verifier, which serves one round or one replica at a time. */
 #include "core/shard/scrub/survivor.h"
 
 #include <sys/param.h>
@@ -38,6 +43,7 @@ static void begin_round(struct scrub *scrub, struct verify_job *job)
 {
     struct scrub__survivors *self = &scrub->survivors;
     const struct verify_pace pace = {.bytes_per_second = scrub->options.bytes_per_second, .wall_factor = PAUSE_FACTOR};
+    ASSERT(self->rounds_done == self->rounds_begun && self->owner == NULL);
     self->rounds_begun++;
     job->kind = VERIFY_EVICT;
     job->next = self->table = 0;
@@ -48,6 +54,7 @@ static void begin_round(struct scrub *scrub, struct verify_job *job)
 
 static void continue_round(struct scrub__survivors *self, struct verify_job *job, uint64_t now)
 {
+    ASSERT(self->rounds_done + 1 == self->rounds_begun && self->owner == NULL);
     if (job->status == SLUICE_OK) {
         self->position++;
         self->table = job->next;

@@ -1,3 +1,9 @@
+/* Gives up work in steps as a disk fills (docs/design/storage.md, "Full disks"). A node tells its peers its step, and:
+ *
+ * 1. refuses puts, and transfers leadership if a quorum has space;
+ * 2. also refuses the writes of lambdas;
+ * 3. as a follower, accepts no more values and falls behind, and rebuilds a replica that retention has passed;
+ * 4. also refuses deletes. */
 #include "core/shard/write/disk.h"
 
 #include <stdio.h>

@@ -1,0 +1,3 @@
+#include "core/base/audit.h"
+
+bool audit_enabled;
