@@ -188,7 +188,11 @@ void sluice_invoke(struct sluice_client *client, const struct sluice_write *writ
 {
     const char *error = request_error(write, result, result_size);
     struct calls *calls = error == NULL ? calls_of(client) : NULL;
-    struct call *self = calls == NULL ? NULL : calloc(1, sizeof(*self) + result_size + write->operations->key_size + 2);
+    const struct sluice_operation *put = write->operations;
+    struct sluice_labels labels;
+    if (calls == NULL || put->labels_size == 0 || sluice_labels_read(put->labels, put->labels_size, &labels) != NULL)
+        labels.size = 0; /* the write refuses malformed ones */
+    struct call *self = calls == NULL ? NULL : calloc(1, sizeof(*self) + result_size + put->key_size + labels.size + 3);
     if (self == NULL) {
         struct job *job = job__create(client, sizeof(*job), &write->call, done, arg, NULL);
         if (job != NULL)
@@ -202,7 +206,8 @@ void sluice_invoke(struct sluice_client *client, const struct sluice_write *writ
     self->grants = json_incref(client->grants);
     self->prefix = memcpy(self->texts, result, result_size);
     self->prefix_size = result_size;
-    self->key = memcpy(self->texts + result_size + 1, write->operations->key, write->operations->key_size);
+    self->key = memcpy(self->texts + result_size + 1, put->key, put->key_size);
+    self->labels = memcpy(self->texts + result_size + put->key_size + 2, labels.text, labels.size);
     self->deadline_ns = job__deadline(client, &write->call);
     self->started_ns = clock_monotonic_ns();
     self->deadline.fire = deadline_passed;

@@ -20,7 +20,7 @@ struct call {
     sluice_done done; /* NULL once it is answered. After a timeout, the call stays to count as load */
     void *arg;
     json_t *grants;
-    const char *key, *prefix;
+    const char *key, *labels, *prefix;
     size_t prefix_size;
     uint64_t started_ns, deadline_ns;
     struct timer deadline;

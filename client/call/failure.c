@@ -78,7 +78,9 @@ static const struct call_stages *current_stages(struct calls *calls)
 
 struct call_outcome call_failure__outcome(const struct call *self)
 {
-    return call_outcome_of(current_stages(self->calls), self->reports, self->key, self->prefix);
+    const bool may_be_old = self->replayed || self->finished;
+    return call_outcome_of(current_stages(self->calls), self->reports, self->key, may_be_old ? self->labels : NULL,
+                           self->prefix);
 }
 
 /* An unfinished lambda may still write the result, so an earlier failure is not the reason. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "api/sluice_labels.h"
 #include "core/base/pattern.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/permissions.h"
@@ -153,7 +154,7 @@ struct report {
 
 struct tally {
     const struct call_stages *stages;
-    const char *result;
+    const char *labels, *result;
     struct report *reports, *end;
     struct call_outcome outcome;
     bool on_path;  /* the edges of graphs count, and the failures of side branches do not */
@@ -207,19 +208,21 @@ static void blame(struct tally *self, enum call_reason reason, const char *lambd
     self->outcome.text = text;
 }
 
-static bool pay(struct tally *self, const char *lambda, const char *key, json_int_t hops)
+/* `passes`: the write is known to pass the filter, so a report of a skip is about another one. */
+static bool pay(struct tally *self, const char *lambda, const char *key, json_int_t hops, bool passes)
 {
     for (struct report *each = self->reports; each < self->end; each++)
         if (!each->spent && each->hops == hops && each->kind <= CALL_DROPPED && each->kind != CALL_TIMER_HANDLED &&
-            strcmp(each->key, key) == 0 && strcmp(each->lambda, lambda) == 0) {
+            !(passes && each->kind == CALL_FILTERED) && strcmp(each->key, key) == 0 &&
+            strcmp(each->lambda, lambda) == 0) {
             each->spent = true;
             return true;
         }
     return false;
 }
 
-/* False: no lambda watches the key. */
-static bool follow_write(struct tally *self, const char *key, json_int_t hops)
+/* False: no lambda watches the key. `labels` NULL: only reports say what is skipped. */
+static bool follow_write(struct tally *self, const char *key, const char *labels, json_int_t hops)
 {
     bool watched = false;
     for (size_t i = 0; i < self->stages->count; i++) {
@@ -228,7 +231,13 @@ static bool follow_write(struct tally *self, const char *key, json_int_t hops)
         if (!watches(stage, key))
             continue;
         watched = true;
-        if (pay(self, name, key, hops) || !may_contribute(self, stage))
+        const char *filter = stage->version->options.label;
+        const bool filters = labels != NULL && filter[0] != '\0' && stage->lambda->enabled;
+        if (filters && !sluice_labels_match(filter, strlen(filter), labels, strlen(labels))) {
+            blame(self, REASON_FILTERED, name, key, "");
+            continue;
+        }
+        if (pay(self, name, key, hops, filters) || !may_contribute(self, stage))
             continue;
         if (stage->lambda->enabled)
             self->outcome.awaited = name;
@@ -251,8 +260,10 @@ static void take_report(struct tally *self, const struct report *report)
     blame(self, reasons[report->kind], report->lambda, report->key, report->text);
     if (report->kind == CALL_PUT && strncmp(report->key, self->result, strlen(self->result)) == 0)
         self->outcome.written = true;
+    const bool filters =
+        self->labels != NULL && report->kind == CALL_PUT && strcmp(report->text, CALL_LABELS_KEPT) != 0;
     if (report->kind == CALL_PUT || report->kind == CALL_REMOVED)
-        (void)follow_write(self, report->key, report->hops + 1);
+        (void)follow_write(self, report->key, filters ? report->text : NULL, report->hops + 1);
 }
 
 /* `pattern` NULL: with any key. */
@@ -306,7 +317,7 @@ static struct call_outcome evaluate(struct tally self, json_t *reports, const ch
     const struct call_stages *stages = self.stages;
     if (!read_reports(&self, reports))
         return (struct call_outcome){.uncertain = true};
-    if (!follow_write(&self, key, 0) && self.end == self.reports)
+    if (!follow_write(&self, key, self.labels, 0) && self.end == self.reports)
         self.outcome.reason = REASON_UNWATCHED;
     for (const struct report *each = self.reports; each < self.end; each++)
         take_report(&self, each);
@@ -321,9 +332,9 @@ static struct call_outcome evaluate(struct tally self, json_t *reports, const ch
 }
 
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
-                                    const char *result)
+                                    const char *labels, const char *result)
 {
-    struct tally tally = {.stages = stages, .result = result};
+    struct tally tally = {.stages = stages, .labels = labels, .result = result};
     if (stages == NULL || (tally.visited = calloc(stages->count + 1, sizeof(bool))) == NULL)
         return (struct call_outcome){.uncertain = true};
     const struct call_outcome whole = evaluate(tally, reports, key);

@@ -34,8 +34,9 @@ struct call_outcome {
 struct call_stages *call_stages_create(const struct map *map);
 void call_stages_destroy(struct call_stages *self);
 
-/* `reports` are those of WIRE_CALL_REPORTS from all nodes, or NULL. `key` is what the call wrote. */
+/* `reports` are those of WIRE_CALL_REPORTS from all nodes, or NULL. `key` is what the call wrote.
+ * Nodes may skip old events without a report. Given the call's `labels`, it applies the label filters itself. */
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
-                                    const char *result);
+                                    const char *labels, const char *result);
 
 #endif

@@ -1,5 +1,18 @@
 #include "core/lambda/calls__.h"
 
+#include <stdio.h>
+
+#include "protocol/stored_type.h"
+
+static const char *labels_of(const struct lambda__effect *effect, char out[SLUICE_LABELS_TEXT_MAX + 1])
+{
+    const struct stored_type type = stored_type_read(effect->content_type, effect->content_type_size);
+    if (type.labels == NULL)
+        return effect->codec != 0 ? CALL_LABELS_KEPT : "";
+    (void)snprintf(out, SLUICE_LABELS_TEXT_MAX + 1, "%.*s", (int)type.labels_size, type.labels);
+    return out;
+}
+
 void lambda__call_report(const struct lambda__event *event, enum call_report_kind kind,
                          const struct lambda__effect *effect, const char *text)
 {
@@ -8,6 +21,9 @@ void lambda__call_report(const struct lambda__event *event, enum call_report_kin
     if (env->report == NULL || feed->guest != NULL || event->lambda->placement == LAMBDA_ALL ||
         !lambda__env_enter(feed->host))
         return;
+    char labels[SLUICE_LABELS_TEXT_MAX + 1];
+    if (kind == CALL_PUT && effect != NULL)
+        text = labels_of(effect, labels);
     const struct call_report report = {.kind = kind,
                                        .origin = event->origin,
                                        .time = event->time,

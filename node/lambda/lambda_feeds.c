@@ -78,7 +78,7 @@ static bool feed_accepts(void *arg, const struct version *version)
     return lambda_feed_accepts(feed->sink, version);
 }
 
-/* Only to tell a waiting caller that the lambda has filtered its event out. */
+/* Only to tell a waiting caller that the lambda has filtered its event out. A retry applies the filter itself. */
 static bool feed_needs_origin(void *arg, const struct version *version)
 {
     const struct node__feed *feed = arg;

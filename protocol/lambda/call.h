@@ -44,6 +44,9 @@ enum call_report_kind {
     CALL_PRECEDED = 10, /* a former leader may have committed a run, whose writes are not known */
 };
 
+/* In place of the labels of a patch that keeps those of its object. */
+#define CALL_LABELS_KEPT "?"
+
 /* One thing that a lambda did with an event of a call. */
 struct call_report {
     enum call_report_kind kind;
@@ -54,7 +57,7 @@ struct call_report {
     const char *lambda;
     const char *key;
     size_t key_size;
-    const char *text; /* an error message in UTF-8, or "" */
+    const char *text; /* UTF-8: an error message, the labels of a CALL_PUT, or "" */
 };
 
 #endif

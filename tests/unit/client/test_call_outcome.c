@@ -52,7 +52,7 @@ Test(call_outcome, a_pipeline_finishes_with_its_last_report_in_whatever_order_th
         json_t *reports = json_object();
         add_write(&history, "in/a", 0);
         while (json_array_size(history.runs) > 0) {
-            cr_assert_not_null(call_outcome_of(stages, reports, "in/a", "out/").awaited);
+            cr_assert_not_null(call_outcome_of(stages, reports, "in/a", NULL, "out/").awaited);
             const size_t at = random_below(&history.random, json_array_size(history.runs));
             json_t *run = json_array_get(history.runs, at);
             char name[24];
@@ -62,10 +62,10 @@ Test(call_outcome, a_pipeline_finishes_with_its_last_report_in_whatever_order_th
             if (json_array_size(run) == 0)
                 json_array_remove(history.runs, at);
         }
-        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/a", "out/");
+        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/a", NULL, "out/");
         cr_assert(outcome.awaited == NULL && !outcome.uncertain && outcome.reason == REASON_NO_RESULT);
         json_object_set_new(reports, "malformed", json_integer(1));
-        cr_assert(call_outcome_of(stages, reports, "in/a", "out/").uncertain);
+        cr_assert(call_outcome_of(stages, reports, "in/a", NULL, "out/").uncertain);
         json_decref(reports);
     }
     json_decref(history.runs);
@@ -120,8 +120,42 @@ Test(call_outcome, a_failure_ends_a_call_only_if_no_unfinished_lambda_can_lead_t
         struct map_graph graph = {(char[]){"g"}, document};
         const struct map map = {.lambdas = branches, .lambda_count = 3, .graphs = &graph, .graph_count = 1};
         struct call_stages *stages = call_stages_create(&map);
-        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/k", "out/");
+        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/k", NULL, "out/");
         cr_expect(outcome.reason == REASON_FAILED && (outcome.awaited != NULL) == cases[i].waits, "case %zu", i);
         call_stages_destroy(stages);
     }
+}
+
+static void file_report(json_t *reports, int kind, int hops, const char *text)
+{
+    char name[24];
+    (void)snprintf(name, sizeof(name), "%zu", json_object_size(reports));
+    json_object_set_new(reports, name,
+                        json_pack("{s:i, s:i, s:s, s:s, s:s}", "kind", kind, "hops", hops, "lambda", "all", "key",
+                                  "in/a", "text", text));
+}
+
+Test(call_outcome, a_retry_awaits_only_the_writes_that_may_pass_a_label_filter)
+{
+    struct map_lambda lambda = lambdas[0];
+    (void)snprintf(lambda.options.label, sizeof(lambda.options.label), "wanted=1");
+    struct call_stages *stages = call_stages_create(&(struct map){.lambdas = &lambda, .lambda_count = 1});
+    const struct {
+        const char *text;
+        int kind, hops;
+        bool waits;
+    } steps[] = {
+        {"wanted=0\n", CALL_PUT, 0, true}, {"", CALL_HANDLED, 0, false},          {"wanted=1\n", CALL_PUT, 0, true},
+        {"", CALL_FILTERED, 1, true},      {CALL_LABELS_KEPT, CALL_PUT, 1, true}, {"", CALL_HANDLED, 1, true},
+        {"", CALL_FILTERED, 2, false},     {"", CALL_REMOVED, 2, true},
+    };
+    json_t *reports = json_object();
+    cr_assert_null(call_outcome_of(stages, reports, "in/a", "", "out/").awaited);
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        file_report(reports, steps[i].kind, steps[i].hops, steps[i].text);
+        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/a", "wanted=1\n", "out/");
+        cr_expect(outcome.reason == REASON_FILTERED && (outcome.awaited != NULL) == steps[i].waits, "step %zu", i);
+    }
+    json_decref(reports);
+    call_stages_destroy(stages);
 }

@@ -218,6 +218,34 @@ def test_skipped_events_and_disabled_lambdas_are_reported(client):
         assert failure(client, "skip/in/k", b"", result="skip/out/", labels={"wanted": "1"}).reason == "disabled"
 
 
+@pytest.mark.long
+def test_a_retry_hears_that_a_backfill_from_disk_has_skipped_its_event():
+    with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client:
+        def attempt(number):
+            return failure(client, f"old/in/{number}", b"", result="old/out/", labels={"wanted": "0"}, idempotency_key=f"call-{number}")
+
+        client.put_pool("old", shards=1)
+        assert {attempt(number).reason for number in range(20)} == {"no_result"}
+        own.nodes[1].kill(signal.SIGTERM)
+        own.nodes[1].start()
+        own.wait_ready(60)
+        with relay(client, "old/in/", "old/out/", label="wanted=1", **{"from": "0"}) as name:
+            failed = attempt(10)
+            assert (failed.reason, failed.lambda_name) == ("skipped", name)
+
+
+def test_a_retry_waits_for_stages_whose_filters_pass_its_writes(client):
+    labeler = RELAY.replace(", value)", ", value, labels={'wanted': value.decode()})")
+    install(client, "labeler", labeler, config={"from": "pass/in/", "to": "pass/mid/", "sleep": 0.3}, label="first")
+    with relay(client, "pass/mid/", "pass/out/", {"sleep": 0.5}, label="wanted=1") as name, ThreadPoolExecutor() as threads:
+        options = {"result": "pass/out/", "labels": {"first": "1"}}
+        assert [*threads.map(lambda _: client.call("pass/in/k", b"1", idempotency_key="passes", **options).value, range(2))] == [b"1"] * 2
+        for _ in range(2):
+            failed = failure(client, "pass/in/k", b"0", idempotency_key="does-not", **options)
+            assert (failed.reason, failed.lambda_name) == ("skipped", name)
+    client.delete_lambda("labeler")
+
+
 def test_other_branches_do_not_decide_a_call(client):
     with (relay(client, "side/in/", "side/out/", {"sleep": 0.2}),
           relay(client, "side/in/", "side/log/", {"fails": "1"}, label="!quiet", retry_ms=600_000, permissions={"read": ["side/"], "write": ["side/log/"]})):
