@@ -1,3 +1,6 @@
+/* Sweeps the floors from the oldest on, each once the log is compacted up to its purge.
+ *
+ * Invariant: the table and the list have the same floors. */
 #include "core/versions/floors.h"
 
 #include <stdlib.h>
@@ -56,6 +59,7 @@ static void append(struct versions__floors *self, struct floor *floor)
 
 static void detach(struct versions__floors *self, const struct floor *floor)
 {
+    ASSERT((floor->older == NULL) == (self->oldest == floor) && (floor->newer == NULL) == (self->newest == floor));
     *(floor->older != NULL ? &floor->older->newer : &self->oldest) = floor->newer;
     *(floor->newer != NULL ? &floor->newer->older : &self->newest) = floor->older;
     if (self->unswept == floor) {
@@ -107,6 +111,7 @@ void floors_remove(struct versions *self, const struct floor *floor)
     struct floors__item *item = (struct floors__item *)(uintptr_t)floor;
     detach(&self->floors, floor);
     HASH_DEL(self->floors.table, item);
+    ASSERT((self->floors.table == NULL) == (self->floors.oldest == NULL));
     free(item);
 }
 

@@ -1,5 +1,9 @@
 /* The versions of a prefix, by rising key and falling number, are divided into segments. Each knows its usage, and the
- * cutoffs at which it first loses a version. A new cutoff therefore costs in proportion to what it removes. */
+ * cutoffs at which it first loses a version. A new cutoff therefore costs in proportion to what it removes.
+ *
+ * 1. Add each new version to its segment.
+ * 2. When retention advances, mark the segments that are due as stale.
+ * 3. Count those again, a piece at a time. */
 #include "core/versions/meter.h"
 
 #include <stdlib.h>

@@ -1,4 +1,12 @@
-/* The table grows by one bucket at a time (linear hashing; Litwin, 1980), so no write waits for a rehash, and keys
+/* The schedule of retention (docs/design/storage.md):
+ *
+ * 1. A write lowers the cutoffs at which its key is due. A full table evicts the keys that are due last.
+ * 2. A pass visits the keys that are due, or scans all keys if an evicted one may be.
+ * 3. Each visit sets the key's next cutoffs, or removes it.
+ *
+ * Invariants: a key is in the bucket of its hash, and is not due before that bucket. Every bucket has a free slot.
+ *
+ * The table grows by one bucket at a time (linear hashing; Litwin, 1980), so no write waits for a rehash, and keys
  * move only to where a running pass has yet to look. */
 #include "core/versions/schedule.h"
 
@@ -6,6 +14,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/versions/hash.h"
 #include "core/versions/retention.h"
 
@@ -106,6 +115,7 @@ static uint32_t find(const struct schedule_bucket *bucket, uint32_t hash, struct
 
 static void attach(struct schedule_bucket *bucket, struct item *item)
 {
+    ASSERT(bucket->count < BUCKET_KEYS);
     bucket->slots->tags[bucket->count] = (uint8_t)(item->hash >> 24);
     bucket->slots->items[bucket->count++] = item;
     lower(&bucket->earliest, &item->due);
@@ -463,8 +473,26 @@ bool schedule_next(struct schedule *self, struct slice *key)
     return false;
 }
 
+static bool is_consistent(const struct schedule *self)
+{
+    uint64_t keys = 0, bytes = 0;
+    bool placed = true;
+    for (uint32_t index = 0; index < self->bucket_count; index++) {
+        const struct schedule_bucket *bucket = &self->buckets[index];
+        for (uint32_t at = 0; at < bucket->count; at++, keys++) {
+            const struct item *item = bucket->slots->items[at];
+            bytes += item_bytes(item);
+            placed = placed && bucket_of(self, item->hash) == bucket;
+            for (int i = 0; i < SCHEDULE_CUTOFFS; i++)
+                placed = placed && bucket->earliest.at[i] <= item->due.at[i];
+        }
+    }
+    return placed && keys == self->keys && bytes == self->bytes;
+}
+
 void schedule_finish(struct schedule *self)
 {
+    AUDIT(is_consistent(self));
     if (self->scanning)
         self->scanning = false;
     else

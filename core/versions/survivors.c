@@ -1,3 +1,9 @@
+/* The survivors of a snapshot (docs/design/storage.md):
+ *
+ * 1. The sender lists a page of the keys that still have a version at retention's cutoff, up to a scope's boundary.
+ * 2. The receiver ends the list there if it has missed no dropped tombstone.
+ * 3. Otherwise it compares its own keys with each page, and notes the others' versions up to the cutoff.
+ * 4. Those go in the atomic step that installs the snapshot. */
 #include "core/versions/survivors.h"
 
 #include <string.h>

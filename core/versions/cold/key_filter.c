@@ -1,4 +1,10 @@
-/* Each key sets its bits in one word, so a lookup touches one cache line and needs no lock (a blocked Bloom filter;
+/* The key filter (docs/design/storage.md):
+ *
+ * 1. Count the searches that find nothing.
+ * 2. After enough of them, a thread turns the filter off, clears it, fills it from the index, and turns it on.
+ * 3. Repeat when the filter is full and the keys have doubled.
+ *
+ * Each key sets its bits in one word, so a lookup touches one cache line and needs no lock (a blocked Bloom filter;
  * Putze et al., 2007).
  *
  * No key is lost while the filter is filled: the index thread adds a key after writing it, and the filling thread reads
@@ -163,6 +169,7 @@ static void *fill(void *arg)
     while (status == SLUICE_AGAIN && !atomic_load(&self->stop) &&
            self->found / KEYS_PER_WORD_USELESS < self->word_count)
         status = read_piece(self, options, &place);
+    ASSERT(atomic_load(&self->phase) % 2 == 0);
     rocksdb_readoptions_destroy(options);
     if (status == SLUICE_OK)
         (void)atomic_fetch_add(&self->phase, 1);

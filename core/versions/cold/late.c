@@ -1,3 +1,5 @@
+/* Invariant: once the conversion is finished, each stored late version has a record. The window writes it in the
+ * batch that has the version, and store_drop.c deletes both together. */
 #include "core/versions/cold/late.h"
 
 #include <string.h>
@@ -11,6 +13,7 @@ enum sluice_status late_search_step(struct late_search *self, const struct cold 
                                     const struct versions_timeline *span, void (*visit)(void *arg, uint64_t number),
                                     void *arg)
 {
+    ASSERT(!self->done);
     const enum cold_clock_kind kind = self->in_delayed ? COLD_CLOCK_DELAYED : COLD_CLOCK_LATE;
     struct late_search next = {.in_delayed = true, .done = self->in_delayed};
     struct cold_range range;
@@ -53,6 +56,7 @@ static void index_page(struct store *store, const struct cursor *cursor)
 enum sluice_status late_pass_step(struct late_pass *self, struct store *store)
 {
     struct cursor cursor;
+    ASSERT(cold__trims(&store->cold));
     if (self->size == 0)
         self->size = cold__head(self->name, 'I', 0);
     cursor_init(&cursor, &store->cold, 0, store->cold.walk);

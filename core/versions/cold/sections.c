@@ -62,6 +62,7 @@ bool sections_put(struct store *store, uint32_t group, const struct entry *entry
         if (number == 0 || at + view.operation->size - start_of(&directory, directory.count) > SECTION_BYTES)
             directory.ends[directory.count++] = (struct section_end){number, at};
     }
+    ASSERT(directory.count < SECTIONS_MAX);
     directory.ends[directory.count++] = (struct section_end){command->operation_count, entry->body->size};
     store__piece_encode(store, group, entry->index, DIRECTORY_PIECE,
                         (struct slice){directory.ends, directory.count * sizeof(directory.ends[0])});

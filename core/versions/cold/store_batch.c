@@ -17,6 +17,7 @@ static int by_name(const void *left, const void *right)
 /* Chains the elements of each name in their order, lists the first ones in `names`, and returns their number. */
 static size_t chain_by_name(struct store *self, uint32_t count)
 {
+    ASSERT(count <= STORE_SORTED_MAX);
     const uint32_t slots = 2 * count;
     size_t names = 0;
     memset(self->name_table, 0, slots * sizeof(*self->name_table));
@@ -68,6 +69,7 @@ static void write_pages(struct store *self, const struct store_sorted *version)
             continue;
         const size_t done = pages_put(self, group, key, made->version + 1 - count, rows, count, more);
         count -= done;
+        ASSERT(more ? count < PACKER_ROWS : count == 0);
         memmove(rows, rows + done, count * sizeof(*rows));
         if (version == NULL)
             merge_note(self, group, key, made->version, record, total, copies);

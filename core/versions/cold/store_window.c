@@ -1,5 +1,12 @@
 /* The window: applied entries that the index thread gathers before it writes them, so that they fill pages and blocks.
- * The WAL has them meanwhile, and the in-memory tier serves them. A group's part is written in one atomic batch. */
+ * The WAL has them meanwhile, and the in-memory tier serves them. A group's part is written in one atomic batch.
+ *
+ * 1. Add each entry to its group's part, until the window is full or its time is over.
+ * 2. Write the file blocks and the large values, then the batch that refers to them.
+ * 3. Unpin those values, and publish the revision up to which readers may use the store.
+ * 4. Compact the log, and merge the short pages that are due.
+ *
+ * Invariant: the window's counts are the sums over its groups. */
 #include <sys/param.h>
 
 #include "core/base/clock.h"
@@ -51,6 +58,7 @@ static uint64_t retire(struct store *self, struct store_item **list)
         replayed += self->packs && item->type == ITEM_ENTRY ? REPLAY_BYTES * (1 + (uint64_t)item->made_count) : 0;
         store__item_destroy(item);
     }
+    ASSERT(bytes <= self->window_bytes);
     self->window_bytes -= bytes;
     return replayed;
 }
@@ -130,6 +138,7 @@ void store__window_write(struct store *self, struct store_group *group)
         self->touched = group;
     }
     write_touched(self);
+    ASSERT(others != NULL || (self->window_versions == 0 && self->window_bytes == 0 && self->window_large_bytes == 0));
     self->touched = others;
 }
 

@@ -1,3 +1,8 @@
+/* Builds and receives placeholders:
+ *
+ * 1. Scan the shard's index, a part at a time, for the versions of the lost revision.
+ * 2. Assemble a command with an operation for each, and fillers between them.
+ * 3. A snapshot's receiver lays those out at their original offsets, and indexes them. */
 #include "core/versions/corruption/placeholder.h"
 
 #include <stdio.h>

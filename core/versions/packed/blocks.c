@@ -1,5 +1,9 @@
 /* Writes and deletes blocks and their directories.
  *
+ * 1. Choose the form of each entry in the window: a table block, a file block or a record of its own.
+ * 2. Write the file blocks, and sync them. Entries that the value files cannot take get records.
+ * 3. Put each span's table blocks and its directory into the window's batch.
+ *
  * What RocksDB would keep in a table goes to a table block, and what it would keep in a blob file to a file block or a
  * blob. A corrupt byte therefore costs what it would cost without blocks. */
 #include <string.h>

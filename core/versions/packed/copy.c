@@ -136,6 +136,7 @@ enum sluice_status copy_load(struct copy_reader *self, const struct cold *cold, 
         return status != SLUICE_OK ? status : SLUICE_CORRUPT;
     for (size_t i = page->count; i-- > 0;)
         if (page->rows[i].record.format == COLD_RECORD_COPIED) {
+            ASSERT(page->rows[i].record.value_size <= values.size); /* page_decode has checked their sum */
             values.size -= page->rows[i].record.value_size;
             page->rows[i].value = (const uint8_t *)values.data + values.size;
         }

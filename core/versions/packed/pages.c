@@ -1,8 +1,16 @@
-/* Writes, deletes and trims pages, together with their copies and the event-time records of their runs. */
+/* Writes, deletes and trims pages, together with their copies and the event-time records of their runs.
+ *
+ * 1. Take as many consecutive versions as a page holds.
+ * 2. If their values need a copy, compress them. Take fewer if it is too long, and drop it if it is not worth its
+ *    space.
+ * 3. Put the copy, the page with its checksum, and the record of the run into one batch.
+ *
+ * Invariant: each page decodes to the versions that went into it. */
 #include <string.h>
 #include <sys/param.h>
 #include <zstd.h>
 
+#include "core/base/audit.h"
 #include "core/base/crc.h"
 #include "core/versions/background.h"
 #include "core/versions/cold/store__.h"
@@ -58,12 +66,28 @@ static void encode(struct draft *self)
         page_encode((struct slice){self->name, self->name_size}, self->rows, self->count, self->encoded, &self->size);
 }
 
+static bool decodes(const struct draft *self)
+{
+    struct page page;
+    bool same = page_decode((struct slice){self->name, self->name_size}, (struct slice){self->encoded, self->size},
+                            &page) == SLUICE_OK &&
+                page.first == self->first && page.count == self->count;
+    for (size_t i = 0; same && i < self->count; i++) {
+        const struct cold_record *read = &page.rows[i].record, *given = &self->rows[i].record;
+        same = read->revision == given->revision && read->operation == given->operation && read->time == given->time &&
+               read->object_time == given->object_time && read->flags == given->flags &&
+               read->value_size == given->value_size;
+    }
+    return same;
+}
+
 static void put_page(struct draft *self, struct page_copy copy)
 {
     rocksdb_writebatch_t *batch = self->store->batch;
     uint8_t reach = 0;
     if (copy.size > 0)
         page_set_copy((struct slice){self->name, self->name_size}, self->encoded, self->size, copy);
+    AUDIT(decodes(self));
     rocksdb_writebatch_put(batch, (const char *)self->name, self->name_size, (const char *)self->encoded, self->size);
     const size_t size = run_key(self->name, self->group, self->key, self->first, self->rows, self->count, &reach);
     if (size > 0)

@@ -1,4 +1,8 @@
-/* When the index thread surveys, asks for a compaction, and trims. */
+/* Schedules trimming on the index thread (docs/design/storage.md):
+ *
+ * 1. Survey the older entries once, to count their dead bytes.
+ * 2. Have the log compacted beyond the entries with dead bytes, because a trimmed entry cannot be applied.
+ * 3. In laps, trim the compacted ones (rewrite.c). Leave the others to a lap after the next compaction. */
 #include <sys/param.h>
 
 #include "core/base/clock.h"

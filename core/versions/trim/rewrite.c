@@ -1,4 +1,10 @@
-/* Replaces stored entries by their trimmed forms. */
+/* Replaces stored entries by their trimmed forms.
+ *
+ * 1. Take a span's entries that are due. Skip a long one with few dead bytes, unless a purge has asked.
+ * 2. Ask the index which operations still have a version. Keep the entry if it counts more than that.
+ * 3. Replace it in its record or block, and clear its dead bytes in the same batch.
+ *
+ * Invariant: a replacement has the entry's place in the log. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -57,6 +63,7 @@ struct rewrite {
 enum sluice_status trim_replace_record(struct store *store, const struct entry *entry, const struct entry *trimmed,
                                        uint64_t *copied_bytes)
 {
+    ASSERT(trimmed->group == entry->group && trimmed->index == entry->index);
     const size_t extents_from = store->values.dropped.size;
     uint64_t total = 0, freed = entry->body->size;
     struct value_set *values = values_inherit(store, entry, trimmed->body);

@@ -160,6 +160,7 @@ static enum sluice_status load_next(struct store *store)
     const uint32_t group = self->position.group;
     struct entry entry;
     uint64_t revision = 0;
+    ASSERT(self->position.revision <= self->loaded && self->loaded < self->end && !self->sorted);
     cold.gaps = UINT64_MAX;
     enum sluice_status status = cold_next(&cold, group, self->loaded + 1, self->end, &revision);
     self->loaded = status == SLUICE_OK ? revision : self->end;
@@ -204,6 +205,7 @@ static void begin_key(struct conversion *self, const struct cold *cold)
 {
     const struct slice *keys = (const void *)self->keys.data;
     size_t count = self->keys.size / sizeof(*keys);
+    ASSERT(count > 0 && self->sorted);
     const struct slice key = keys[count - 1];
     struct cursor cursor;
     while (count > 0 && by_key(&keys[count - 1], &key) == 0)
@@ -311,10 +313,13 @@ bool convert_step(struct store *store)
     if (packer->conversion == NULL)
         packer->conversion = resume(&store->cold);
     const struct conversion *self = packer->conversion;
-    bool healthy = self != NULL && (self->position.group == FINISHED || has_room(store));
+    enum sluice_status status =
+        self != NULL && (self->position.group == FINISHED || has_room(store)) ? SLUICE_OK : SLUICE_AGAIN;
     uint64_t now = began_ns;
-    for (; healthy && self->position.group != FINISHED && now < began_ns + STEP_NS; now = clock_monotonic_ns())
-        healthy = advance(store) == SLUICE_OK;
+    for (; status == SLUICE_OK && self->position.group != FINISHED && now < began_ns + STEP_NS;
+         now = clock_monotonic_ns())
+        status = advance(store);
+    const bool healthy = status == SLUICE_OK;
     if (healthy && self->position.group != FINISHED) {
         packer->convert_ns = now + PAUSE * (now - began_ns);
         return true;
@@ -323,7 +328,9 @@ bool convert_step(struct store *store)
         LOG_INFO("store", "finished reorganizing the readings of earlier releases for scans");
         packer->was_busy = true; /* has the replaced pages compacted */
     }
-    packer->convert_ns = healthy ? UINT64_MAX : now + RETRY_NS;
+    if (status == SLUICE_CORRUPT) /* each retry would read all pages up to the corrupt one */
+        LOG_WARN("store", "the index has a corrupt record; the conversion of older data stops until the next start");
+    packer->convert_ns = healthy || status == SLUICE_CORRUPT ? UINT64_MAX : now + RETRY_NS;
     convert_forget(packer);
     return false;
 }

@@ -127,6 +127,7 @@ static void merge_key(struct store *store, struct cursor *cursor, struct slice k
     }
     if (pages < 2)
         return;
+    ASSERT(text <= self->scratch + PACKER_SCRATCH_BYTES);
     merge_count_garbage(self, pages, PACKER_ROWS - begin);
     for (size_t i = 0, at = PACKER_ROWS; i < pages; i++) {
         at -= counts[i];
@@ -188,6 +189,7 @@ void merge_after_window(struct store *store, uint64_t versions)
 static bool walk(struct store *store, struct unmerged *shard)
 {
     struct cursor cursor;
+    ASSERT(shard->steps > 0);
     struct slice key = {shard->last.key, shard->last.size};
     const uint64_t until_ns = clock_monotonic_ns() + STEP_NS;
     rocksdb_readoptions_t *options = merge_options_create();

@@ -1,4 +1,10 @@
-/* Retention usually goes on to remove the rest of a page, so a copy waits for the next lap to lose its expired values.
+/* Rewrites copies that have expired values or are corrupt:
+ *
+ * 1. Retention stores a mark for a page whose copy it leaves as it is.
+ * 2. Every ten minutes and at a start, a lap repacks each marked page, and deletes the mark in the same batch.
+ * 3. A page that cannot be rewritten gets a mark for the next lap.
+ *
+ * Retention usually goes on to remove the rest of a page, so a copy waits for the next lap to lose its expired values.
  * Marks are named after their lap, which therefore steps over none of the deleted marks of earlier laps. */
 #include "core/versions/upkeep/renew.h"
 
@@ -38,6 +44,7 @@ void renew_later(struct store *store, uint32_t group, struct slice key, uint64_t
     struct renewals *self = &store->packer->renewals;
     const struct place place = {group, last};
     cold_key name;
+    ASSERT(key.size <= KEY_BYTES_MAX);
     if (self->next_ns == 0)
         self->next_ns = clock_monotonic_ns() + DELAY_NS;
     memcpy(mempcpy(name + lap_key(name, self->next_ns), &place, sizeof(place)), key.data, key.size);

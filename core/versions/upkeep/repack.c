@@ -1,5 +1,11 @@
 /* Rewrites a key's short pages of readings as long ones with copies (copy.h). That reads entries and compresses, so
- * it is done a key at a time between the index thread's other work. A repack changes no version. */
+ * it is done a key at a time between the index thread's other work. A repack changes no version.
+ *
+ * 1. From the newest version back, chain the pages that are short or have values that wait for a copy.
+ * 2. Take their values from the pages, their copies or the entries.
+ * 3. Delete the old pages and write the new ones in one batch.
+ *
+ * Invariant: the versions of a chain are consecutive. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -105,6 +111,8 @@ static void fetch_again(struct chain *self, uint64_t number, struct page_row *ro
 static void add_page(struct chain *self, struct cursor *cursor)
 {
     const struct page *page = &cursor->page;
+    ASSERT(self->row_count + page->count <= PACKER_ROWS);
+    ASSERT(self->row_count == 0 || page->first + page->count == self->first);
     size_t size = 1;
     const enum sluice_status status = cursor_load(cursor);
     if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)

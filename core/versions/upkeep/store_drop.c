@@ -1,5 +1,9 @@
 /* Removes versions from the index, and each entry with the last version that it made.
  *
+ * 1. Gather a page's removed versions, and delete their records in the event-time index.
+ * 2. Delete the page and its copy, or rewrite them with what is left.
+ * 3. By revision, lower each entry's count of versions. Delete the entry at zero, or else count its dead bytes.
+ *
  * An entry whose directory or count is unreadable must hold up neither retention nor a purge. A record of kind 'U' then
  * stands for its removed versions, until the entry can follow. */
 #include <stdlib.h>

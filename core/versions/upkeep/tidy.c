@@ -1,5 +1,9 @@
 /* Rewrites the blocks of a span that has lost entries, or that several windows have filled.
  *
+ * 1. Store a mark with the time at which the span is due.
+ * 2. In laps over the marks, rewrite the blocks and the directory of each span that is due.
+ * 3. Delete the mark in the same batch, or postpone it after a read error.
+ *
  * Table blocks are packed anew. The entries that are left in a file block move to records of their own, so none is
  * copied twice, except on a full disk. A span waits for a while, because retention usually goes on to remove all of it.
  * Further changes do not prolong that wait once it has lost an entry: a later purge could not find that entry.
@@ -232,6 +236,7 @@ static int last_first(const void *left, const void *right)
 /* A lap meets no span twice, because the batch cannot be read back. False: no memory. */
 static bool begin_lap(struct packer *self)
 {
+    ASSERT(self->lap.size == 0);
     const struct marks all = {.onward = true};
     struct marks *marks = (struct marks *)(void *)self->next_lap.data;
     const size_t count = self->listed ? self->next_lap.size / sizeof(*marks) : 0;

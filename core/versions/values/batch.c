@@ -1,4 +1,8 @@
-/* Decides which values of the index thread's batch stay in value files, and writes those that the WAL has not. */
+/* Decides which values of the index thread's batch stay in value files, and writes those that the WAL has not.
+ *
+ * 1. Adopt the extents that the WAL refers to, unless their values compress.
+ * 2. Write the other large values, and sync once.
+ * 3. Keep all of them pinned until RocksDB has the batch. Only then report the dropped extents for a sweep. */
 #include <sys/param.h>
 
 #include "core/versions/cold/store__.h"
@@ -267,6 +271,7 @@ bool values_sync(struct store *store)
 {
     size_t count = 0;
     struct value_set **sets = held_sets(store, &count);
+    ASSERT(store->values.unsynced_from <= count);
     bool whole = true;
     if (count > 0)
         value_files_sync(store->cold.values);

@@ -120,6 +120,7 @@ static size_t bucket_of(const struct buf *body)
 
 void value__set_make_findable(struct value_set *self)
 {
+    ASSERT(!self->findable);
     LIST_INSERT_HEAD(&self->files->buckets[bucket_of(self->body)], self, by_body);
     self->findable = true;
 }
@@ -159,6 +160,7 @@ void value_set_release(struct value_set *self)
         return;
     struct value_files *files = self->files;
     pthread_mutex_lock(&files->mutex);
+    ASSERT(self->refs > 0);
     if (--self->refs > 0) {
         pthread_mutex_unlock(&files->mutex);
         return;

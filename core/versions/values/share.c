@@ -1,5 +1,9 @@
 /* Finds the value that a lambda has handed on. Sizes and checksums only choose what to compare.
  *
+ * 1. Compare a lambda's value with those of the recent sets in memory.
+ * 2. Otherwise let the table of recent values, or a stored hint, suggest an extent.
+ * 3. Pin that extent, and compare all bytes with the disk.
+ *
  * Two puts of clients never share blocks, so a client that stores a value twice has two copies. */
 #include <stdlib.h>
 #include <string.h>
@@ -160,6 +164,7 @@ static bool share_on_disk(struct value_set *set, struct value_part *part)
 
 bool value__share(struct value_set *set, struct value_part *part)
 {
+    ASSERT(part->span.place.file == 0);
     if (!set->derived || !share_in_memory(set, part)) {
         for (uint32_t at = 0; at < part->span.size; at += VALUE_PIECE_BYTES)
             part->crcs[at / VALUE_PIECE_BYTES] =

@@ -1,5 +1,11 @@
 /* Frees blocks by mark and sweep, so that no count of users has to survive a crash.
  *
+ * 1. Cover the files that may have dead blocks, and mark the pinned extents.
+ * 2. Mark the recorded extents, flush RocksDB, and wait for earlier reads (collect.c).
+ * 3. Delete the files without a mark, and punch holes in the others.
+ *
+ * Invariants: no pinned block is freed, and no file is deleted while a lane may append to it.
+ *
  * The first sweep covers all files and learns which revisions point into each. Later ones cover only the files that
  * have lost a user, and only those revisions. A set pins its blocks until its record is written, so each block in use
  * is either pinned when a sweep begins or has a record by then. A block that gains a user later is marked at that
@@ -10,6 +16,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "core/base/audit.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/versions/memory.h"
@@ -102,6 +109,7 @@ bool value__keep(struct value_files *self, struct value_span span)
 
 static enum sluice_status cover(struct value_file *file, struct value_sweep *sweep)
 {
+    ASSERT(file->live == NULL && !file->freeing);
     file->blocks = howmany(file->bytes, VALUE_BLOCK_BYTES);
     file->live = memory__allocate_zeroed(file->blocks / NBBY + 1, 1);
     if (file->live == NULL)
@@ -201,6 +209,16 @@ static void uncover(struct value_file *file, bool swept)
     file->dirty = file->dirty || !swept;
 }
 
+static bool has_marked_pinned(const struct value_files *self, const struct value_file *file)
+{
+    bool marked = true;
+    for (const struct value_set *set = TAILQ_FIRST(&self->sets); set != NULL; set = TAILQ_NEXT(set, by_age))
+        for (const struct value_part *part = set->parts; part < set->parts + set->count; part++)
+            if (part->span.place.file == file->number)
+                marked = marked && file->kept && is_live(file, part->span.place.offset / VALUE_BLOCK_BYTES);
+    return marked;
+}
+
 /* Makes the file's marks final, and copies it. False: it is not its turn. */
 static bool seal(struct value_files *self, uint32_t number, bool only_whole, struct value_file *out)
 {
@@ -208,6 +226,8 @@ static bool seal(struct value_files *self, uint32_t number, bool only_whole, str
     struct value_file *file = value__file(self, number);
     const bool due = file != NULL && file->live != NULL && !(only_whole && file->kept);
     if (due) {
+        ASSERT(file->kept || !file->open);
+        AUDIT(has_marked_pinned(self, file));
         file->freeing = true;
         *out = *file;
     }
@@ -231,6 +251,7 @@ static bool sweep_file(struct value_files *self, struct value_sweep *sweep, cons
     sweep->freed_bytes += before - MIN(after, before);
     pthread_mutex_lock(&self->mutex);
     struct value_file *file = value__file(self, sealed->number);
+    ASSERT(file != NULL && file->freeing);
     self->allocated_bytes = self->allocated_bytes - file->allocated_bytes + after;
     file->allocated_bytes = after;
     uncover(file, swept);

@@ -1,4 +1,10 @@
-/* Appends to value files. A lane syncs once for all the sets that it has written meanwhile. */
+/* Appends to value files. Each lane takes these steps:
+ *
+ * 1. Append a set's bundle, then each value that shares no extent (share.c).
+ * 2. Sync once for all the sets that have waited.
+ * 3. Only then mark them as done, so that the WAL may refer to them. After a failure, they lose their new extents.
+ *
+ * Invariant: a lane appends only at the end of its own open file, at a block's boundary. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -222,6 +228,7 @@ static void append(struct value_lane *self, struct value_set *set, struct value_
     const uint32_t padded = roundup(part->span.size, VALUE_BLOCK_BYTES);
     pthread_mutex_lock(&files->mutex);
     struct value_file *file = value__file(files, self->next.file);
+    ASSERT(file != NULL && file->open && file->bytes == self->next.offset && file->bytes % VALUE_BLOCK_BYTES == 0);
     part->span.place = self->next;
     if (bundle != NULL)
         place_bundle(set, self->next);
@@ -275,6 +282,7 @@ static void complete(struct value_lane *self, struct value_queue *sets)
         value__remember(set);
         atomic_store(&set->done, true);
         staged = staged || set->staged;
+        ASSERT(files->pending > 0 || !is_queued(self));
         files->pending -= is_queued(self);
         if (set->refs > 1)
             set->refs--;

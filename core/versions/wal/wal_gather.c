@@ -1,5 +1,9 @@
 /* Decides what goes into the next batch.
  *
+ * 1. Go through the backlog in order, and take what is ready or a slice of it.
+ * 2. Take new submissions, until the batch is full or a record may not pass the backlog.
+ * 3. Note the tickets that the batch will complete.
+ *
  * A batch takes a limited number of bytes from large entries. The rest waits in the backlog, together with the later
  * records of the same groups, while other groups' entries pass. Only one entry is partly written at a time: the first
  * of the backlog. An entry whose values are on their way to value files waits there too, and then counts as small. */
@@ -76,6 +80,8 @@ static void defer(struct wal *self, const struct wal_record *record, uint64_t ti
 {
     struct wal__backlog *backlog = &self->backlog;
     struct wal_progress *progress = &self->gathered;
+    ASSERT(backlog->count < WAL_BACKLOG_MAX);
+    ASSERT(written == 0 || backlog->count == 0);
     backlog->items[backlog->count++] = (struct wal__deferred){.record = *record, .ticket = ticket, .written = written};
     backlog->bytes += record->values == NULL ? body_size(record) : 0;
     if (!wal_is_behind(progress, record->group))

@@ -2,10 +2,13 @@
  *
  * When the listing has filled that memory, the walk prunes its streams:
  * 1. Find each stream's next wanted version, and drop the streams that have none before the horizon.
- * 2. If that has freed less than a quarter, lower the horizon to about the median, and repeat. */
+ * 2. If that has freed less than a quarter, lower the horizon to about the median, and repeat.
+ *
+ * Invariants: no stream precedes its parent in the heap, and the horizon only falls during a lap. */
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/versions/walk/walk__.h"
 
 #define SAMPLES          15u
@@ -20,6 +23,7 @@ static void swap(struct index_walk *self, size_t a, size_t b)
 
 void walk__push(struct index_walk *self, struct walk_stream *stream)
 {
+    ASSERT(self->live < self->count);
     size_t at = self->live++;
     self->streams[at] = stream;
     for (; at > 0 && walk__precedes(stream->place, self->streams[(at - 1) / 2]->place); at = (at - 1) / 2)
@@ -55,10 +59,19 @@ static int by_place(const void *left, const void *right)
     return walk__precedes(*b, *a) - walk__precedes(*a, *b);
 }
 
+static bool is_heap(const struct index_walk *self)
+{
+    bool ordered = true;
+    for (size_t i = 1; i < self->live; i++)
+        ordered = ordered && !walk__precedes(self->streams[i]->place, self->streams[(i - 1) / 2]->place);
+    return ordered;
+}
+
 static void end_pruning(struct index_walk *self)
 {
     struct walk_place samples[SAMPLES];
     const bool is_enough = self->live <= self->count / 4 * 3 || self->live < SAMPLES;
+    AUDIT(is_heap(self));
     self->count = self->live;
     self->state = WALK_LISTING;
     if (is_enough)
@@ -66,6 +79,7 @@ static void end_pruning(struct index_walk *self)
     for (size_t i = 0; i < SAMPLES; i++)
         samples[i] = self->streams[i * self->count / SAMPLES]->place;
     qsort(samples, SAMPLES, sizeof(*samples), by_place);
+    ASSERT(walk__precedes(samples[SAMPLES / 2], self->horizon));
     self->horizon = samples[SAMPLES / 2];
     walk__begin_pruning(self);
 }

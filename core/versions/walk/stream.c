@@ -1,5 +1,9 @@
-/* Reads one key's versions for an index walk, by rising number. Bounds of event time become bounds of numbers: the
- * event-time index is searched just far enough ahead to know which numbers to read next. */
+/* Reads one key's versions for an index walk, by rising number:
+ *
+ * 1. Find the first number from the walk's commit time on, and the late versions within its bounds of event time.
+ * 2. Skip what retention has removed.
+ * 3. Search the event-time index just far enough ahead to know which numbers come next.
+ * 4. Read those from memory or from the pages, and keep the wanted ones as rows. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -23,6 +27,7 @@ void *walk__allocate(struct index_walk *self, size_t bytes)
 
 void walk__free(struct index_walk *self, void *memory, size_t bytes)
 {
+    ASSERT(bytes <= self->bytes);
     self->bytes -= bytes;
     self->options.budget->bytes -= bytes;
     free(memory);
@@ -340,6 +345,7 @@ static enum sluice_status read_up_to(struct index_walk *self, struct walk_stream
 
 enum sluice_status walk__read_ahead(struct index_walk *self, struct walk_stream *stream)
 {
+    ASSERT(STAILQ_EMPTY(&stream->rows));
     enum sluice_status status = stream->opened ? SLUICE_OK : open_stream(self, stream);
     if (status == SLUICE_OK && stream->last > 1 && may_be_gone(self->versions, stream, 1))
         status = update_kept(self->versions, stream);

@@ -1,4 +1,11 @@
-/* Lists the keys of an index walk, and merges their streams. */
+/* An index walk (docs/design/walks.md):
+ *
+ * 1. List the keys under the prefixes, as the reader pays for them. Prune them when they fill the memory (heap.c).
+ * 2. Merge their histories by revision, reading ahead for the key that comes first (stream.c).
+ * 3. Check each version against retention, and hand it out.
+ * 4. If pruning has left keys out, begin the next lap at the horizon.
+ *
+ * Invariant: `bytes` is the size of all streams and rows, and is part of the budget's count. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -47,13 +54,20 @@ static void forget_first(struct index_walk *self)
 
 static void free_streams(struct index_walk *self)
 {
+    uint64_t bytes = 0;
     for (size_t i = 0; i < self->count; i++) {
-        if (self->streams[i] != NULL)
-            STAILQ_CONCAT(&self->merged, &self->streams[i]->rows);
+        if (self->streams[i] == NULL)
+            continue;
+        STAILQ_CONCAT(&self->merged, &self->streams[i]->rows);
+        bytes += sizeof(struct walk_stream) + self->streams[i]->key_size;
         free(self->streams[i]);
     }
-    while (!STAILQ_EMPTY(&self->merged))
-        free(take_first(&self->merged));
+    while (!STAILQ_EMPTY(&self->merged)) {
+        struct walk_row *row = take_first(&self->merged);
+        bytes += row->bytes;
+        free(row);
+    }
+    ASSERT(bytes == self->bytes && bytes <= self->options.budget->bytes);
     self->options.budget->bytes -= self->bytes;
     self->bytes = self->live = self->count = self->merged_count = 0;
 }
@@ -167,6 +181,7 @@ static bool add_stream(struct index_walk *self, const struct version *latest)
         stream->place = walk__place_of(latest);
         stream->opened = stream->low_is_final = stream->searched = stream->placed = true;
     }
+    ASSERT(self->live == self->count);
     self->count++;
     walk__push(self, stream);
     return true;
