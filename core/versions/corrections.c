@@ -81,12 +81,6 @@ bool type_corrects(const char *field, size_t size)
            type_has(field, size, REINSTATED_LABEL);
 }
 
-bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out)
-{
-    const struct stored_type type = stored_type_read(field, size);
-    return labels_withdrawal(type.labels, type.labels_size, out);
-}
-
 struct version version_marked_superseded(const struct version *version, char field[WIRE_STORED_TYPE_BYTES_MAX])
 {
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
