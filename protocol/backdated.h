@@ -17,12 +17,13 @@
 #define BACKDATED_LIVE_NS UINT64_C(3600000000000)
 
 /* The event times whose readings are all retained as long as this version is, because none was committed before it.
- * The label has these numbers with hyphens between them, or only the first if the others are that one, 0 and 0. */
+ * The label has these numbers with hyphens between them, or only the first if the next three are that one, 0, 0. */
 struct coverage {
     uint64_t span_end; /* of its import, if the version precedes the key's history; otherwise 0 */
     uint64_t end;      /* it covers the times from its own until before this one */
     uint64_t flags;
-    uint64_t lead; /* and those less than this before its own */
+    uint64_t lead;  /* and those less than this before its own */
+    uint64_t since; /* a commit timestamp before its import, or 0 */
 };
 #define COVERAGE_TIED   1U /* it does not cover its own time */
 #define COVERAGE_CLOSED 2U /* an earlier version follows soon, so the pause after `end` is not covered */

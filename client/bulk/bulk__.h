@@ -13,7 +13,7 @@
 
 #define BULK_EVICTS_TEXT "would push newer readings out; raise the limit, or allow that with the option evict"
 #define BULK_LABELS_TEXT                                                                                               \
-    "a record that is older than the key's current value, and that value, may each have at most 31 labels with 948 "   \
+    "a record that is older than the key's current value, and that value, may each have at most 31 labels with 986 "   \
     "bytes"
 #define BULK_OVERLOADED_TEXT "the client is overloaded or closing; try again"
 
@@ -52,6 +52,7 @@ struct bulk_neighbor {
 
 /* What plan.c, room.c and coverage.c know about a key. */
 struct bulk_plan {
+    uint64_t since;          /* the commit timestamp of the current value */
     uint64_t oldest, latest; /* version numbers; 0: none */
     uint64_t oldest_time;
     uint64_t arriving;               /* pending records that count toward the limit */

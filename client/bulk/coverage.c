@@ -57,6 +57,7 @@ static void find_end(const struct bulk_plan *plan, struct bulk_record *record)
         next = (struct bulk_neighbor){record->bound->time, record->bound->backdated, .tied = true};
     coverage->end = after(span, 1);
     coverage->span_end = record->time < plan->oldest_time ? coverage->end : 0;
+    coverage->since = coverage->span_end != 0 ? plan->since : 0;
     if (next.time > after(span, COVERAGE_SEAM_INTERVALS))
         return;
     coverage->flags |= COVERAGE_CLOSED;

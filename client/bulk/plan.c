@@ -12,7 +12,7 @@ static const struct bulk_record *mark_backdated(struct bulk_key *key, const stru
     uint64_t current_time = current != NULL ? current->object_time_ns : 0;
     uint64_t below = current != NULL ? backdated_below(current_time, current->time_ns) : 0;
     const struct bulk_record *first = NULL;
-    key->plan = (struct bulk_plan){0};
+    key->plan = (struct bulk_plan){.since = current != NULL ? current->time_ns : 0};
     for (struct bulk_record *record = key->records; record != NULL; record = record->later) {
         if (record->state != BULK_PENDING)
             continue;

@@ -1,8 +1,9 @@
 /* Withdraws a range of readings, in these steps:
  *
  * 1. Count them.
- * 2. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows.
- * 3. Store what reads now show: a restatement of the current value, a reinstatement or a tombstone. The leader does the
+ * 2. If the current value is among them, store a spare copy of the newest remaining reading, which retention keeps.
+ * 3. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows.
+ * 4. Store what reads now show: a restatement of the current value, a reinstatement or a tombstone. The leader does the
  *    same if this client dies or fails. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,7 +12,7 @@
 #include "api/sluice_series.h"
 #include "client/bulk/bulk__.h"
 
-#define UNCOPYABLE_TEXT "the key's current value must have at most 64 MiB, and 30 labels with 900 bytes"
+#define UNCOPYABLE_TEXT "the key's current and remaining values must have at most 64 MiB, and 30 labels with 900 bytes"
 
 struct withdrawal {
     struct task task;
@@ -19,6 +20,7 @@ struct withdrawal {
     bool backfill;
     uint64_t count;
     bool hits_current;
+    uint64_t until;  /* the event time at which read_last begins, or 0 */
     uint64_t number; /* of the withdrawal's version */
     size_t key_size;
     char key[WIRE_KEY_BYTES_MAX];
@@ -56,12 +58,15 @@ static void read_current(struct withdrawal *self, sluice_done done)
     sluice_get(self->task.client, &get, done, self);
 }
 
-static void read_last(struct withdrawal *self, sluice_done done)
+static void read_last(struct withdrawal *self, const char *cursor, sluice_done done)
 {
     const struct sluice_history history = {.call = self->task.call,
                                            .key = self->key,
                                            .key_size = self->key_size,
+                                           .time_to_ns = self->until,
+                                           .cursor = cursor,
                                            .limit = 1,
+                                           .values = self->hits_current,
                                            .descending = true,
                                            .by_object_time = true};
     sluice_history(self->task.client, &history, done, self);
@@ -143,6 +148,10 @@ static void store_tombstone(void *arg, const struct sluice_answer *answer)
     struct sluice_labels labels;
     if (!passed(self, answer))
         return;
+    if (answer->object_count == 0 && answer->cursor != NULL) {
+        read_last(self, answer->cursor, store_tombstone);
+        return;
+    }
     if (answer->object_count > 0 && answer->objects->deleted && range.to >= answer->objects->object_time_ns)
         range.to = answer->objects->object_time_ns - 1;
     labels_of_withdrawal(range, &labels);
@@ -168,7 +177,8 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
     } else if (answer->status == BULK_TIME_TAKEN) {
         fail(self, SLUICE_UNPROCESSABLE, "the key's history has reached its limit of 1024 withdrawals");
     } else if (answer->status == BULK_NOT_CURRENT) {
-        read_last(self, store_tombstone);
+        self->until = 0;
+        read_last(self, NULL, store_tombstone);
     } else if (passed(self, answer)) {
         self->number = answer->objects->version;
         task__renew(&self->task);
@@ -177,9 +187,8 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
 }
 
 /* It is stored even if the range is empty here, because a mirror's target may retain more. */
-static void store(void *arg, const struct sluice_answer *answer)
+static void put_withdrawal(struct withdrawal *self)
 {
-    struct withdrawal *self = arg;
     const struct bulk_condition condition = {
         .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = BULK_ROOM_ANY};
     const struct sluice_object empty = {.key = self->key,
@@ -188,16 +197,59 @@ static void store(void *arg, const struct sluice_answer *answer)
                                         .data = "",
                                         .object_time_ns = WITHDRAWAL_TIME};
     struct sluice_labels labels;
+    labels_of_withdrawal(self->range, &labels);
+    if (!bulk__put_copy(&self->task, &empty, &labels, condition, on_withdrawn, self))
+        fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
+}
+
+/* The withdrawal does not wait for the response, so that a live put has no time to come between them. */
+static void put_spare(struct withdrawal *self, const struct sluice_object *reading)
+{
+    const struct bulk_condition condition = {
+        .guarded = true, .restates = true, .follows = reading->version, .backfill = true};
+    struct sluice_labels labels;
+    if (reading->large != NULL || !labels_mark(reading->labels, reading->labels_size, REINSTATED_LABEL, 0, &labels) ||
+        !labels_add_name(&labels, BACKDATED_LABEL))
+        fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
+    else if (!bulk__put_copy(&self->task, reading, &labels, condition, job__nothing, NULL))
+        fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
+    else
+        put_withdrawal(self);
+}
+
+static void on_remaining(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    const struct sluice_object *found = answer->object_count > 0 ? answer->objects : NULL;
+    if (answer->status != SLUICE_GONE && answer->status != SLUICE_EPOCH_LOST && !passed(self, answer))
+        return;
+    const bool within = found != NULL && withdrawn_range_has(self->range, found->object_time_ns);
+    if (found == NULL && answer->cursor != NULL) {
+        read_last(self, answer->cursor, on_remaining);
+    } else if (within && self->range.from > WITHDRAWAL_TIME) {
+        self->until = self->range.from - 1;
+        read_last(self, NULL, on_remaining);
+    } else if (found == NULL || within || found->deleted) {
+        put_withdrawal(self);
+    } else {
+        put_spare(self, found);
+    }
+}
+
+static void store(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    struct sluice_labels labels;
     if (answer->status != SLUICE_DELETED && !passed(self, answer))
         return;
-    const char *why = answer->status == SLUICE_OK ? bulk__restated_labels(answer->objects, &labels) : NULL;
     self->hits_current =
         answer->status == SLUICE_OK && withdrawn_range_has(self->range, answer->objects->object_time_ns);
-    labels_of_withdrawal(self->range, &labels);
-    if (why != NULL)
+    if (answer->status == SLUICE_OK && bulk__restated_labels(answer->objects, &labels) != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
-    else if (!bulk__put_copy(&self->task, &empty, &labels, condition, on_withdrawn, self))
-        fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
+    else if (self->hits_current)
+        read_last(self, NULL, on_remaining);
+    else
+        put_withdrawal(self);
 }
 
 static void on_counted(void *arg, const struct sluice_answer *answer);

@@ -1,5 +1,7 @@
 #include "core/versions/backdated.h"
 
+#include <string.h>
+
 #include "core/base/panic.h"
 #include "core/versions/corrections.h"
 #include "core/versions/versions__.h"
@@ -112,6 +114,30 @@ enum sluice_status versions_to_current(struct versions *self, struct slice key, 
     return status;
 }
 
+/* Relabels a backdated reading that has become the current value. On failure, `version` is released. */
+static enum sluice_status mark_reinstated(struct version *version)
+{
+    struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    struct sluice_labels labels;
+    if (!labels_mark(type.labels, type.labels_size, REINSTATED_LABEL, 0, &labels))
+        return SLUICE_OK;
+    type.labels = labels.text;
+    type.labels_size = labels.size;
+    const size_t type_size = stored_type_size(&type), value_size = version->value != NULL ? version->value_size : 0;
+    struct buf *copy = buf_create((uint32_t)(value_size + type_size + version->key_size));
+    if (copy != NULL) {
+        if (version->value != NULL)
+            version->value = memcpy(copy->data, version->value, value_size);
+        stored_type_put(&type, copy->data + value_size);
+        version->content_type = (const char *)copy->data + value_size;
+        version->content_type_size = (uint32_t)type_size;
+        version->key = memcpy(copy->data + value_size + type_size, version->key, version->key_size);
+    }
+    version_release(version);
+    version->owner = copy;
+    return copy != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
                                        struct version *out)
 {
@@ -119,11 +145,12 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
         find_shown(self, (struct slice){backdated->key, backdated->key_size}, backdated, with_value, true, out);
     if (status != SLUICE_OK || large_find(out->content_type, out->content_type_size) != NULL)
         return status;
+    const bool remains = out->version != backdated->version && version_is_backdated(out);
     out->version = backdated->version;
     out->time = backdated->time;
     out->revision = backdated->revision;
     out->operation = backdated->operation;
-    return SLUICE_OK;
+    return remains ? mark_reinstated(out) : SLUICE_OK;
 }
 
 /* --- Repetitions --- */

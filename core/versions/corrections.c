@@ -10,6 +10,7 @@
 #include "core/versions/memory.h"
 #include "core/versions/replaced.h"
 #include "core/versions/step.h"
+#include "core/versions/versions__.h"
 
 #define WINDOW_TIMES_MAX 512U
 #define WINDOW_GROWTH    16U
@@ -68,11 +69,18 @@ bool version_is_replacement(const struct version *version)
     return is_marked(version, REPLACES_LABEL);
 }
 
+bool version_is_spare(const struct version *version)
+{
+    return version_is_backdated(version) &&
+           type_has(version->content_type, version->content_type_size, REINSTATED_LABEL);
+}
+
 bool version_ends_withdrawal(const struct version *version)
 {
     const uint32_t deleted = VERSION_TOMBSTONE | VERSION_CORRECTED;
-    return (version->flags & deleted) == deleted ? version->object_time == WITHDRAWAL_TIME
-                                                 : is_marked(version, REINSTATED_LABEL);
+    return (version->flags & deleted) == deleted
+               ? version->object_time == WITHDRAWAL_TIME
+               : is_marked(version, REINSTATED_LABEL) && !version_is_backdated(version);
 }
 
 bool type_corrects(const char *field, size_t size)
@@ -225,7 +233,7 @@ static enum sluice_status is_replaced(struct corrections *self, const struct ver
 static bool note_found(void *arg, const struct version *version)
 {
     *(uint64_t *)arg = version->version;
-    return false;
+    return version_is_spare(version);
 }
 
 /* A reinstated version copies the last one with its event time, which retention removes after the others.
@@ -360,7 +368,7 @@ struct newest {
     const struct corrections *corrections;
     uint64_t recent;
     uint64_t time, number; /* the best so far */
-    bool deleted;
+    bool deleted, spare;
     uint64_t below; /* not 0: the walk continues below this time */
 };
 
@@ -372,6 +380,7 @@ static bool consider(void *arg, const struct version *version)
         self->time = version->object_time;
         self->number = version->version;
         self->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
+        self->spare = version_is_spare(version);
     }
     return version->version > self->recent;
 }
@@ -403,6 +412,8 @@ static enum sluice_status find_newest(const struct corrections *self, uint64_t l
         status = versions_object_history(self->versions, self->key, &span, consider_older, &walk);
     }
     *out = walk.deleted ? 0 : walk.number;
+    if (status == SLUICE_OK && walk.spare)
+        status = find_original(self, &(struct version){.version = walk.number, .object_time = walk.time}, out);
     return status;
 }
 
@@ -423,6 +434,23 @@ static enum sluice_status find_reinstated(const struct corrections *self, uint64
     return status;
 }
 
+/* For a version that may be outside the history, where a hold keeps it with its spare. GONE: it has none. */
+static enum sluice_status find_remaining(const struct corrections *self, uint64_t latest, uint64_t *out)
+{
+    struct version before;
+    uint64_t first = 0, gone_until = 0;
+    enum sluice_status status = versions__kept_from(self->versions, self->key, UINT64_MAX, &first, &gone_until);
+    if (status != SLUICE_OK || latest >= first)
+        return status != SLUICE_OK ? status : find_newest(self, latest, out);
+    status = versions_by_version(self->versions, self->key, latest - 1, false, &before);
+    if (status != SLUICE_OK)
+        return status;
+    *out = before.version;
+    status = version_is_spare(&before) ? SLUICE_OK : SLUICE_GONE;
+    version_release(&before);
+    return status;
+}
+
 enum sluice_status corrections__current(struct versions *self, struct slice key, const struct version *latest,
                                         const struct version *current, bool prefers_copy, uint64_t *out)
 {
@@ -439,8 +467,8 @@ enum sluice_status corrections__current(struct versions *self, struct slice key,
         status = is_superseded(corrections, current, &superseded);
     if (status == SLUICE_OK && superseded)
         status = find_reinstated(corrections, latest->version, prefers_copy, out);
-    if (status == SLUICE_NOT_FOUND)
-        status = find_newest(corrections, latest->version, out);
+    if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE)
+        status = find_remaining(corrections, latest->version, out);
     corrections_destroy(corrections);
     return status;
 }

@@ -30,7 +30,7 @@ struct remaining_search {
 enum sluice_status versions_remaining(struct versions *self, struct slice key, struct remaining_search *search,
                                       uint64_t *out) SLUICE_MUST_CHECK;
 /* The number of the key's value while `latest` was its latest version: that of `current`, unless it was superseded
- * then. 0: no reading remained. It is that of the reinstatement if the original is gone, or with `prefers_copy`. */
+ * then. 0: no reading remained. It is that of a copy if the original is gone, or with `prefers_copy`. */
 enum sluice_status corrections__current(struct versions *self, struct slice key, const struct version *latest,
                                         const struct version *current, bool prefers_copy, uint64_t *out);
 /* The range that hides the version with this event time and number, or NULL. */
@@ -41,6 +41,8 @@ bool type_corrects(const char *field, size_t size);
 bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out);
 
 bool version_is_replacement(const struct version *version);
+/* Is it the copy of the remaining reading that precedes a withdrawal? A spare is both backdated and reinstated. */
+bool version_is_spare(const struct version *version);
 /* Is it a reinstatement, or the tombstone of a key without remaining readings? */
 bool version_ends_withdrawal(const struct version *version);
 

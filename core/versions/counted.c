@@ -121,7 +121,7 @@ static enum weight weigh(const struct version *version)
         sluice_labels_source_time(type.labels, type.labels_size) != 0 ? WEIGHT_NONE : WEIGHT_EXTRA;
     const bool is_newest = version_is_in_order(version->flags) && (version->flags & VERSION_TIED) == 0;
     if (labels_backdated(type.labels, type.labels_size))
-        return extra;
+        return labels_have(type.labels, type.labels_size, REINSTATED_LABEL) ? WEIGHT_NONE : extra;
     if (labels_restated(type.labels, type.labels_size, version->object_time) ||
         labels_have(type.labels, type.labels_size, REINSTATED_LABEL))
         return (version->flags & VERSION_CORRECTED) != 0 ? WEIGHT_NONE : extra;

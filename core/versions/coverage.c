@@ -17,9 +17,9 @@ struct chain {
     struct versions *versions;
     struct slice key;
     uint64_t known;
-    uint64_t from; /* the first time that is not covered yet */
-    bool sole;     /* it had one reading */
-    bool intact;   /* retention is not in the middle of an import */
+    uint64_t from;   /* the first time that is not covered yet */
+    bool sole;       /* it had one reading */
+    uint64_t oldest; /* when the key's oldest version was committed, at a mirror's source if it has one */
     uint32_t links;
 };
 
@@ -42,7 +42,7 @@ static struct coverage coverage_of(const struct chain *self, const struct versio
         return (struct coverage){.end = UINT64_MAX, .flags = tied ? COVERAGE_TIED : 0};
     }
     /* A descending import has a link for each row, and a mirror's filters may have dropped one. */
-    if (self->intact && coverage.span_end > coverage.end &&
+    if (self->oldest <= coverage.since && coverage.span_end > coverage.end &&
         (self->links >= LINKS_EXACT || sluice_labels_source_time(type.labels, type.labels_size) != 0))
         return (struct coverage){.end = coverage.span_end, .lead = coverage.lead};
     return coverage;
@@ -101,7 +101,7 @@ static enum sluice_status add_link(struct chain *self, const struct corrections 
     return status == SLUICE_OK && link.found.end == 0 ? SLUICE_GONE : status;
 }
 
-static enum sluice_status check_intact(struct chain *self)
+static enum sluice_status find_oldest(struct chain *self)
 {
     struct version oldest;
     uint64_t first = 0, gone_until = 0;
@@ -110,7 +110,9 @@ static enum sluice_status check_intact(struct chain *self)
         status = versions_by_version(self->versions, self->key, first, false, &oldest);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
-    self->intact = !version_is_backdated(&oldest);
+    const struct stored_type type = stored_type_read(oldest.content_type, oldest.content_type_size);
+    const uint64_t source_time = sluice_labels_source_time(type.labels, type.labels_size);
+    self->oldest = source_time != 0 ? source_time : oldest.time;
     version_release(&oldest);
     return SLUICE_OK;
 }
@@ -132,7 +134,7 @@ enum sluice_status coverage__check(struct versions *self, struct slice key, uint
     struct corrections *corrections = NULL;
     enum sluice_status status = check_imported(self, key);
     if (status == SLUICE_OK)
-        status = check_intact(&chain);
+        status = find_oldest(&chain);
     if (status == SLUICE_OK)
         status = corrections_create(self, key, known, &corrections);
     for (; status == SLUICE_OK && chain.from <= MIN(to, UINT64_MAX - 1); chain.links++)

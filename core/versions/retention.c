@@ -277,6 +277,20 @@ static enum sluice_status check_held_reinstatement(struct versions *self, struct
     return SLUICE_OK;
 }
 
+/* Does a hold keep the withdrawal that follows this spare? */
+static enum sluice_status check_held_spare(struct versions *self, struct slice key, const struct version *spare,
+                                           bool *held)
+{
+    struct version next;
+    enum sluice_status status = versions__by_version(self, key, spare->version + 1, false, &next);
+    if (status != SLUICE_OK)
+        return status;
+    if (version_is_withdrawal(&next) && version_is_backdated(&next))
+        status = check_held(self, key, &next, held);
+    version_release(&next);
+    return status;
+}
+
 /* Is it the current value behind a backdated version that a hold keeps? Its successor may have gone, so a read by time
  * must not ask this. */
 static enum sluice_status check_held_current(struct versions *self, struct slice key, const struct version *version,
@@ -292,7 +306,8 @@ static enum sluice_status check_held_current(struct versions *self, struct slice
         status = current__find(self, key, newest.number, newest.time, &place);
     *held = status == SLUICE_OK && place.number == version->version;
     if (status == SLUICE_OK && !*held)
-        status = check_held_reinstatement(self, key, version, held);
+        status = version_is_spare(version) ? check_held_spare(self, key, version, held)
+                                           : check_held_reinstatement(self, key, version, held);
     return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
 }
 

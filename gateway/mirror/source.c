@@ -1,5 +1,6 @@
 /* Reads pages from all that a source retains or, where deletes may be missing, from a listing. It scans metadata first,
  * and then fetches only the values that the page takes. */
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "api/sluice_backup.h"
@@ -26,6 +27,7 @@ struct reader {
     uint64_t now, until; /* the source's present, and the time at which the page ends at the latest */
     uint64_t budget, used, scanned, count;
     struct withdrawn_range ranges[LOCAL_BATCH]; /* of the last scan's choices */
+    uint64_t reinstated[LOCAL_BATCH]; /* of a listing: the commit timestamp at which to reinstate each value, or 0 */
     bool full;
     bool vanished; /* a version that the last scan found was removed before its value was read */
 };
@@ -282,8 +284,9 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
 {
     bool listing = self->at->cut != 0;
     for (size_t i = 0; i < count; i++) {
-        bool is_later = listing && objects[i].time_ns > self->at->cut;
-        bool is_new = !listing || (!is_later && objects[i].time_ns > position_closed(self->at));
+        const uint64_t time = MAX(objects[i].time_ns, self->reinstated[i]);
+        bool is_later = listing && time > self->at->cut;
+        bool is_new = !listing || (!is_later && time > position_closed(self->at));
         bool is_value = objects[i].deleted || !labels_have(objects[i].labels, objects[i].labels_size, WITHDRAWS_LABEL);
         choices[i] = is_new && is_value && settings__select(self->settings, &objects[i]) ? SEND : SKIP;
         if (choices[i] == SKIP && listing && (is_later || !objects[i].deleted) && !self->settings->filter.no_deletes &&
@@ -328,6 +331,18 @@ static void add_name(struct reader *self, const struct sluice_object *object)
         page_add_record(self->records, &name, strlen(self->end->prefix));
 }
 
+static void add_value(struct reader *self, const struct sluice_object *object, uint64_t reinstated)
+{
+    struct sluice_object sent = *object;
+    struct sluice_labels labels;
+    if (reinstated != 0 && labels_mark(object->labels, object->labels_size, REINSTATED_LABEL, 0, &labels)) {
+        sent.time_ns = reinstated;
+        sent.labels = labels.text;
+        sent.labels_size = labels.size;
+    }
+    page_add_record(self->records, &sent, strlen(self->end->prefix));
+}
+
 /* Lowers `*count` if the page ends at a corrupt value. */
 static bool add_records(struct reader *self, const struct sluice_object *objects, size_t *count,
                         const enum choice *choices)
@@ -357,7 +372,7 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
         else if (i < *count && status != SLUICE_OK)
             good = local__await(self->store, &answers[i]);
         if (i < *count && choices[i] == SEND && status == SLUICE_OK)
-            page_add_record(self->records, &object, strlen(self->end->prefix));
+            add_value(self, &object, self->reinstated[i]);
         else if (i < *count && choices[i] == WITHDRAW)
             corrections__add_withdrawal(self->records, &object, self->ranges[i], strlen(self->end->prefix));
         else if (i < *count && choices[i] != SKIP)
@@ -424,6 +439,44 @@ static bool take(struct reader *self, const struct sluice_answer *scanned)
     return true;
 }
 
+/* A backdated version in a listing stands for its key's current value. The target may have that reading already, so it
+ * gets it as a reinstatement. */
+static bool take_listing(struct reader *self, const struct sluice_answer *scanned)
+{
+    struct sluice_answer *answers[LOCAL_BATCH] = {NULL}, resolved = *scanned;
+    struct sluice_object *objects = calloc(scanned->object_count + 1, sizeof(*objects));
+    bool asked[LOCAL_BATCH] = {false}, good = true;
+    if (objects == NULL)
+        return local__no_memory(self->store);
+    for (size_t i = 0; i < resolved.object_count; i++) {
+        objects[i] = scanned->objects[i];
+        asked[i] = !objects[i].deleted && labels_backdated(objects[i].labels, objects[i].labels_size);
+        const struct sluice_get get = {.at_ns = MAX(objects[i].time_ns, self->at->cut), .head = true};
+        if (asked[i])
+            local__get(self->store, &objects[i], get, &answers[i]);
+    }
+    for (size_t i = 0; i < resolved.object_count; i++) {
+        if (!asked[i])
+            continue;
+        sluice_await(self->store->client, &answers[i]);
+        const enum sluice_status status = answers[i]->status;
+        if (status == SLUICE_OK && self->settings->hides_restated && answers[i]->objects->large == NULL)
+            self->reinstated[i] = objects[i].time_ns;
+        if (status == SLUICE_OK || status == SLUICE_DELETED)
+            objects[i] = answers[i]->objects[0];
+        else if (!is_removed(status))
+            good = local__await(self->store, &answers[i]) && good;
+    }
+    resolved.objects = objects;
+    good = good && take(self, &resolved);
+    for (size_t i = 0; i < resolved.object_count; i++) {
+        self->reinstated[i] = 0;
+        sluice_answer_free(answers[i]);
+    }
+    free(objects);
+    return good;
+}
+
 /* The mirror begins with a listing or, below RETAINED_LEVEL, continues with one after a gap. Retention keeps moving
  * while the mirror is at its limit, so each further attempt leaves a wider margin. */
 static bool skip_to_listing(struct reader *self)
@@ -449,7 +502,7 @@ static bool fill(struct reader *self)
     while (good && !self->full && (self->scanned == 0 || clock_monotonic_ns() < end_ns)) {
         struct sluice_answer *answer = NULL;
         if (scan(self, (uint32_t)limit, &answer)) {
-            good = take(self, answer) && local__has_time(self->store);
+            good = (self->at->cut != 0 ? take_listing : take)(self, answer) && local__has_time(self->store);
         } else {
             bool lost = answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST;
             good = lost && (self->scanned > 0 || skip_to_listing(self));

@@ -106,6 +106,28 @@ static bool keeps_source_time(const struct wire_operation_view *view, const stru
            sluice_labels_source_time(theirs.labels, theirs.labels_size);
 }
 
+/* A spare must copy a reading that still counts. One is enough for all attempts at a withdrawal. */
+static enum sluice_status check_spare(const struct machine *self, const struct wire_operation_view *view,
+                                      const struct version *latest, bool *holds)
+{
+    const struct wire_operation *put = view->operation;
+    const uint64_t number = bulk_condition_of(put).follows;
+    struct version original;
+    bool superseded = false;
+    *holds = false;
+    if (number == 0 || (latest->flags & VERSION_TOMBSTONE) != 0 ||
+        (version_is_spare(latest) && latest->object_time == put->object_time))
+        return SLUICE_OK;
+    enum sluice_status status =
+        versions_by_version(self->versions, (struct slice){view->key, put->key_size}, number, false, &original);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    status = versions_superseded(self->versions, &original, &superseded);
+    *holds = !superseded && original.object_time == put->object_time;
+    version_release(&original);
+    return status;
+}
+
 /* Is the key's current value as a guarded put assumes? */
 static enum sluice_status check_current(const struct machine *self, const struct wire_operation_view *view, bool *holds)
 {
@@ -124,6 +146,11 @@ static enum sluice_status check_current(const struct machine *self, const struct
         *holds = false;
         version_release(&current);
         return SLUICE_OK;
+    }
+    if (condition.restates && machine_is_backdated(view)) {
+        status = check_spare(self, view, &current, holds);
+        version_release(&current);
+        return status;
     }
     if (condition.restates) {
         version_release(&current);
@@ -168,7 +195,7 @@ void machine__bulk_look_ahead(const struct machine *self, const struct wire_oper
     bool unused = false;
     if (!condition.restates)
         (void)check_time_taken(self, view, &unused);
-    if (condition.guarded && !machine_is_backdated(view))
+    if (condition.guarded && (condition.restates || !machine_is_backdated(view)))
         (void)check_current(self, view, &unused);
     (void)check_spares_current(self, view, &unused);
 }

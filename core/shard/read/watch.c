@@ -140,7 +140,8 @@ __attribute__((noinline)) static enum sluice_status append_result(const struct h
 
 static bool is_silent(const struct version *version)
 {
-    return version_is_restated(version) || version_is_withdrawal(version);
+    return (version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
+           version_is_withdrawal(version);
 }
 
 /* Hands one version to the sink; false when a feed is full. */

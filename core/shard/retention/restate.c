@@ -158,8 +158,9 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
     struct wire_operation_view view;
     for (size_t offset = 0; command != NULL && wire_operation_next(command, &offset, &view);) {
         const struct slice name = {view.key, view.operation->key_size};
-        const bool imports = wire_is_bulk(view.operation) ? !bulk_condition_of(view.operation).restates
-                                                          : (view.operation->flags & WIRE_MIRRORED) != 0;
+        const struct bulk_condition condition = bulk_condition_of(view.operation);
+        const bool announces = condition.restates && condition.follows == 0;
+        const bool imports = wire_is_bulk(view.operation) ? !announces : (view.operation->flags & WIRE_MIRRORED) != 0;
         const bool backfilled = wire_command_in_background(command);
         if ((imports || backfilled) && machine_is_backdated(&view)) {
             note(self, name, entry->time, host__turn(replica->host), backfilled);

@@ -6,6 +6,7 @@
 
 #include "core/base/panic.h"
 #include "core/versions/backdated.h"
+#include "core/versions/corrections.h"
 #include "core/versions/hot/hot.h"
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
@@ -160,12 +161,14 @@ static uint64_t number_after(const struct hot_object *object, uint64_t number)
     return next;
 }
 
-/* Do only backdated versions follow this ordinary one up to the next hold? */
+/* Do only backdated versions follow this ordinary or spare one up to the next hold? */
 static bool is_held_current(const struct hot_object *object, const struct versions_retention *retention,
                             uint64_t number, const struct hot_version *version)
 {
     const uint64_t hold = retention__next_hold(retention, version->time);
-    if (hold == UINT64_MAX || is_backdated(object, version))
+    const struct hot_version *next = version_at(object, number + 1);
+    const bool may_be_spare = next != NULL && next->object_time == WITHDRAWAL_TIME;
+    if (hold == UINT64_MAX || (is_backdated(object, version) && !may_be_spare))
         return false;
     for (bool followed = false;; followed = true) {
         number = number_after(object, number);

@@ -10,6 +10,7 @@
 #include "core/base/panic.h"
 #include "core/versions/backdated.h"
 #include "core/versions/cold/store__.h"
+#include "core/versions/corrections.h"
 #include "core/versions/hash.h"
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
@@ -178,13 +179,14 @@ static bool is_held(const struct sweep *self, const struct store_version *versio
     return next->number == version->number + 1 && retention__holds_between(self->retention, version->time, next->time);
 }
 
-/* Do only backdated versions follow this ordinary one up to the next hold? The cursor stands at `next`, and returns
- * there. After a failed read, the version stays. */
+/* Do only backdated versions follow this ordinary or spare one up to the next hold? The cursor stands at `next`, and
+ * returns there. After a failed read, the version stays. */
 static bool is_held_current(struct sweep *self, struct slice key, const struct store_version *version,
                             const struct store_version *next)
 {
     const uint64_t hold = retention__next_hold(self->retention, version->time);
-    if (hold == UINT64_MAX || version->backdated || !next->backdated || next->time > hold)
+    const bool may_be_spare = next->object_time == WITHDRAWAL_TIME;
+    if (hold == UINT64_MAX || (version->backdated && !may_be_spare) || !next->backdated || next->time > hold)
         return false;
     struct store_version later = *next;
     while (later.backdated && later.time <= hold) {

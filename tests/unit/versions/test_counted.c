@@ -146,8 +146,9 @@ Test(counted, a_high_limit_doubles_from_the_import_on_without_counting)
     const struct counted_key key = {&cache, 0, slice_of("a"), walk, &history};
     cr_assert_eq(first_at(&key, keep, 3 * keep), 2 * keep);
     cr_assert_eq(first_at(&key, keep, 4 * keep - 2), 2 * keep);
+    cr_assert_leq(history.reads, 40);
     cr_assert_eq(first_at(&key, keep, 4 * keep), 2 * keep + 1);
-    cr_assert_leq(history.reads, 300);
+    cr_assert_leq(history.reads, 40 + 256); /* at twice the limit, it draws one sample */
     counted_cache_destroy(cache);
 }
 

@@ -95,9 +95,8 @@ class Run:
 
     def withdraw(self, start, end):
         """Returns the withdrawal's own commit timestamp, which precedes that of the new current value."""
-        number = self.latest().version + 1
         assert self.client.withdraw(KEY, start, end) == self.model.withdraw(start, end)
-        cut = next(each.time_ns for each in self.client.history(KEY, descending=True, limit=2) if each.version == number)
+        cut = next(each.time_ns for each in self.client.history(KEY, descending=True, limit=2) if "sluice/withdraws" in each.labels)
         self.cuts.append((cut, self.model.rows, self.model.current))
         self.check_current(cut, self.model.current)
         return cut
@@ -164,6 +163,8 @@ class Run:
         for count in () if self.trimmed else (3, 30):
             states = {cut: current.value for cut, _, current in self.cuts[-count:] if current}
             assert numpy.asarray(self.client.tensor(KEY).at(list(states))).tolist() == list(states.values())
+        last = [each for each in self.client.history(prefix="farm/") if "sluice/backdated" not in each.labels][-1]
+        assert (None if last.deleted else int(last.value)) == (self.model.current and self.model.current.value)
         rows = by_time(self.model.rows)
         for source in KEY, "farm/":
             lines = self.cluster.cli("export", source, "--json").stdout.splitlines()
@@ -315,3 +316,51 @@ def test_a_hold_at_a_withdrawal_keeps_the_remaining_reading(run, kind, tmp_path)
         with Empty(nodes=1) as restored:
             restored.cli("restore", tmp_path / name)
             assert [value_of(restored, KEY, query) for query in (f"?at={cut}", "")] == [2, 6]
+
+
+@pytest.mark.parametrize("kind", [pytest.param("persistent", marks=pytest.mark.deep), pytest.param("volatile", marks=pytest.mark.long)])
+def test_the_remaining_reading_needs_no_reinstatement(run, kind, tmp_path):
+    run.cluster.cli("pool", "put", "farm", "--shards", 1, "--kind", kind)
+    for _ in range(3):
+        run.step("live")
+    cut = run.withdraw(*[START + run.minute * MINUTE] * 2)
+    run.cluster.cli("backup", "--at", cut, "--history", tmp_path / "cut")
+    with Empty(nodes=1, sluiced_options=("--history-ms-min", "1000")) as site, sluice.Client(site.url, timeout=60) as client:
+        site.cli("restore", tmp_path / "cut")
+        site.cli("hold", "put", "then")
+        held = client.request("GET", "/v1/holds/then")["at_ns"]
+        limit(site, "set", "farm", 1)
+        await_retention(Run(site, client, SEED), "farm")
+        assert (site.http().get(KEY, "?version=2").status, value_of(site, KEY)) == (410, 2)
+        assert [int(each.value) for each in client.history(KEY, clock="event")] == [2]
+        site.cli("mirror", "add", "copy", "--prefix", "farm/", "--to", site.url, "--into", "copy/", "--no-history")
+        site.wait_for(lambda: value_of(site, "copy/meter") == 2, 30, "the mirror skips the key")
+        for value in 4, 5:
+            client.put(KEY, value)
+            number = client.put("farm/probe", 0).version - 1
+            site.wait_for(lambda number=number: site.http().get("farm/probe", f"?version={number}").status == 410, 90, "nothing is removed")
+            assert value_of(site, KEY, f"?at={held}") == 2
+        site.cli("backup", *["--history"] * (kind == "persistent"), tmp_path / "held")
+    with Empty(nodes=1) as site:
+        site.cli("restore", tmp_path / "held")
+        assert [value_of(site, KEY, query) for query in (f"?at={held}", "")] == [2, 5]
+
+
+@pytest.mark.deep
+def test_a_backdated_record_may_have_986_bytes_of_labels(run):
+    run.step("live")
+    labels = {name: "x" * size for name, size in zip("abcd", (243, 243, 244, 244), strict=True)}
+    assert run.client.put_many(sluice.Put(KEY, n, event_time=START - n * MINUTE, labels=labels) for n in (2, 3, 4)).stored == 3
+    assert (value_of(run.cluster, KEY), total(run.cluster, KEY, START - 4 * MINUTE, START)) == (1, 9)
+
+
+@pytest.mark.deep
+def test_a_live_reading_within_a_falling_import_hides_no_removed_row(run):
+    run.cluster.cli("pool", "put", "farm", "--shards", 1)
+    rows = [(KEY, 1, START - n * MINUTE) for n in range(1, 301)]
+    live = [(KEY, 1, START + n * MINUTE) for n in range(301)]
+    for part in live[:1], [*rows[:10], live[1], *rows[10:]], live[2:]:
+        run.client.put_many(part)
+    limit(run.cluster, "set", "farm", 300)
+    run.cluster.wait_for(lambda: run.cluster.http().get(KEY, "?version=11").status == 410, 90, "nothing is removed")
+    assert [total(run.cluster, KEY, START - 300 * MINUTE, START - n * MINUTE) for n in (11, 10, 1)] == [290, None, None]
