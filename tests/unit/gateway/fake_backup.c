@@ -44,9 +44,10 @@ void sluice__range_where(struct sluice_client *client, const struct sluice_range
     sluice_range(client, request, done, arg);
 }
 
-void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental, bool tagged,
                         sluice_done done, void *arg)
 {
+    (void)tagged;
     (void)incremental;
     sluice_range(client, request, done, arg);
 }
