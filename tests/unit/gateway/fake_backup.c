@@ -131,3 +131,18 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
     (void)page, (void)size;
     sluice_pool_put(client, call, "", "{\"kind\":0}", done, arg);
 }
+
+void sluice__site_list(struct sluice_client *client, const struct sluice_list *request, struct site_list site,
+                       sluice_done done, void *arg)
+{
+    (void)site;
+    sluice_list(client, request, done, arg);
+}
+
+void sluice__restore_tagged(struct sluice_client *client, const struct sluice_call *call,
+                            const struct sluice_version *versions, const uint64_t *tags, size_t count, sluice_done done,
+                            void *arg)
+{
+    (void)tags;
+    sluice_restore(client, call, versions, count, done, arg);
+}
