@@ -33,10 +33,10 @@ bool labels_backdated(const char *labels, size_t size)
 
 struct coverage labels_coverage(const char *labels, size_t size)
 {
-    uint64_t numbers[5] = {0};
-    const size_t count = numbers_of(labels, size, BACKDATED_LABEL, numbers, 5);
-    return count == 0 ? (struct coverage){0}
-                      : (struct coverage){numbers[0], numbers[count > 1], numbers[2], numbers[3], numbers[4]};
+    uint64_t numbers[6] = {0};
+    const size_t count = numbers_of(labels, size, BACKDATED_LABEL, numbers, 6);
+    return count == 0 ? (struct coverage){0} : (struct coverage){numbers[0], numbers[count > 1], numbers[2],
+                                                                 numbers[3], numbers[4],         numbers[5]};
 }
 
 bool labels_restated(const char *labels, size_t size, uint64_t event_time)
@@ -87,16 +87,15 @@ bool labels_mark(const char *labels, size_t size, const char *name, uint64_t val
 
 bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out)
 {
-    char text[112];
-    if (coverage->end == coverage->span_end && coverage->flags == 0 && coverage->lead == 0)
-        return labels_mark(labels, size, BACKDATED_LABEL, coverage->end, out);
-    (void)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64, coverage->span_end,
-                   coverage->end, coverage->flags, coverage->lead, coverage->since);
-    if (mark(labels, size, BACKDATED_LABEL, text, out))
+    char text[128];
+    if (coverage->end == coverage->span_end && coverage->flags == 0 && coverage->lead == 0 &&
+        labels_mark(labels, size, BACKDATED_LABEL, coverage->end, out))
         return true;
-    /* A record with long labels covers no time of its own. */
-    (void)snprintf(text, sizeof(text), "%" PRIu64 "-", coverage->span_end);
-    return mark(labels, size, BACKDATED_LABEL, text, out);
+    (void)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64,
+                   coverage->span_end, coverage->end, coverage->flags, coverage->lead, coverage->since, coverage->fall);
+    /* A record with long labels covers no time of its own, and says only whether it precedes the key's history. */
+    return mark(labels, size, BACKDATED_LABEL, text, out) ||
+           mark(labels, size, BACKDATED_LABEL, coverage->span_end != 0 ? "1-" : "", out);
 }
 
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time)

@@ -23,7 +23,8 @@ struct coverage {
     uint64_t end;      /* it covers the times from its own until before this one */
     uint64_t flags;
     uint64_t lead;  /* and those less than this before its own */
-    uint64_t since; /* a commit timestamp before its import, or 0 */
+    uint64_t since; /* a commit timestamp up to those of all later readings in its span, or 0 */
+    uint64_t fall;  /* not 0: its import has stored all readings from this time down to its own, in that order */
 };
 #define COVERAGE_TIED   1U /* it does not cover its own time */
 #define COVERAGE_CLOSED 2U /* an earlier version follows soon, so the pause after `end` is not covered */

@@ -19,7 +19,12 @@
 #define BULK_NO_ROOM     SLUICE_METHOD_NOT_ALLOWED /* the leader's own: see bulk_room */
 
 /* What an old record may take in a shard that has a limit in bytes. */
-enum bulk_room { BULK_ROOM_FREE, BULK_ROOM_OLDER /* also the place of older readings */, BULK_ROOM_ANY };
+enum bulk_room {
+    BULK_ROOM_FREE,
+    BULK_ROOM_OLDER, /* also the place of older readings */
+    BULK_ROOM_ANY,
+    BULK_ROOM_SPARED /* any, but a withdrawal of the current value is out of turn unless it directly follows a spare */
+};
 
 struct bulk_condition {
     uint64_t follows; /* not 0: the client's command that is so many sequence numbers earlier must have succeeded */

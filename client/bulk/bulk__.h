@@ -13,8 +13,8 @@
 
 #define BULK_EVICTS_TEXT "would push newer readings out; raise the limit, or allow that with the option evict"
 #define BULK_LABELS_TEXT                                                                                               \
-    "a record that is older than the key's current value, and that value, may each have at most 31 labels with 986 "   \
-    "bytes"
+    "a record that is older than the key's current value may have 31 labels with 1004 bytes, and that value 31 with "  \
+    "986"
 #define BULK_OVERLOADED_TEXT "the client is overloaded or closing; try again"
 
 enum bulk_state { BULK_PENDING, BULK_DONE, BULK_OMITTED /* a duplicate within this call, or left out */ };
@@ -52,7 +52,7 @@ struct bulk_neighbor {
 
 /* What plan.c, room.c and coverage.c know about a key. */
 struct bulk_plan {
-    uint64_t since;          /* the commit timestamp of the current value */
+    uint64_t since;          /* see struct coverage */
     uint64_t oldest, latest; /* version numbers; 0: none */
     uint64_t oldest_time;
     uint64_t arriving;               /* pending records that count toward the limit */
@@ -178,6 +178,8 @@ static inline bool bulk__supersedes(const struct bulk_record *record)
 
 /* plan.c. Does a pending record supersede the readings of this event time? */
 bool bulk__will_replace(const struct bulk_key *key, uint64_t time);
+/* Do its labels leave room for the mark of a restatement, and so for that of a backdated record? */
+bool bulk__can_restate(const struct bulk_record *record);
 /* Omits the backdated records before this event time. */
 void bulk__leave_out_below(struct bulk_key *key, uint64_t time);
 /* False: the key's turn has ended. One that has changed meanwhile is planned again. */

@@ -67,6 +67,15 @@ static void find_end(const struct bulk_plan *plan, struct bulk_record *record)
     }
 }
 
+static uint64_t find_fall(const struct bulk_plan *plan, const struct bulk_record *record)
+{
+    const struct bulk_record *bound = record->bound;
+    if (bound == NULL || bound != plan->beyond || !bound->backdated || bound->time >= plan->later.time ||
+        bound->time != record->coverage.end || (record->coverage.flags & COVERAGE_TIED) != 0)
+        return 0;
+    return bound->coverage.fall != 0 ? bound->coverage.fall : bound->time;
+}
+
 /* `previous` is the time of the stored reading before it, or 0. */
 static uint64_t find_lead(const struct bulk_key *key, const struct bulk_record *record, uint64_t previous)
 {
@@ -95,6 +104,8 @@ static void cover_after(struct bulk_key *key, uint64_t time)
         find_end(plan, record);
         if (plan->covered == plan->lowest)
             record->coverage.lead = find_lead(key, record, time);
+        else /* the label has no room for both */
+            record->coverage.fall = find_fall(plan, record);
     }
 }
 
@@ -105,6 +116,8 @@ static void meet(struct bulk_key *key, const struct sluice_object *version)
     cover_after(key, time);
     if (bulk__will_replace(key, time))
         return;
+    if (time < after(&plan->spans[1], 1))
+        plan->since = MIN(plan->since, version->time_ns);
     const bool tied = plan->equal.time == time;
     if (!tied)
         plan->later = plan->equal;
@@ -143,6 +156,8 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     const bool skips = plan->covered == before && answer->object_count > 0 &&
                        answer->objects[answer->object_count - 1].object_time_ns > next;
     if (skips) {
+        if (answer->objects[answer->object_count - 1].object_time_ns < plan->oldest_time)
+            plan->since = 0;
         plan->equal = (struct bulk_neighbor){.time = next + 1, .tied = true};
         plan->read_from = next;
     }

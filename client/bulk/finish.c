@@ -6,7 +6,7 @@
 const char *bulk__restated_labels(const struct sluice_object *current, struct sluice_labels *out)
 {
     if (current->large != NULL)
-        return "the record is older than the key's current value, which has over 64 MiB; import into another key";
+        return "the record is older than the key's current value, which has over 64 MiB";
     return labels_mark(current->labels, current->labels_size, RESTATED_LABEL, current->object_time_ns, out)
                ? NULL
                : BULK_LABELS_TEXT;

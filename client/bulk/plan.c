@@ -2,6 +2,7 @@
  *
  * 1. the current value, below whose event time a record is backdated;
  * 2. the oldest version, below whose event time retention may have removed readings. */
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "client/bulk/bulk__.h"
@@ -27,6 +28,55 @@ static const struct bulk_record *mark_backdated(struct bulk_key *key, const stru
         }
     }
     return first;
+}
+
+/* Most labels are too short to reach either limit, because each takes at least three bytes. */
+static bool has_few_labels(const struct sluice_operation *put)
+{
+    return put->labels_size / 3 < SLUICE_LABELS_MAX - 1;
+}
+
+bool bulk__can_restate(const struct bulk_record *record)
+{
+    const struct sluice_operation *put = record->put;
+    struct sluice_labels labels;
+    return has_few_labels(put) || labels_mark(put->labels, put->labels_size, RESTATED_LABEL, record->time, &labels);
+}
+
+static bool can_backdate(const struct sluice_operation *put)
+{
+    struct sluice_labels labels;
+    return has_few_labels(put) ||
+           labels_backdate(put->labels, put->labels_size, &(struct coverage){.span_end = 1}, &labels);
+}
+
+/* A pending record that has no room for the mark that it needs, or NULL. */
+static const struct bulk_record *find_unmarkable(const struct bulk_key *key)
+{
+    const struct bulk_record *current = NULL, *restated = NULL;
+    for (const struct bulk_record *record = key->records; record != NULL; record = record->later) {
+        if (record->state != BULK_PENDING)
+            continue;
+        if (record->backdated && !can_backdate(record->put))
+            return record;
+        current = record->backdated ? current : record;
+        restated = record->backdated ? current : NULL;
+    }
+    return restated != NULL && !bulk__can_restate(restated) ? restated : NULL;
+}
+
+/* Without marks, the key's records can only be ordinary puts, as at cluster level 5. */
+static void handle_unmarkable(struct bulk_key *key, const struct bulk_record *cause, const char *why)
+{
+    char detail[CLIENT_DETAIL_BYTES];
+    if (key->bulk->evicts && !key->bulk->replaces) {
+        for (struct bulk_record *record = key->records; record != NULL; record = record->later)
+            record->guarded = record->backdated = false;
+        return;
+    }
+    (void)snprintf(detail, sizeof(detail), "%s%s", why,
+                   key->bulk->replaces ? "" : "; the option evict stores all records and makes the last one current");
+    (void)bulk__fail(key->bulk, cause, SLUICE_UNPROCESSABLE, detail);
 }
 
 bool bulk__will_replace(const struct bulk_key *key, uint64_t time)
@@ -89,8 +139,9 @@ static void on_current(void *arg, const struct sluice_answer *answer)
     const char *why = first != NULL && current != NULL ? bulk__restated_labels(current, &labels) : NULL;
     const bool replaces_current =
         key->count_limit > 1 && current != NULL && bulk__will_replace(key, current->object_time_ns);
-    if (why != NULL) {
-        (void)bulk__fail(key->bulk, first, SLUICE_UNPROCESSABLE, why);
+    const struct bulk_record *unmarkable = why != NULL ? first : find_unmarkable(key);
+    if (unmarkable != NULL) {
+        handle_unmarkable(key, unmarkable, why != NULL ? why : BULK_LABELS_TEXT);
     } else if (replaces_current || (first != NULL && answer->status != SLUICE_NOT_FOUND)) {
         bulk__read_history(key, (struct sluice_history){.limit = 1}, on_oldest);
         return;

@@ -228,6 +228,8 @@ void bulk__group(struct bulk *self)
         record->guarded =
             record->time != 0 && self->task.client->map->level >= BACKDATED_LEVEL && !is_video_frame(record->put);
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
+        if (record->guarded && !bulk__can_restate(record)) /* a refusal must precede the first write */
+            self->must_compare = self->must_plan = true;
         if (self->replaces && !record->guarded) {
             (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
                              "the option replace needs records with event times, and takes no H.264 or H.265 frames");

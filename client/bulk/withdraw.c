@@ -2,7 +2,8 @@
  *
  * 1. Count them.
  * 2. If the current value is among them, store a spare copy of the newest remaining reading, which retention keeps.
- * 3. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows.
+ * 3. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows. If another
+ *    write has come after the spare, or has made one necessary, go back to step 2.
  * 4. Store what reads now show: a restatement of the current value, a reinstatement or a tombstone. The leader does the
  *    same if this client dies or fails. */
 #include <inttypes.h>
@@ -12,6 +13,8 @@
 #include "api/sluice_series.h"
 #include "client/bulk/bulk__.h"
 
+#define ATTEMPTS_MAX    32U /* each may leave a spare */
+#define LARGE_ATTEMPTS  8U  /* one with a large spare counts as so many */
 #define UNCOPYABLE_TEXT "the key's current and remaining values must have at most 64 MiB, and 30 labels with 900 bytes"
 
 struct withdrawal {
@@ -20,6 +23,7 @@ struct withdrawal {
     bool backfill;
     uint64_t count;
     bool hits_current;
+    uint32_t attempts;
     uint64_t until;  /* the event time at which read_last begins, or 0 */
     uint64_t number; /* of the withdrawal's version */
     size_t key_size;
@@ -176,6 +180,11 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
              "and changes results that were final");
     } else if (answer->status == BULK_TIME_TAKEN) {
         fail(self, SLUICE_UNPROCESSABLE, "the key's history has reached its limit of 1024 withdrawals");
+    } else if (answer->status == BULK_OUT_OF_TURN && self->attempts < ATTEMPTS_MAX) {
+        read_current(self, store);
+    } else if (answer->status == BULK_OUT_OF_TURN) {
+        fail(self, SLUICE_UNPROCESSABLE,
+             "nothing is withdrawn, because new readings keep arriving within the range; end it earlier, or try again");
     } else if (answer->status == BULK_NOT_CURRENT) {
         self->until = 0;
         read_last(self, NULL, store_tombstone);
@@ -187,10 +196,10 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
 }
 
 /* It is stored even if the range is empty here, because a mirror's target may retain more. */
-static void put_withdrawal(struct withdrawal *self)
+static void put_withdrawal(struct withdrawal *self, enum bulk_room room)
 {
     const struct bulk_condition condition = {
-        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = BULK_ROOM_ANY};
+        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = room};
     const struct sluice_object empty = {.key = self->key,
                                         .key_size = self->key_size,
                                         .content_type = "",
@@ -202,19 +211,29 @@ static void put_withdrawal(struct withdrawal *self)
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
 }
 
-/* The withdrawal does not wait for the response, so that a live put has no time to come between them. */
+static void on_spare(void *arg, const struct sluice_answer *answer)
+{
+    if (answer->status == BULK_NOT_CURRENT || passed(arg, answer))
+        put_withdrawal(arg, BULK_ROOM_SPARED);
+}
+
+/* The withdrawal follows at once, so that a live put seldom comes between them. It waits for a large spare, which it
+ * would overtake, and in the last attempt, to report why spares fail. */
 static void put_spare(struct withdrawal *self, const struct sluice_object *reading)
 {
     const struct bulk_condition condition = {
         .guarded = true, .restates = true, .follows = reading->version, .backfill = true};
+    const size_t bytes = wire_operation_bytes(self->key_size, WIRE_STORED_TYPE_BYTES_MAX, reading->data_size);
+    const bool large = bytes >= FABRIC_BULK_BYTES_MIN, waits = large || self->attempts >= ATTEMPTS_MAX;
+    self->attempts += large ? LARGE_ATTEMPTS - 1 : 0;
     struct sluice_labels labels;
     if (reading->large != NULL || !labels_mark(reading->labels, reading->labels_size, REINSTATED_LABEL, 0, &labels) ||
         !labels_add_name(&labels, BACKDATED_LABEL))
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
-    else if (!bulk__put_copy(&self->task, reading, &labels, condition, job__nothing, NULL))
+    else if (!bulk__put_copy(&self->task, reading, &labels, condition, waits ? on_spare : job__nothing, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
-    else
-        put_withdrawal(self);
+    else if (!waits)
+        put_withdrawal(self, BULK_ROOM_SPARED);
 }
 
 static void on_remaining(void *arg, const struct sluice_answer *answer)
@@ -230,7 +249,7 @@ static void on_remaining(void *arg, const struct sluice_answer *answer)
         self->until = self->range.from - 1;
         read_last(self, NULL, on_remaining);
     } else if (found == NULL || within || found->deleted) {
-        put_withdrawal(self);
+        put_withdrawal(self, BULK_ROOM_ANY);
     } else {
         put_spare(self, found);
     }
@@ -242,6 +261,8 @@ static void store(void *arg, const struct sluice_answer *answer)
     struct sluice_labels labels;
     if (answer->status != SLUICE_DELETED && !passed(self, answer))
         return;
+    self->attempts++;
+    self->until = 0;
     self->hits_current =
         answer->status == SLUICE_OK && withdrawn_range_has(self->range, answer->objects->object_time_ns);
     if (answer->status == SLUICE_OK && bulk__restated_labels(answer->objects, &labels) != NULL)
@@ -249,7 +270,7 @@ static void store(void *arg, const struct sluice_answer *answer)
     else if (self->hits_current)
         read_last(self, NULL, on_remaining);
     else
-        put_withdrawal(self);
+        put_withdrawal(self, BULK_ROOM_SPARED);
 }
 
 static void on_counted(void *arg, const struct sluice_answer *answer);

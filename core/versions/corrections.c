@@ -434,8 +434,10 @@ static enum sluice_status find_reinstated(const struct corrections *self, uint64
     return status;
 }
 
-/* For a version that may be outside the history, where a hold keeps it with its spare. GONE: it has none. */
-static enum sluice_status find_remaining(const struct corrections *self, uint64_t latest, uint64_t *out)
+/* For a version that may be outside the history, where a hold keeps it with its spare. GONE: it has none. A spare
+ * within `withdrawn` is left over from a refused withdrawal. */
+static enum sluice_status find_remaining(const struct corrections *self, uint64_t latest,
+                                         struct withdrawn_range withdrawn, uint64_t *out)
 {
     struct version before;
     uint64_t first = 0, gone_until = 0;
@@ -446,7 +448,7 @@ static enum sluice_status find_remaining(const struct corrections *self, uint64_
     if (status != SLUICE_OK)
         return status;
     *out = before.version;
-    status = version_is_spare(&before) ? SLUICE_OK : SLUICE_GONE;
+    status = version_is_spare(&before) && !withdrawn_range_has(withdrawn, before.object_time) ? SLUICE_OK : SLUICE_GONE;
     version_release(&before);
     return status;
 }
@@ -455,7 +457,7 @@ enum sluice_status corrections__current(struct versions *self, struct slice key,
                                         const struct version *current, bool prefers_copy, uint64_t *out)
 {
     struct corrections *corrections = NULL;
-    struct withdrawn_range range;
+    struct withdrawn_range range = {0};
     enum sluice_status status = corrections_create(self, key, latest->time, &corrections);
     /* A withdrawal that only a hold keeps is not among the corrections. */
     bool superseded = type_withdraws(latest->content_type, latest->content_type_size, &range) &&
@@ -468,7 +470,7 @@ enum sluice_status corrections__current(struct versions *self, struct slice key,
     if (status == SLUICE_OK && superseded)
         status = find_reinstated(corrections, latest->version, prefers_copy, out);
     if (status == SLUICE_NOT_FOUND || status == SLUICE_GONE)
-        status = find_remaining(corrections, latest->version, out);
+        status = find_remaining(corrections, latest->version, range, out);
     corrections_destroy(corrections);
     return status;
 }

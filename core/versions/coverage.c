@@ -12,11 +12,12 @@
 #define LINKS_MAX       4096U
 #define LINKS_EXACT     256U /* after so many, a version of an intact import covers its whole span */
 #define LOOK_BACK_TIMES 16U
+#define FALL_STEPS      32U
 
 struct chain {
     struct versions *versions;
     struct slice key;
-    uint64_t known;
+    uint64_t known, to;
     uint64_t from;   /* the first time that is not covered yet */
     bool sole;       /* it had one reading */
     uint64_t oldest; /* when the key's oldest version was committed, at a mirror's source if it has one */
@@ -31,6 +32,9 @@ struct link {
     uint32_t times;    /* distinct ones so far */
     uint64_t seam_end; /* the latest time at which an import may continue the nearest version's */
     bool restated;     /* the oldest version at `from` is a restatement */
+    bool sole;         /* `from` had one reading */
+    uint64_t number;   /* of the version that has `found` */
+    uint32_t steps;    /* of skip_fall */
 };
 
 static struct coverage coverage_of(const struct chain *self, const struct version *version)
@@ -41,7 +45,7 @@ static struct coverage coverage_of(const struct chain *self, const struct versio
         const bool tied = (version->flags & VERSION_TIED) != 0 && !version_is_replacement(version);
         return (struct coverage){.end = UINT64_MAX, .flags = tied ? COVERAGE_TIED : 0};
     }
-    /* A descending import has a link for each row, and a mirror's filters may have dropped one. */
+    /* An import among stored readings has a link for each row, and a mirror's filters may have dropped one. */
     if (self->oldest <= coverage.since && coverage.span_end > coverage.end &&
         (self->links >= LINKS_EXACT || sluice_labels_source_time(type.labels, type.labels_size) != 0))
         return (struct coverage){.end = coverage.span_end, .lead = coverage.lead};
@@ -57,6 +61,8 @@ static bool look_back(void *arg, const struct version *version)
     if (version->time > self->chain->known)
         return self->times <= LOOK_BACK_TIMES;
     const struct coverage coverage = coverage_of(self->chain, version);
+    self->number = version->version;
+    self->sole |= coverage.end == from && (coverage.flags & COVERAGE_SOLE) != 0;
     if (coverage.end > from && (time < from || (coverage.flags & COVERAGE_TIED) == 0))
         self->found = coverage;
     else if (time == from)
@@ -80,6 +86,16 @@ static bool look_ahead(void *arg, const struct version *version)
     return self->found.end == 0;
 }
 
+/* If an earlier version of the same falling run is retained, so are all between the two. */
+static bool skip_fall(void *arg, const struct version *version)
+{
+    struct link *self = arg;
+    if (version->version >= self->number || coverage_of(self->chain, version).fall != self->found.fall)
+        return ++self->steps < FALL_STEPS;
+    self->found = (struct coverage){.end = version->object_time};
+    return false;
+}
+
 /* GONE: nothing covers `from`. */
 static enum sluice_status add_link(struct chain *self, const struct corrections *corrections)
 {
@@ -87,11 +103,15 @@ static enum sluice_status add_link(struct chain *self, const struct corrections 
         corrections != NULL ? corrections__withdrawal(corrections, self->from, 0) : NULL;
     const struct versions_timeline before = {.to = self->from, .descending = true, .retained = true};
     const struct versions_timeline after = {.from = self->from + 1, .to = UINT64_MAX, .retained = true};
-    struct link link = {.chain = self};
+    struct link link = {.chain = self, .sole = self->sole};
     enum sluice_status status = versions_object_history(self->versions, self->key, &before, look_back, &link);
+    const struct versions_timeline fall = {
+        .from = link.found.end, .to = MIN(link.found.fall, self->to), .descending = true, .retained = true};
+    if (status == SLUICE_OK && fall.from < fall.to)
+        status = versions_object_history(self->versions, self->key, &fall, skip_fall, &link);
     if (link.found.end == 0 && withdrawn != NULL)
         link.found.end = MIN(withdrawn->to, UINT64_MAX - 1) + 1;
-    if (link.found.end == 0 && self->sole && link.restated)
+    if (link.found.end == 0 && link.sole && link.restated)
         link.found.end = self->from + 1;
     link.time = 0;
     if (status == SLUICE_OK && link.found.end == 0)
@@ -130,7 +150,7 @@ static enum sluice_status check_imported(struct versions *self, struct slice key
 
 enum sluice_status coverage__check(struct versions *self, struct slice key, uint64_t from, uint64_t to, uint64_t known)
 {
-    struct chain chain = {.versions = self, .key = key, .known = known, .from = from};
+    struct chain chain = {.versions = self, .key = key, .known = known, .to = to, .from = from};
     struct corrections *corrections = NULL;
     enum sluice_status status = check_imported(self, key);
     if (status == SLUICE_OK)

@@ -1,7 +1,7 @@
 /* Decides how corrections pass a mirror's filters, so that the target keeps no superseded reading.
  *
  * - A withdrawal has no value, and passes all filters but the glob.
- * - A replacement of a reading that may have been sent is not sampled out.
+ * - A replacement of a reading that may have been sent is not sampled out, nor is a spare or a reinstatement.
  * - If the filters reject such a replacement, a withdrawal takes its place. One stands for a whole run if it can. */
 #include <sys/param.h>
 
@@ -94,6 +94,8 @@ bool corrections__choose(struct local_store *store, const struct settings *setti
             continue;
         if (labels_withdrawal(object->labels, object->labels_size, &ranges[i]))
             choices[i] = WITHDRAW;
+        if (has(object, REINSTATED_LABEL) && settings__accept(settings, object))
+            choices[i] = SEND;
         if (choices[i] != SKIP || !has(object, REPLACES_LABEL))
             continue;
         find_run(settings, object, objects + count, &run);

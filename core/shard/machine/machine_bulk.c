@@ -85,7 +85,8 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
     if ((put->flags & WIRE_OBJECT_TIME) != 0)
         status = versions_count_ties(self->versions, key, put->object_time, allowed + 1, &ties);
     /* Withdrawals are no readings, and this condition limits their number. */
-    if (status == SLUICE_OK && ties > allowed && bulk_condition_of(put).guarded && !machine__withdraws(self, put))
+    if (status == SLUICE_OK && ties > allowed &&
+        (bulk_condition_of(put).guarded || self->imports >= IMPORTS_BACKDATED) && !machine__withdraws(self, put))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
     return status;
@@ -189,6 +190,27 @@ static enum sluice_status check_spares_current(const struct machine *self, const
     return status;
 }
 
+/* A hold on a withdrawal keeps only a spare that directly precedes it. */
+static enum sluice_status check_lacks_spare(const struct machine *self, const struct wire_operation_view *view,
+                                            bool *out)
+{
+    const struct slice key = {view->key, view->operation->key_size};
+    struct withdrawn_range range;
+    struct version version;
+    *out = false;
+    if (bulk_condition_of(view->operation).room != BULK_ROOM_SPARED ||
+        !type_withdraws(view->content_type, view->operation->content_type_size, &range))
+        return SLUICE_OK;
+    enum sluice_status status = versions_peek(self->versions, key, &version);
+    if (status == SLUICE_OK && (!version_is_spare(&version) || withdrawn_range_has(range, version.object_time)))
+        status = versions_to_current(self->versions, key, false, &version);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    *out = (version.flags & VERSION_TOMBSTONE) == 0 && withdrawn_range_has(range, version.object_time);
+    version_release(&version);
+    return SLUICE_OK;
+}
+
 void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view)
 {
     const struct bulk_condition condition = bulk_condition_of(view->operation);
@@ -198,6 +220,7 @@ void machine__bulk_look_ahead(const struct machine *self, const struct wire_oper
     if (condition.guarded && (condition.restates || !machine_is_backdated(view)))
         (void)check_current(self, view, &unused);
     (void)check_spares_current(self, view, &unused);
+    (void)check_lacks_spare(self, view, &unused);
 }
 
 enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out)
@@ -269,7 +292,7 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
         note_import(self, view, facts);
     if (!condition.restates && !is_in_turn(self, command, condition.follows, entry->time))
         return refuse(outcome, BULK_OUT_OF_TURN, number);
-    bool taken = false, holds = true;
+    bool taken = false, holds = true, lacks_spare = false;
     enum sluice_status status = condition.restates ? SLUICE_OK : check_time_taken(self, view, &taken);
     if (status != SLUICE_OK)
         return status;
@@ -281,5 +304,9 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
     status = condition.guarded ? check_current(self, view, &holds) : SLUICE_OK;
     if (status == SLUICE_OK && holds)
         status = check_spares_current(self, view, &holds);
+    if (status == SLUICE_OK && holds)
+        status = check_lacks_spare(self, view, &lacks_spare);
+    if (lacks_spare)
+        return refuse(outcome, BULK_OUT_OF_TURN, number);
     return status != SLUICE_OK || holds ? status : refuse(outcome, BULK_NOT_CURRENT, number);
 }

@@ -66,7 +66,7 @@ static bool may_displace(struct replica *self, const struct wire_command *comman
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
         const struct bulk_condition condition = bulk_condition_of(view.operation);
         const uint64_t time = view.operation->object_time;
-        if (!condition.guarded || condition.restates || condition.room == BULK_ROOM_ANY ||
+        if (!condition.guarded || condition.restates || condition.room >= BULK_ROOM_ANY ||
             owner_of(self, &view) != owner)
             continue;
         const struct stored_type type = stored_type_read(view.content_type, view.operation->content_type_size);
