@@ -3,7 +3,7 @@
  * 1. Count them.
  * 2. If the current value is among them, store a spare copy of the newest remaining reading, which retention keeps.
  * 3. Store the withdrawal as a backdated version. On a deleted key it is a tombstone, and nothing follows. If another
- *    write has come after the spare, or has made one necessary, go back to step 2.
+ *    write has come after the spare, or has changed which reading remains, go back to step 2.
  * 4. Store what reads now show: a restatement of the current value, a reinstatement or a tombstone. The leader does the
  *    same if this client dies or fails. */
 #include <inttypes.h>
@@ -24,8 +24,9 @@ struct withdrawal {
     uint64_t count;
     bool hits_current;
     uint32_t attempts;
-    uint64_t until;  /* the event time at which read_last begins, or 0 */
-    uint64_t number; /* of the withdrawal's version */
+    uint32_t ceiling; /* BULK_TIES_MAX past the latest version before the search for the remaining reading, or 0 */
+    uint64_t until;   /* the event time at which read_last begins, or 0 */
+    uint64_t number;  /* of the withdrawal's version */
     size_t key_size;
     char key[WIRE_KEY_BYTES_MAX];
 };
@@ -184,7 +185,7 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
         read_current(self, store);
     } else if (answer->status == BULK_OUT_OF_TURN) {
         fail(self, SLUICE_UNPROCESSABLE,
-             "nothing is withdrawn, because new readings keep arriving within the range; end it earlier, or try again");
+             "nothing is withdrawn, because new readings keep arriving; end the range earlier, or try again");
     } else if (answer->status == BULK_NOT_CURRENT) {
         self->until = 0;
         read_last(self, NULL, store_tombstone);
@@ -199,7 +200,7 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
 static void put_withdrawal(struct withdrawal *self, enum bulk_room room)
 {
     const struct bulk_condition condition = {
-        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .room = room};
+        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .ceiling = self->ceiling, .room = room};
     const struct sluice_object empty = {.key = self->key,
                                         .key_size = self->key_size,
                                         .content_type = "",
@@ -255,6 +256,22 @@ static void on_remaining(void *arg, const struct sluice_answer *answer)
     }
 }
 
+static void on_latest(void *arg, const struct sluice_answer *answer)
+{
+    struct withdrawal *self = arg;
+    if (!passed(self, answer))
+        return;
+    self->ceiling = bulk_ceiling((answer->object_count > 0 ? answer->objects->version : 0) + BULK_TIES_MAX);
+    read_last(self, NULL, on_remaining);
+}
+
+static void read_latest(struct withdrawal *self)
+{
+    const struct sluice_history history = {
+        .call = self->task.call, .key = self->key, .key_size = self->key_size, .limit = 1, .descending = true};
+    sluice_history(self->task.client, &history, on_latest, self);
+}
+
 static void store(void *arg, const struct sluice_answer *answer)
 {
     struct withdrawal *self = arg;
@@ -262,13 +279,14 @@ static void store(void *arg, const struct sluice_answer *answer)
     if (answer->status != SLUICE_DELETED && !passed(self, answer))
         return;
     self->attempts++;
+    self->ceiling = 0;
     self->until = 0;
     self->hits_current =
         answer->status == SLUICE_OK && withdrawn_range_has(self->range, answer->objects->object_time_ns);
     if (answer->status == SLUICE_OK && bulk__restated_labels(answer->objects, &labels) != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (self->hits_current)
-        read_last(self, NULL, on_remaining);
+        read_latest(self);
     else
         put_withdrawal(self, BULK_ROOM_SPARED);
 }

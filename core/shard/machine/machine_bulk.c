@@ -107,7 +107,15 @@ static bool keeps_source_time(const struct wire_operation_view *view, const stru
            sluice_labels_source_time(theirs.labels, theirs.labels_size);
 }
 
-/* A spare must copy a reading that still counts. One is enough for all attempts at a withdrawal. */
+static bool find_original(void *arg, const struct version *version)
+{
+    if (version_is_restated(version) || version_is_spare(version) || version_ends_withdrawal(version))
+        return true;
+    *(uint64_t *)arg = version->version;
+    return false;
+}
+
+/* A spare must copy the last reading of its time, which must still count. One serves all attempts at a withdrawal. */
 static enum sluice_status check_spare(const struct machine *self, const struct wire_operation_view *view,
                                       const struct version *latest, bool *holds)
 {
@@ -124,7 +132,13 @@ static enum sluice_status check_spare(const struct machine *self, const struct w
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = versions_superseded(self->versions, &original, &superseded);
-    *holds = !superseded && original.object_time == put->object_time;
+    const struct versions_timeline ties = {
+        .from = put->object_time, .to = put->object_time, .descending = true, .retained = true};
+    uint64_t last = 0;
+    if (status == SLUICE_OK)
+        status = versions_object_history(self->versions, (struct slice){view->key, put->key_size}, &ties, find_original,
+                                         &last);
+    *holds = !superseded && last <= number && original.object_time == put->object_time;
     version_release(&original);
     return status;
 }
@@ -211,6 +225,34 @@ static enum sluice_status check_lacks_spare(const struct machine *self, const st
     return SLUICE_OK;
 }
 
+/* May a newer reading remain than the client has found? A withdrawal's ceiling is BULK_TIES_MAX past the last version
+ * that the client knew of. */
+static enum sluice_status check_overtaken(const struct machine *self, const struct wire_operation_view *view, bool *out)
+{
+    const struct bulk_condition condition = bulk_condition_of(view->operation);
+    const struct slice key = {view->key, view->operation->key_size};
+    struct withdrawn_range range;
+    struct version version;
+    *out = false;
+    if (condition.ceiling == 0 || !is_withdrawal(self, view->operation, &range))
+        return SLUICE_OK;
+    enum sluice_status status = versions_peek(self->versions, key, &version);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    const uint64_t spared = condition.room == BULK_ROOM_SPARED && version_is_spare(&version) ? version.object_time : 0;
+    uint64_t number = version.version;
+    version_release(&version);
+    *out = !bulk_ceiling_admits(condition.ceiling, number + 1);
+    for (; !*out && number > 0 && !bulk_ceiling_admits(condition.ceiling, number + BULK_TIES_MAX); number--) {
+        status = versions_by_version(self->versions, key, number, false, &version);
+        if (status != SLUICE_OK)
+            return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+        *out = version.object_time > spared && !withdrawn_range_has(range, version.object_time);
+        version_release(&version);
+    }
+    return SLUICE_OK;
+}
+
 void machine__bulk_look_ahead(const struct machine *self, const struct wire_operation_view *view)
 {
     const struct bulk_condition condition = bulk_condition_of(view->operation);
@@ -221,6 +263,7 @@ void machine__bulk_look_ahead(const struct machine *self, const struct wire_oper
         (void)check_current(self, view, &unused);
     (void)check_spares_current(self, view, &unused);
     (void)check_lacks_spare(self, view, &unused);
+    (void)check_overtaken(self, view, &unused);
 }
 
 enum sluice_status machine__current_number(const struct machine *self, struct slice key, uint64_t *out)
@@ -301,7 +344,11 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
     /* A late version is not in the event-time index, so a retry would not find it. */
     if (!condition.restates && machine_late_flag(self, entry, view->operation) != 0)
         return refuse(outcome, BULK_LATE, number);
-    status = condition.guarded ? check_current(self, view, &holds) : SLUICE_OK;
+    status = condition.ceiling != 0 ? check_overtaken(self, view, &lacks_spare) : SLUICE_OK;
+    if (lacks_spare)
+        return refuse(outcome, BULK_OUT_OF_TURN, number);
+    if (status == SLUICE_OK && condition.guarded)
+        status = check_current(self, view, &holds);
     if (status == SLUICE_OK && holds)
         status = check_spares_current(self, view, &holds);
     if (status == SLUICE_OK && holds)

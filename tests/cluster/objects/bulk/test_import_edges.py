@@ -3,6 +3,7 @@
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from itertools import takewhile
 
 import pytest
 import sluice
@@ -65,6 +66,20 @@ def test_a_spare_directly_precedes_each_withdrawal_of_the_current_value(client, 
         current = current if "sluice/backdated" in each.labels else each.object_time_ns
     assert hits and all(hits)
     assert readings(client, key) == [1]
+
+
+@pytest.mark.parametrize("earlier", [[], [1], [2]], ids=["none", "older", "tied"])
+def test_the_spare_has_the_reading_of_a_concurrent_import(client, earlier):
+    with ThreadPoolExecutor() as pool:
+        for attempt in range(30):
+            key = f"overtaken/{sum(earlier)}-{attempt}"
+            client.put_many((key, n, PAST + n) for n in [*earlier, 9])
+            withdrawal = pool.submit(client.withdraw, key, PAST + 9)
+            client.put_many([(key, 7, PAST + 2)])
+            withdrawal.result()
+            before = list(takewhile(lambda each: "sluice/withdraws" not in each.labels, client.history(key)))
+            if any(int(each.value) == 7 for each in before):
+                assert "sluice/reinstated" in before[-1].labels and int(before[-1].value) == 7
 
 
 def test_a_sampled_mirror_gets_the_remaining_reading(cluster, client):
