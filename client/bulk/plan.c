@@ -109,6 +109,10 @@ bool bulk__has_versions(struct bulk_key *key, const struct sluice_answer *answer
         return true;
     if (answer->status == SLUICE_OK || answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND)
         key->bulk->must_plan = true;
+    else if (answer->status == SLUICE_CORRUPT) /* the shard would refuse the write with this status too */
+        (void)bulk__fail(key->bulk, key->records, SLUICE_UNPROCESSABLE,
+                         "an index record of this key is corrupt; use another key, wait for its repair from another "
+                         "replica, or restore a backup");
     else
         (void)bulk__fail(key->bulk, key->records, answer->status, answer->detail);
     bulk__key_done(key);
