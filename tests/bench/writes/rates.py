@@ -126,7 +126,7 @@ def puts_with_retention(options: Options) -> Iterator[Line]:
 
 def volatile_puts(options: Options) -> Iterator[Line]:
     with servers.sluice(options) as ours, servers.redis(options, False) as redis, servers.redis(options, False) as streams:
-        streams.protocol = "redis-streams"
+        streams.protocol, streams.fixed = "redis-streams", {"prefix": "stream/"}  # the setup has left a string under PREFIX
         ours.pool(PREFIX, kind="volatile")
         for each in (ours, streams):  # until both drop history
             each.load(**SMALL.shape(), count=STEADY_BYTES // SMALL.size)
