@@ -216,7 +216,10 @@ static enum sluice_status check_lacks_spare(const struct machine *self, const st
         !type_withdraws(view->content_type, view->operation->content_type_size, &range))
         return SLUICE_OK;
     enum sluice_status status = versions_peek(self->versions, key, &version);
-    if (status == SLUICE_OK && (!version_is_spare(&version) || withdrawn_range_has(range, version.object_time)))
+    /* Without a ceiling, the client has not looked for the remaining reading, so any spare is another client's. */
+    const bool searched = bulk_condition_of(view->operation).ceiling != 0;
+    if (status == SLUICE_OK &&
+        (!searched || !version_is_spare(&version) || withdrawn_range_has(range, version.object_time)))
         status = versions_to_current(self->versions, key, false, &version);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
