@@ -21,7 +21,9 @@ def git(tree, *arguments):
 
 
 def lint(tree, *files):
-    done = subprocess.run([tree / "scripts/lint", *files], cwd=tree, env={**os.environ, "BUILD": str(BUILD.resolve())},
+    # mypy's cache has no lock, and the project's own lint may be running with another module named sluice.
+    variables = {"BUILD": str(BUILD.resolve()), "MYPY_CACHE_DIR": str(BUILD.resolve() / "mypy-of-tests")}
+    done = subprocess.run([tree / "scripts/lint", *files], cwd=tree, env={**os.environ, **variables},
                           capture_output=True, text=True, timeout=300, check=False)
     if unavailable := re.search(r"^skipped: (?!lint)(.*)", done.stdout, re.M):
         pytest.skip(unavailable[1])
