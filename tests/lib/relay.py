@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import select
 import socket
 import threading
 import time
@@ -21,6 +22,7 @@ class Relay:
     def __init__(self, target, mark=None, delay=0.0, bytes_per_second=math.inf):
         self.upstream = ("127.0.0.1", int(str(target).rpartition(":")[2]))
         self.listener = socket.create_server(("127.0.0.1", 0))
+        self.listener.setblocking(False)
         self.port = self.listener.getsockname()[1]
         self.address = f"127.0.0.1:{self.port}"
         self.url = f"http://{self.address}"
@@ -31,9 +33,11 @@ class Relay:
         self.allowances = []  # for each of the next breaks, the bytes from the server that still pass
         self.silent = False  # responses are swallowed
         self.delay, self.bytes_per_second = delay, bytes_per_second  # of each chunk
-        self.mark = mark  # a connection stops before these bytes, sets `reached`, and breaks when `released` is set
+        self.mark = mark  # a new connection stops before these bytes, sets `reached`, and breaks when `released` is set
         self.reached, self.released = threading.Event(), threading.Event()
         self.sockets = []
+        self.marks = {}  # of each client, from when it connected
+        self.accepting = threading.Lock()
         threading.Thread(target=self.accept, daemon=True).start()
 
     def __enter__(self):
@@ -44,13 +48,15 @@ class Relay:
 
     def close(self):
         shut(self.listener, *self.sockets)
-        self.release()
+        self.released.set()
         self.listener.close()
 
     def break_all(self):
         shut(*self.sockets)
 
     def release(self):
+        """Only later connections pass the mark: an earlier one may still have an unread request of a killed client."""
+        self.accept_queued()
         self.mark = None
         self.released.set()
 
@@ -77,21 +83,30 @@ class Relay:
         return data, True
 
     def accept(self):
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError, ValueError):  # the listener is closed
+            waiting = select.poll()
+            waiting.register(self.listener, select.POLLIN)
+            while waiting.poll():
+                self.accept_queued()
+
+    def accept_queued(self):
+        with self.accepting, contextlib.suppress(BlockingIOError):
             while True:
-                threading.Thread(target=self.serve, args=self.listener.accept()[:1], daemon=True).start()
+                client = self.listener.accept()[0]
+                self.marks[client] = self.mark
+                threading.Thread(target=self.serve, args=(client,), daemon=True).start()
 
     def serve(self, client):
         with contextlib.suppress(OSError), client, socket.create_connection(self.upstream) as server:
             self.sockets += [client, server]
             request, response = self.filters()
-            held = threading.Event()
-            back = threading.Thread(target=self.copy, args=(server, client, response, held), daemon=True)
+            mark, held = self.marks.pop(client), threading.Event()
+            back = threading.Thread(target=self.copy, args=(server, client, response, mark, held), daemon=True)
             back.start()
-            self.copy(client, server, request, held)
+            self.copy(client, server, request, mark, held)
             back.join()
 
-    def copy(self, source, target, change, held):
+    def copy(self, source, target, change, mark, held):
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             alive = True
@@ -100,7 +115,7 @@ class Relay:
                 if pause := self.delay + len(data) / self.bytes_per_second:
                     time.sleep(pause)
                 data, alive = change(data)
-                if (mark := self.mark) and mark in data:
+                if mark and mark in data:
                     held.set()
                     target.sendall(data[:data.index(mark)])
                     self.reached.set()
