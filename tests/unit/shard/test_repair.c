@@ -13,6 +13,7 @@
 #include "core/shard/common/common__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
+#include "core/versions/cold/store__.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/stalls.h"
 
@@ -791,11 +792,16 @@ static void start_with_damaged_tables(void)
         small_put(name_of(i), &value, 1);
     }
     small_run(300 * SMALL_MS);
+    /* An unfinished conversion would resume after the restart, and read the undamaged index into the cache. */
+    while (!convert_is_finished(&small.stores[2]->cold))
+        usleep(1000);
     small_stop(2);
     store_close(small.stores[2]);
     small.stores[2] = open_store();
     small_start(2);
     small_run(300 * SMALL_MS);
+    while (!small.stores[2]->loaded) /* only the test's reads may meet the damage */
+        usleep(1000);
     damage_tables();
 }
 
