@@ -16,6 +16,7 @@ static void call_free(struct call *self)
 {
     call_result__destroy(self->candidate);
     json_decref(self->reports);
+    json_decref(self->patches);
     json_decref(self->grants);
     free(self);
 }

@@ -49,6 +49,10 @@ struct call {
     uint64_t quiet;    /* the cluster time since which that has not changed */
     uint64_t gone_ns;  /* a reported result that has not come by then is lost; 0: none is reported */
     bool partial;      /* a node has dropped reports */
+
+    /* patches.c */
+    json_t *patches;   /* the reports whose labels have been looked up; they replace those of the nodes */
+    const char *patch; /* the key in `reports` of the one that is being looked up */
     char texts[];
 };
 
@@ -104,6 +108,9 @@ void call_search__deliver(struct call *self);
 uint64_t call_poll__lambdas(const struct map *map);
 void call_poll__schedule(struct call *call);
 void call_poll__due(struct timer *timer);
+
+/* patches.c. False: no report is left whose labels it could read. */
+bool call_patches__read(struct call *self);
 
 /* failure.c. These answer the call, and do not end it. */
 void call_failure__report(struct call *self, const struct call_outcome *outcome);

@@ -87,7 +87,9 @@ struct call_outcome call_failure__outcome(const struct call *self)
 void call_failure__timeout(struct call *self)
 {
     const struct call_outcome outcome = call_failure__outcome(self);
-    const bool named = owns(self, outcome.awaited), blamed = outcome.lambda != NULL;
+    const bool named = owns(self, outcome.awaited);
+    /* A retry may only have presumed the skip. */
+    const bool blamed = outcome.lambda != NULL && !(self->replayed && outcome.reason == REASON_FILTERED);
     char detail[DETAIL_BYTES];
     const size_t size =
         (size_t)snprintf(detail, sizeof(detail), "the write was applied, but %s%s had not finished at the timeout%s",

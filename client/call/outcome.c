@@ -208,7 +208,7 @@ static void blame(struct tally *self, enum call_reason reason, const char *lambd
     self->outcome.text = text;
 }
 
-/* `passes`: the write is known to pass the filter, so a report of a skip is about another one. */
+/* `passes`: a report of a skip does not count, because it may be about another write or a former filter. */
 static bool pay(struct tally *self, const char *lambda, const char *key, json_int_t hops, bool passes)
 {
     for (struct report *each = self->reports; each < self->end; each++)
@@ -221,6 +221,25 @@ static bool pay(struct tally *self, const char *lambda, const char *key, json_in
     return false;
 }
 
+/* Is the stage finished with a write? Only the filter of a first version proves a skip. An earlier version may have run
+ * the event, or still be running it, and a backfill may run an event that an earlier version has skipped. */
+static bool has_ended(struct tally *self, const struct stage *stage, const char *key, const char *labels,
+                      json_int_t hops)
+{
+    const struct map_lambda *lambda = stage->lambda;
+    const char *filter = stage->version->options.label;
+    const bool is_first = stage->version->version <= 1;
+    const bool filters = labels != NULL && filter[0] != '\0' && lambda->enabled;
+    if (!filters || sluice_labels_match(filter, strlen(filter), labels, strlen(labels))) {
+        const bool backfills = map_lambda_after(lambda) < lambda->registered_ns || lambda->background.started_ns != 0;
+        return pay(self, lambda->name, key, hops, is_first ? filters : backfills && self->labels != NULL);
+    }
+    if (!is_first && pay(self, lambda->name, key, hops, false))
+        return true;
+    blame(self, REASON_FILTERED, lambda->name, key, "");
+    return is_first;
+}
+
 /* False: no lambda watches the key. `labels` NULL: only reports say what is skipped. */
 static bool follow_write(struct tally *self, const char *key, const char *labels, json_int_t hops)
 {
@@ -231,13 +250,7 @@ static bool follow_write(struct tally *self, const char *key, const char *labels
         if (!watches(stage, key))
             continue;
         watched = true;
-        const char *filter = stage->version->options.label;
-        const bool filters = labels != NULL && filter[0] != '\0' && stage->lambda->enabled;
-        if (filters && !sluice_labels_match(filter, strlen(filter), labels, strlen(labels))) {
-            blame(self, REASON_FILTERED, name, key, "");
-            continue;
-        }
-        if (pay(self, name, key, hops, filters) || !may_contribute(self, stage))
+        if (has_ended(self, stage, key, labels, hops) || !may_contribute(self, stage))
             continue;
         if (stage->lambda->enabled)
             self->outcome.awaited = name;

@@ -121,6 +121,8 @@ static bool merge_reports(const struct poll *poll, size_t index, struct call *ca
         map_epoch = MAX(map_epoch, number(reply, "map_epoch"));
         call->partial |= !merge_entry(&call->reports, entry);
     }
+    if (call->patches != NULL)
+        (void)json_object_update(call->reports, call->patches);
     if (journals != call->journals)
         call->quiet = client->seen_time;
     call->journals = journals;
@@ -147,6 +149,8 @@ static void judge(const struct poll *poll, struct call *call)
     } else if (certain && outcome.awaited == NULL) {
         call_failure__report(call, &outcome);
         call__end(call);
+        return;
+    } else if (((call->replayed && certain) || poll->horizon > quiet) && call_patches__read(call)) {
         return;
     } else if (poll->horizon > quiet) {
         call->finished = true;

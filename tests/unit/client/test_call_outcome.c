@@ -159,3 +159,35 @@ Test(call_outcome, a_retry_awaits_only_the_writes_that_may_pass_a_label_filter)
     json_decref(reports);
     call_stages_destroy(stages);
 }
+
+Test(call_outcome, a_changed_filter_ends_a_retry_only_if_no_version_can_still_run_the_event)
+{
+    static const struct {
+        const char *filter;
+        uint64_t from_ns;
+        int report;
+        enum call_reason reason;
+        bool waits;
+    } cases[] = {
+        {"new", 0, 0, REASON_FILTERED, true},
+        {"new", 0, CALL_HANDLED, REASON_NO_RESULT, false},
+        {"new", 1, CALL_FILTERED, REASON_FILTERED, false},
+        {"old", 0, CALL_FILTERED, REASON_FILTERED, false},
+        {"old", 1, CALL_FILTERED, REASON_FILTERED, true},
+        {"", 1, CALL_FILTERED, REASON_FILTERED, true},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct map_lambda lambda = lambdas[0];
+        lambda.version = 2;
+        lambda.registered_ns = 100;
+        lambda.from_ns = cases[i].from_ns;
+        (void)snprintf(lambda.options.label, sizeof(lambda.options.label), "%s", cases[i].filter);
+        struct call_stages *stages = call_stages_create(&(struct map){.lambdas = &lambda, .lambda_count = 1});
+        json_auto_t *reports = json_object();
+        if (cases[i].report != 0)
+            file_report(reports, cases[i].report, 0, "");
+        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/a", "old=1\n", "out/");
+        cr_expect(outcome.reason == cases[i].reason && (outcome.awaited != NULL) == cases[i].waits, "case %zu", i);
+        call_stages_destroy(stages);
+    }
+}

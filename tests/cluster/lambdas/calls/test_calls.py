@@ -234,6 +234,53 @@ def test_a_retry_hears_that_a_backfill_from_disk_has_skipped_its_event():
             assert (failed.reason, failed.lambda_name) == ("skipped", name)
 
 
+@pytest.mark.long
+def test_a_retry_filters_a_patch_by_the_labels_that_it_has_kept():
+    with Empty(nodes=1, sluiced_options=("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)) as own, sluice.Client(own.url, timeout=60) as client:
+        def attempt(number):
+            return failure(client, f"old/in/{number}", b"fail", result="old/out/", idempotency_key=f"call-{number}", timeout=5)
+
+        client.put_pool("old", shards=1)
+        for number in range(20):
+            client.put(f"old/mid/{number}", b"", labels={"wanted": int(number == 11)})
+        patcher = RELAY.replace("context.put", "context.patch").replace(", value)", ", value, 'append')")
+        install(client, "patcher", patcher, config={"from": "old/in/", "to": "old/mid/", "fails": "never"})
+        assert {attempt(number).reason for number in range(20)} == {"no_result"}
+        for number in 10, 11:
+            client.put(f"old/mid/{number}", b"", labels={"wanted": int(number == 10)})
+        for _ in range(300):  # moves the patches out of memory; a restart would lose their reports
+            client.put("old/filler", bytes(100_000))
+        with relay(client, "old/mid/", "old/out/", label="wanted=1", retry_ms=600_000, **{"from": "0"}) as name:
+            assert [(each.reason, each.lambda_name) for each in map(attempt, (10, 11))] == [("skipped", name), ("timeout", name)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stuck", ["first", "second"])
+def test_a_retry_gets_the_result_of_an_event_that_only_the_former_filter_passes(stuck):
+    with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client:
+        options = {"result": "out/", "labels": {"old": "1"}, "idempotency_key": "one"}
+        install(client, "first", RELAY, config={"from": "in/", "to": "mid/", "sleep": 6 * (stuck == "first")}, label="old", deadline_ms=60_000)
+        install(client, "second", RELAY, config={"from": "mid/", "to": "out/", "sleep": 6 * (stuck == "second")}, deadline_ms=60_000)
+        assert failure(client, "in/k", b"1", timeout=2, **options).reason == "timeout"
+        own.cli("lambda", "set", "first", "--label", "new")
+        if stuck == "second":  # loses the report that the first has run
+            own.nodes[1].kill()
+            own.nodes[1].start()
+            own.wait_ready(60)
+        assert [client.call("in/k", b"1", **options).value for _ in range(2)] == [b"1"] * 2
+
+
+@pytest.mark.long
+def test_a_skip_stands_until_a_backfill_without_the_filter_runs_the_event(cluster, client):
+    options = {"result": "wider/out/", "idempotency_key": "wider"}
+    with relay(client, "wider/in/", "wider/out/", label="wanted") as name:
+        assert failure(client, "wider/in/k", b"1", **options).reason == "skipped"
+        cluster.cli("lambda", "set", name, "--label", "!wanted", env={"SLUICE_TOKEN": ADMIN})
+        assert failure(client, "wider/in/k", b"1", **options).reason == "skipped"
+        install(client, name, RELAY, config={"from": "wider/in/", "to": "wider/out/", "sleep": 2}, **{"from": "0"})
+        assert client.call("wider/in/k", b"1", **options).value == b"1"
+
+
 def test_a_retry_waits_for_stages_whose_filters_pass_its_writes(client):
     labeler = RELAY.replace(", value)", ", value, labels={'wanted': value.decode()})")
     install(client, "labeler", labeler, config={"from": "pass/in/", "to": "pass/mid/", "sleep": 0.3}, label="first")
