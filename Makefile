@@ -163,6 +163,7 @@ $(out)/tests/chaos/weather: $(out)/tests/chaos/weather.c.o
 $(out)/tests/chaos/weather: LDLIBS += -lnetfilter_queue
 $(foreach p,$(single),$(eval $(out)/$(p): $(out)/$(p).c.o))
 $(out)/tests/bench/micro/lambda_bench: | $(out)/tests/unit/lambda/fixtures/stamp.so $(out)/tests/unit/lambda/fixtures/tally.so $(out)/tests/unit/lambda/fixtures/empty.so
+$(out)/tests/bench/micro/lambda_bench: private LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=sem_clockwait
 # A folder's unit tests see its archive and those that the linker finds below it.
 from = $(if $(filter %/lib$(1).a,$(firstword $(2))),$(2),$(if $(2),$(call from,$(1),$(wordlist 2,99,$(2)))))
 $(foreach u,$(units),$(eval $(call unit,$(u)): $(call objects,tests/unit/$(u)) $(or $(call from,$(u),$(libraries)),$(libraries))))

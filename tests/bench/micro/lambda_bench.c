@@ -10,6 +10,7 @@
 #include <openssl/sha.h>
 #include <sched.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,14 +21,14 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "core/lambda/lambda.h"
+#include "core/lambda/delivery/feed__.h"
+#include "tests/bench/lib/percentile.h"
 
 #if __has_include(<valgrind/callgrind.h>)
 #include <valgrind/callgrind.h>
-
-#include "tests/bench/lib/percentile.h"
 #else
 #define CALLGRIND_START_INSTRUMENTATION
+#define CALLGRIND_TOGGLE_COLLECT
 #define CALLGRIND_ZERO_STATS
 #define CALLGRIND_DUMP_STATS_AT(name) (void)(name)
 #endif
@@ -38,6 +39,25 @@ static uint8_t *file;
 static size_t file_size;
 static sem_t active, written, room;
 static uint64_t began_ns; /* in the callback */
+
+/* Time stands still while instructions are counted, or a busy machine would add the work of more timers. */
+static _Atomic uint64_t frozen_ns;
+
+uint64_t __real_clock_monotonic_ns(void);
+uint64_t __wrap_clock_monotonic_ns(void);
+int __real_sem_clockwait(sem_t *semaphore, clockid_t clock, const struct timespec *until);
+int __wrap_sem_clockwait(sem_t *semaphore, clockid_t clock, const struct timespec *until);
+
+uint64_t __wrap_clock_monotonic_ns(void)
+{
+    const uint64_t now = __real_clock_monotonic_ns(), frozen = frozen_ns; /* reading the clock still counts */
+    return frozen != 0 ? frozen : now;
+}
+
+int __wrap_sem_clockwait(sem_t *semaphore, clockid_t clock, const struct timespec *until)
+{
+    return frozen_ns != 0 ? sem_wait(semaphore) : __real_sem_clockwait(semaphore, clock, until);
+}
 
 static uint64_t now_ns(void)
 {
@@ -154,6 +174,16 @@ static void end(struct bench *self)
     rmdir(self->directory);
 }
 
+/* Not counted, since the number of polls depends on the machine's load. */
+static void await_idle_worker(struct lambda_host *host)
+{
+    CALLGRIND_TOGGLE_COLLECT;
+    do
+        usleep(1000);
+    while (atomic_load(&host->intake) != NULL || !atomic_load(&host->near.asleep));
+    CALLGRIND_TOGGLE_COLLECT;
+}
+
 /* What the reactor does when it has offered what there was. */
 static void rest(const struct bench *self, sem_t *until)
 {
@@ -162,7 +192,7 @@ static void rest(const struct bench *self, sem_t *until)
     if (until != NULL)
         sem_wait(until);
     else
-        usleep(1000);
+        await_idle_worker(self->host);
     lambda_host_rise(self->host);
 }
 
@@ -208,15 +238,21 @@ static int64_t counter(const struct bench *self, const char *name)
     return value;
 }
 
+static void keep_to_one_core(void)
+{
+    cpu_set_t one;
+    CPU_ZERO(&one);
+    CPU_SET((size_t)sched_getcpu(), &one);
+    (void)sched_setaffinity(0, sizeof(one), &one);
+}
+
 /* The node's part (this thread) and the lambda's share one core. */
 static void measure_rate(uint64_t events)
 {
     struct bench bench;
-    cpu_set_t all, one;
-    CPU_ZERO(&one);
-    CPU_SET(0, &one);
+    cpu_set_t all;
     ASSERT(sched_getaffinity(0, sizeof(all), &all) == 0);
-    (void)sched_setaffinity(0, sizeof(one), &one);
+    keep_to_one_core();
     begin(&bench, (struct map_watch){.kind = SLUICE_PREFIX, .pattern = (char[]){"in/"}}, "inprocess", 1);
     uint64_t start = now_ns();
     for (uint64_t i = 0; i < events; i++) {
@@ -276,11 +312,15 @@ static void measure_cost(unsigned batch, unsigned workers, struct buf *value)
     const unsigned events = batch * 100;
     char name[64];
     begin(&bench, (struct map_watch){.kind = SLUICE_PREFIX, .pattern = (char[]){"in/"}}, "inprocess", workers);
+    frozen_ns = clock_monotonic_ns();
+    lambda__keeper_wake(bench.host);
     offer_batches(&bench, value, &revision, batch, events);
     CALLGRIND_ZERO_STATS;
     offer_batches(&bench, value, &revision, batch, events);
     snprintf(name, sizeof(name), "lambda, %s, %u", batch > 1 ? "batch of 64" : "alone", events);
     CALLGRIND_DUMP_STATS_AT(name);
+    frozen_ns = 0;
+    lambda__keeper_wake(bench.host);
     lambda_feed_passed(bench.feed, revision);
     while (lambda_feed_settled(bench.feed) < revision)
         usleep(1000);
@@ -302,6 +342,7 @@ int main(int argc, char **argv)
         read_file(argv[0], "empty");
         struct buf *value = buf_dup("value", 5);
         ASSERT(value != NULL);
+        keep_to_one_core(); /* the worker follows each migration of this thread */
         CALLGRIND_START_INSTRUMENTATION;
         measure_cost(1, 2, value);
         measure_cost(64, 1, value);
