@@ -6,6 +6,9 @@ import os
 import pathlib
 import random
 import signal
+import time
+
+from waiting import wait_for
 
 SEED = os.environ.get("SLUICE_SEED", "1")
 # Pages, bundled values, small entries, bundles, blocks, extents at levels 6 and 5, values beyond a section, and checksummed pieces.
@@ -37,3 +40,24 @@ def io_bytes(cluster, counter):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
                 total += int((thread / "io").read_text().split(f"{counter}:")[1].split()[0])
     return total
+
+
+def await_calm(cluster):
+    def is_calm():
+        before = io_bytes(cluster, "rchar")
+        time.sleep(0.5)
+        return io_bytes(cluster, "rchar") - before < 20_000
+
+    wait_for(is_calm, 120, "the node keeps reading")
+
+
+@contextlib.contextmanager
+def cold_cost_below(cluster, allowed):
+    await_calm(cluster)
+    restart(cluster)
+    await_calm(cluster)
+    before = io_bytes(cluster, "rchar")
+    yield
+    cost = io_bytes(cluster, "rchar") - before
+    print(f"read {cost} of {allowed} bytes")
+    assert cost < allowed

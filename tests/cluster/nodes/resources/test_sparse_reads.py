@@ -6,7 +6,7 @@ import time
 
 import pytest
 import sluice
-from byte_counts import call, io_bytes, noise, restart
+from byte_counts import call, cold_cost_below, noise
 from harness import BUILD, Empty
 from lambda_upload import install_lambda
 from mixed import LEVEL, Mixed
@@ -24,30 +24,9 @@ def site(released=None, **pool):
         yield cluster, sluice.Client(cluster.url, timeout=90)
 
 
-def await_calm(cluster):
-    def is_calm():
-        before = io_bytes(cluster, "rchar")
-        time.sleep(0.5)
-        return io_bytes(cluster, "rchar") - before < 20_000
-
-    wait_for(is_calm, 120, "the node keeps reading")
-
-
 def upgrade(cluster):
     cluster.replace(1, BUILD / "sluiced", LEVEL)
     wait_for(lambda: "finished reorganizing" in (cluster.directory / "node1.log").read_text(), 60, "nothing is converted")
-
-
-@contextlib.contextmanager
-def cold_cost_below(cluster, allowed):
-    await_calm(cluster)
-    restart(cluster)
-    await_calm(cluster)
-    before = io_bytes(cluster, "rchar")
-    yield
-    cost = io_bytes(cluster, "rchar") - before
-    print(f"read {cost} of {allowed} bytes")
-    assert cost < allowed
 
 
 def frame(name, size, compresses):
