@@ -1,11 +1,14 @@
 /* A key's withdrawals are read at once. Its replacements are found through the event-time index, in a window that moves
- * ahead of the reader and grows as long as the reader uses it. Where replaced.c rules them out, nothing is read. */
+ * ahead of the reader and grows as long as the reader uses it. Where replaced.c rules them out, nothing is read.
+ *
+ * Invariants: a window has no more replacements than its width, and answers only for the times that it covers. */
 #include "core/versions/corrections.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/versions/backdated.h"
 #include "core/versions/memory.h"
 #include "core/versions/replaced.h"
@@ -148,6 +151,7 @@ static bool add_replacement(void *arg, const struct version *version)
         return true;
     if (window->count == 0 || self->replacements[window->count - 1].time != time)
         self->replacements[window->count++] = (struct replacement){.time = time};
+    AUDIT(window->count <= window->width && window->width <= WINDOW_TIMES_MAX);
     struct replacement *last = &self->replacements[window->count - 1];
     last->number = MAX(last->number, version->version);
     return true;
@@ -225,6 +229,7 @@ static enum sluice_status is_replaced(struct corrections *self, const struct ver
         if (status != SLUICE_OK)
             return status;
     }
+    AUDIT(self->window.low <= time && time <= self->window.high);
     self->window.uses++;
     *out = version->version < replacement_at(self, time);
     return SLUICE_OK;

@@ -1,9 +1,18 @@
+/* Exports a run of entries:
+ *
+ * 1. The reactor queues a job with a copy of what it needs from the shard.
+ * 2. A thread reads the deduplication records, then each entry and the versions that it made.
+ * 3. It stops at a limit of the run or at a failed read, and wakes the reactor.
+ *
+ * Invariants: a run has one outcome for each operation of its entries, also after a failed read. A job counts as
+ * pending until it is done, so a drained exporter has an empty queue. */
 #include "core/versions/export.h"
 
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/base/crc.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/memory.h"
@@ -191,6 +200,16 @@ static enum sluice_status read_next(struct export_job *job)
     return status;
 }
 
+static bool counts_match(const struct export_run *run)
+{
+    const struct export_entry *items = (const void *)run->entries.data;
+    const size_t count = run->entries.size / sizeof(*items);
+    size_t made = 0;
+    for (size_t i = 0; i < count; i++)
+        made += items[i].made_count;
+    return count == run->count && made * sizeof(struct export_made) == run->made.size;
+}
+
 static void read_run(struct export_job *job)
 {
     struct export_run *run = &job->run;
@@ -199,6 +218,7 @@ static void read_run(struct export_job *job)
            run->bytes < job->bytes_max && !atomic_load(&job->released))
         status = read_next(job);
     run->stuck = status != SLUICE_OK;
+    AUDIT(counts_match(run));
 }
 
 static void read_facts(struct export_job *job)
@@ -239,6 +259,7 @@ static void *work(void *arg)
         else
             read_run(job);
         pthread_mutex_lock(&self->mutex);
+        AUDIT(self->pending > 0 && !atomic_load(&job->done));
         atomic_store(&job->done, true);
         if (atomic_load(&job->released))
             job_destroy(job);
@@ -281,6 +302,7 @@ void exporter_drain(struct exporter *self)
     pthread_mutex_lock(&self->mutex);
     while (self->pending > 0)
         pthread_cond_wait(&self->idle, &self->mutex);
+    AUDIT(STAILQ_EMPTY(&self->queue));
     pthread_mutex_unlock(&self->mutex);
 }
 

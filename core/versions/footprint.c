@@ -1,9 +1,17 @@
+/* Measures the shards' disk space:
+ *
+ * 1. A request starts a thread if the last measurement is old enough.
+ * 2. The thread adds up each shard's tables, extents in value files and values in blob files.
+ * 3. A later request joins the thread and takes its result.
+ *
+ * Invariant: each thread is joined once, and its result is taken before the next one starts. */
 #include "core/versions/footprint.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/base/clock.h"
 #include "core/versions/cold/cursor.h"
 #include "core/versions/cold/store__.h"
@@ -71,6 +79,7 @@ static uint64_t long_value_bytes(const struct footprint *self, uint32_t group)
 static void *measure(void *arg)
 {
     struct footprint *self = arg;
+    AUDIT(self->next.sizes.size == 0 && !atomic_load(&self->done));
     const uint64_t began_ns = clock_monotonic_ns();
     const uint64_t blobs = store__property(self->store, "rocksdb.live-blob-file-size");
     bool good = true;
@@ -91,6 +100,7 @@ static void *measure(void *arg)
 
 static void collect(struct footprint *self)
 {
+    AUDIT(self->running);
     (void)pthread_join(self->thread, NULL);
     bytes_free(&self->last.sizes);
     self->last = self->next;

@@ -1,7 +1,14 @@
 /* History that is imported below a key's newer readings would need several searches in RocksDB for each version. This
- * cache holds the event times that lie just ahead of such an import. It never changes a result. */
+ * cache holds the event times that lie just ahead of such an import. It never changes a result.
+ *
+ * 1. Once a key's lookups have risen several times in a row, read the next event times from the index.
+ * 2. Before each use, take in the key's newer versions, and narrow the range.
+ * 3. Search the index if the range is stale or does not cover the time.
+ *
+ * Invariants: narrowing keeps the times that came from the index. A count is as of the key's latest version. */
 #include "core/versions/ties.h"
 
+#include "core/base/audit.h"
 #include "core/versions/hash.h"
 #include "core/versions/memory.h"
 #include "core/versions/versions__.h"
@@ -62,6 +69,7 @@ static void narrow(struct ties_range *range, const struct version *version, uint
         range->times[range->count++] = time;
     else
         range->end = time;
+    AUDIT(range->read <= range->count && range->count <= TIMES_MAX);
 }
 
 /* Brings the range up to the key's latest version. False: it is stale, or another key's. */
@@ -139,6 +147,7 @@ enum sluice_status versions_count_ties(struct versions *self, struct slice key, 
     const struct ties_range *range = range_at(self, key, &latest, time);
     if (range == NULL)
         return ties__walk(self, key, time, limit, out);
+    AUDIT(range->version == latest.version);
     for (uint32_t i = 0; i < range->count && *out < limit; i++)
         *out += range->times[i] == time;
     return SLUICE_OK;

@@ -3,12 +3,15 @@
  * 1. Take the nodes that run, have no corrupt database and match the pool's selector.
  * 2. Keep those that leave the shard spread over zones and hosts as well as before.
  * 3. Keep those with free space for the shard and for further writes.
- * 4. Prefer the best spread, then a node that is not low on space, one that still has the data, and the emptiest. */
+ * 4. Prefer the best spread, then a node that is not low on space, one that still has the data, and the emptiest.
+ *
+ * Invariant: a move starts from a wanted replica, whose place is the measure for step 2. */
 #include "core/cluster/healing/target.h"
 
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/cluster/healing/healing__.h"
 
 /* A new replica leaves a tenth of the disk for writes, so that a repair does not make the cluster read-only. A small
@@ -45,6 +48,7 @@ static uint64_t cost(const struct target_loads *loads, const struct map_shard *s
 uint16_t target_choose(const struct map *map, const struct target_loads *loads, const struct targets *targets,
                        struct target_request request, char lacking[TARGET_TEXT_BYTES])
 {
+    AUDIT(request.from == 0 || (map_wanted(request.shard) & healing__bit(request.from)) != 0);
     const char *selector = map->pools[request.shard->pool].selector;
     const uint64_t others = map_wanted(request.shard) & ~healing__bit(request.from);
     const uint64_t spare = loads->usable & targets->healthy & ~loads->topology.dead & ~map_wanted(request.shard);

@@ -5,9 +5,12 @@
  * 2. Compare its epoch, ballot and timestamp, and take the operation's value.
  * 3. Join the command's head and that value, and verify the rebuilt body's checksum.
  *
- * References come from peers and clients, so any mismatch only means that the source is missing. */
+ * References come from peers and clients, so any mismatch only means that the source is missing.
+ *
+ * Invariant: a rebuilt body has the size of the head and the padded value, whether it shares or copies the value. */
 #include <string.h>
 
+#include "core/base/audit.h"
 #include "core/base/memory/shared.h"
 #include "core/shard/bodies/bodies__.h"
 #include "core/shard/common/common__.h"
@@ -93,6 +96,7 @@ static struct buf *rebuild_from(const struct entry *source, const struct wire_re
 {
     const void *value = value_in(source, reference);
     struct buf *body = value == NULL ? NULL : join(head, source->body, value, reference->size);
+    AUDIT(body == NULL || body->size == head.size + wire_pad(reference->size));
     if (body == NULL || shared_crc_extend(0, body, body->size) == crc)
         return body;
     buf_unref(body);

@@ -1,3 +1,8 @@
+/* Computes the cutoff that backfills allow:
+ *
+ * 1. Find the backfills in the map that have pins and may be unfinished.
+ * 2. Stay before the successor of each pinned version that this shard has.
+ * 3. Give way if that cutoff has stalled for too long while space is short. */
 #include "core/shard/retention/backfills.h"
 
 #include <string.h>

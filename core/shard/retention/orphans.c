@@ -3,9 +3,12 @@
  *
  * 1. gathers the IDs that the state machine could forget;
  * 2. marks those that belong to a lambda or a backfill in the map;
- * 3. proposes to forget the others, and searches again until none is left. */
+ * 3. proposes to forget the others, and searches again until none is left.
+ *
+ * Invariant: each ID is gathered once. A duplicate would stay unmarked, and a live lambda would lose its state. */
 #include "core/shard/retention/orphans.h"
 
+#include "core/base/audit.h"
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_ledger.h"
 #include "protocol/lambda/author.h"
@@ -98,6 +101,7 @@ static bool forget_orphans(struct replica *replica, const struct map *map)
     if (count > 0)
         mark_existing(map, candidates, count);
     for (size_t i = 0; i < count && proposed < COMMANDS_MAX; i++) {
+        AUDIT(i + 1 == count || candidates[i].id < candidates[i + 1].id);
         if (candidates[i].exists)
             continue;
         propose(replica, candidates[i].id, stamp);

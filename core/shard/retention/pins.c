@@ -1,3 +1,8 @@
+/* Expires pins. The leader:
+ *
+ * 1. grants a full lease to each pin that it sees for the first time;
+ * 2. renews the lease whenever it applies that pin again;
+ * 3. proposes to remove a pin whose lease has ended, until the pin is gone. */
 #include "core/shard/retention/pins.h"
 
 #include <stdlib.h>

@@ -1,5 +1,14 @@
+/* Verifies the leader's entries before it removes a voter:
+ *
+ * 1. Start from the first revision for each new ballot or move. The end is the last revision applied by then.
+ * 2. Read the entries in paced steps, or have survivor.c verify them on the disk.
+ * 3. At a corrupt entry, wait for its repair, or until no voter can have a good copy.
+ * 4. Permit the removal once the end is passed.
+ *
+ * Invariants: a step never moves back. A running check is on the host's busy list, by which the pauses are sized. */
 #include "core/shard/scrub/shrink.h"
 
+#include "core/base/audit.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/scrub/scrub.h"
@@ -65,6 +74,7 @@ static enum sluice_status check_next(struct replica *self, uint64_t now)
     }
     if (status != SLUICE_OK)
         return status;
+    AUDIT(found >= shrink->next);
     shrink->next = found;
     status = repair__entry(self, found, &entry);
     if (status == SLUICE_OK)
@@ -127,6 +137,7 @@ void shrink__pump(struct replica *self, uint64_t now)
     uint32_t checks = 0; /* they share the time */
     for (const struct replica *each = self->host->busy; each != NULL; each = each->busy_next)
         checks += each->shrink.running;
+    AUDIT(checks > 0);
     const uint64_t ended_ns = host__now(self->host);
     const bool failed = status != SLUICE_OK && status != SLUICE_AGAIN;
     shrink->due_ns = ended_ns + (failed ? RETRY_NS : (ended_ns - began_ns) * PAUSE_TIMES * checks);

@@ -1,7 +1,15 @@
+/* Discards corrupt values, first of entries and then of chunks:
+ *
+ * 1. Read the values in order until the iterator fails.
+ * 2. Find the corrupt value's key by bisecting the iterator's upper bound.
+ * 3. Read it again under the lock. If its checksum is still wrong, replace it by the mark. Continue from there.
+ *
+ * Invariants: a key leaves room for the extra byte of a bound. The bisection never ends below its start. */
 #include "core/versions/cold/blobs.h"
 
 #include <string.h>
 
+#include "core/base/audit.h"
 #include "core/base/log/log.h"
 #include "core/versions/cold/nowait.h"
 #include "core/versions/cold/store__.h"
@@ -13,6 +21,7 @@ static enum sluice_status walk(const struct cold *cold, uint8_t *key, const uint
                                uint32_t *count)
 {
     cold_key end;
+    AUDIT(size < sizeof(end));
     memcpy(end, last, size);
     end[size] = 0;
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
@@ -63,6 +72,7 @@ static enum sluice_status locate(const struct cold *cold, uint8_t *key, const ui
         if (status == SLUICE_OK && count == 0)
             bound[bit / CHAR_BIT] |= mask;
     }
+    AUDIT(memcmp(bound, key, size) >= 0);
     /* If the key was deleted during the search, the result can be too high. */
     uint32_t count = 0;
     memcpy(probe, bound, size);

@@ -2,9 +2,13 @@
  *
  * 1. Survey the older entries once, to count their dead bytes.
  * 2. Have the log compacted beyond the entries with dead bytes, because a trimmed entry cannot be applied.
- * 3. In laps, trim the compacted ones (rewrite.c). Leave the others to a lap after the next compaction. */
+ * 3. In laps, trim the compacted ones (rewrite.c). Leave the others to a lap after the next compaction.
+ *
+ * Invariants: no range that is left to the next lap is empty. A lap that neither ends nor waits for space moves
+ * forward, also after a failure. */
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/base/clock.h"
 #include "core/versions/cold/store__.h"
 
@@ -27,6 +31,7 @@ static void wake_at(struct store_group *group, uint64_t *timer, uint64_t due_ns)
 
 static void extend(struct trim_range *self, struct trim_range more)
 {
+    AUDIT(more.first <= more.last);
     self->first = self->last == 0 ? more.first : MIN(self->first, more.first);
     self->last = MAX(self->last, more.last);
 }
@@ -159,6 +164,7 @@ static bool advance(struct store_group *group, uint64_t until_ns)
     } else if (!trim_span(group, last, until_ns)) {
         retry(group, (struct trim_range){first, self->lap.first});
     }
+    AUDIT(self->lap.first > first);
     return !store__failed(store);
 }
 

@@ -1,9 +1,16 @@
-/* Marks what RocksDB's records cover, for a sweep of the value files. */
+/* Marks what RocksDB's records cover, for a sweep of the value files.
+ *
+ * 1. Mark the extents of the revisions that use the sweep's files, or of all revisions if those are unknown.
+ * 2. Flush, and wait for older snapshots, so that no deleted extent can be seen again.
+ * 3. Free the blocks without a mark.
+ *
+ * Invariants: a merged range covers each of its parts. A sweep without files, which skips step 2, frees nothing. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <time.h>
 
+#include "core/base/audit.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/versions/cold/store__.h"
@@ -87,8 +94,10 @@ static enum sluice_status mark(struct store *store, struct value_sweep *sweep)
     for (size_t i = 0; i < count && status == SLUICE_OK;) {
         cold_key from, end;
         struct value_users range = users[i];
-        while (++i < count && users[i].group == range.group && users[i].first <= range.last + 1)
+        while (++i < count && users[i].group == range.group && users[i].first <= range.last + 1) {
+            AUDIT(range.first <= users[i].first);
             range.last = MAX(range.last, users[i].last);
+        }
         status = mark_range(store, (struct slice){from, cold__extent_key(from, range.group, range.first)},
                             (struct slice){end, cold__extent_key(end, range.group, range.last + 1)});
     }
@@ -136,6 +145,7 @@ enum sluice_status values_collect(struct store *store, uint64_t *freed_bytes)
         status = outlive_deleted(store);
     if (status == SLUICE_OK)
         status = value_sweep_free(files, &sweep, stops);
+    AUDIT(sweep.files.size > 0 || sweep.freed_bytes == 0);
     *freed_bytes += sweep.freed_bytes;
     value_sweep_end(files, &sweep, marked);
     return status;

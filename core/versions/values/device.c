@@ -1,4 +1,6 @@
-/* Value files in a directory. */
+/* Value files in a directory.
+ *
+ * Invariant: writes begin on a block and holes are whole blocks. Otherwise they would zero a part of another value. */
 #include "core/versions/values/device.h"
 
 #include <dirent.h>
@@ -12,6 +14,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "core/base/audit.h"
 #include "core/base/clock.h"
 #include "core/base/files.h"
 
@@ -126,6 +129,7 @@ static int device_read(void *context, int handle, uint64_t offset, void *data, u
 static int write_padded(int fd, uint64_t offset, const uint8_t *data, size_t size)
 {
     static uint8_t zeros[VALUE_BLOCK_BYTES];
+    AUDIT(offset % VALUE_BLOCK_BYTES == 0);
     const size_t padded = roundup(size, VALUE_BLOCK_BYTES);
     for (size_t done = 0; done < padded;) {
         const size_t taken = MIN(done, size);
@@ -190,6 +194,7 @@ static int device_sync(void *context, int handle)
 static int device_punch(void *context, int handle, uint64_t offset, uint64_t size)
 {
     (void)context;
+    AUDIT(offset % VALUE_BLOCK_BYTES == 0 && size % VALUE_BLOCK_BYTES == 0);
     const off_t end = (off_t)(offset + size);
     int error = 0;
     for (off_t at = (off_t)offset; at < end && error == 0;) {

@@ -1,8 +1,15 @@
 /* Verifies a shard's entries. Each step reads a snapshot of its own, so that nothing is freed under it and no pause
- * holds back the freeing. */
+ * holds back the freeing.
+ *
+ * 1. On entering a span, verify its blocks in value files, with one read for each.
+ * 2. Read each entry that no block has accounted for.
+ * 3. Skip missing entries where retention may have left gaps. Elsewhere they count as corrupt.
+ *
+ * Invariant: the verified slots are used only for revisions of the span that they were read from. */
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "core/base/audit.h"
 #include "core/base/clock.h"
 #include "core/versions/verify/verify__.h"
 
@@ -42,6 +49,7 @@ static uint64_t verify_blocks(const struct verifier *self, struct verified *out)
     *out = (struct verified){.end = roundup(self->job.next + 1, SPAN_SLOTS)};
     if (span_read(&self->cold, self->group, self->job.next, &span) != SLUICE_OK)
         return 0;
+    AUDIT(span.first + SPAN_SLOTS == out->end);
     for (size_t slot = 0; slot < SPAN_SLOTS; slot++)
         if (span_is_head(&span, slot) && span_in_file(&span, slot))
             bytes += verify_file_block(&self->cold, &span, slot, out);
@@ -96,6 +104,7 @@ enum sluice_status verify__entries(struct verifier *self)
             status = verify_entry(self, &bytes);
         rocksdb_readoptions_set_snapshot(self->cold.point, NULL);
         rocksdb_release_snapshot(self->cold.db, snapshot);
+        AUDIT(job->next >= verified.end - SPAN_SLOTS);
         while (job->next < verified.end && verified.slots[job->next % SPAN_SLOTS])
             job->next++;
         if (!verify__pause(self, bytes))
