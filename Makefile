@@ -173,8 +173,8 @@ $(out)/tests/bench/put_cost: LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=clo
 $(call unit,client): LDFLAGS += -Wl,--wrap=clock_monotonic_ns
 # tests/unit/shard/test_repair.c decides when a read of the fetch thread ends.
 $(call unit,shard): LDFLAGS += -Wl,--wrap=rocksdb_release_snapshot
-# tests/unit/shard/test_retention.c counts these reads.
-$(call unit,shard): LDFLAGS += -Wl,--wrap=versions_header
+# tests/unit/shard/test_retention.c and test_backfills.c count these reads, or make them fail.
+$(call unit,shard): LDFLAGS += -Wl,--wrap=versions_header,--wrap=versions_next,--wrap=versions_by_version
 # This turns on the checks of core/base/audit.h.
 $(call unit,shard) $(call unit,cluster): $(out)/tests/unit/versions/audit.c.o
 $(call unit,versions) $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o

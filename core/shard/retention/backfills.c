@@ -28,12 +28,14 @@ static bool may_be_unfinished(const struct replica *replica, const struct map_la
     return true; /* it is loading or disabled */
 }
 
-/* 0: the shard does not have that version. */
-static uint64_t time_of(struct versions *versions, const char *key, uint64_t number)
+/* 0: the shard does not have that version. `presumed`: the read has failed. */
+static uint64_t time_of(struct versions *versions, const char *key, uint64_t number, uint64_t presumed)
 {
     struct version version;
-    if (versions_by_version(versions, (struct slice){key, strlen(key)}, number, false, &version) != SLUICE_OK)
-        return 0;
+    const enum sluice_status status =
+        versions_by_version(versions, (struct slice){key, strlen(key)}, number, false, &version);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? 0 : presumed;
     const uint64_t time = version.time;
     version_release(&version);
     return time;
@@ -48,8 +50,9 @@ static uint64_t cutoff_of(struct versions *versions, json_t *pins)
     json_object_foreach(pins, key, json)
     {
         struct lambda_pin pin;
-        const uint64_t replaced = lambda_pin_read(json, &pin) ? time_of(versions, key, pin.version + 1) : 0;
-        if (replaced != 0 && time_of(versions, key, pin.version) == pin.time)
+        const uint64_t replaced =
+            lambda_pin_read(json, &pin) ? time_of(versions, key, pin.version + 1, pin.time + 1) : 0;
+        if (replaced != 0 && time_of(versions, key, pin.version, pin.time) == pin.time)
             cutoff = MIN(cutoff, replaced - 1);
     }
     return cutoff;

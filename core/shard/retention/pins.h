@@ -1,4 +1,4 @@
-/* The leases of a shard's pins (protocol/retained.h). The log has the pins, and each replica times their renewals with
+/* The leases of a shard's pins (protocol/retained.h). The log has the pins, and the leader times their renewals with
  * its own monotonic clock, so neither a clock step nor a restart ends a pin early. Private to core/shard. */
 #ifndef SHARD_PINS_H
 #define SHARD_PINS_H

@@ -364,7 +364,7 @@ static uint64_t time_of_minimum(const struct replica *self)
 
 /* ---- The decision ---- */
 
-/* 0: the entry is being read from the disk. */
+/* 0: the entry is being read from the disk, or the read has failed. */
 static uint64_t read_time_before(const struct replica *self, uint64_t revision)
 {
     struct versions *versions = self->versions;
@@ -374,9 +374,14 @@ static uint64_t read_time_before(const struct replica *self, uint64_t revision)
     if (cold && !versions_step_begin(versions, self->retain->fetch))
         return 0;
     /* The next entry's time stands in for that of a corrupt one. */
-    for (; time == UINT64_MAX && versions_next(versions, revision, &next) == SLUICE_OK; revision = next + 1) {
-        const enum sluice_status status = versions_header(versions, next, &entry);
-        if (status == SLUICE_OK || status == SLUICE_AGAIN)
+    for (; time == UINT64_MAX; revision = next + 1) {
+        enum sluice_status status = versions_next(versions, revision, &next);
+        if (status != SLUICE_OK) {
+            time = status == SLUICE_NOT_FOUND ? UINT64_MAX : 0;
+            break;
+        }
+        status = versions_header(versions, next, &entry);
+        if (status != SLUICE_CORRUPT && status != SLUICE_GONE && status != SLUICE_NOT_FOUND)
             time = status == SLUICE_OK ? entry.time - 1 : 0;
     }
     return !cold || versions_step_end(versions, &self->retain->fetch) ? time : 0;

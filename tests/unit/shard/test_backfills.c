@@ -27,6 +27,17 @@ static const struct pattern *no_pattern(void *arg, size_t number)
     return NULL;
 }
 
+static uint64_t unreadable; /* a version number */
+
+enum sluice_status __real_versions_by_version(struct versions *self, struct slice key, uint64_t number, bool with_value,
+                                              struct version *out);
+enum sluice_status __wrap_versions_by_version(struct versions *self, struct slice key, uint64_t number, bool with_value,
+                                              struct version *out)
+{
+    return unreadable != 0 && number == unreadable ? SLUICE_CORRUPT
+                                                   : __real_versions_by_version(self, key, number, with_value, out);
+}
+
 /* 0: it is gone. */
 static uint64_t time_of(const char *key, uint64_t number)
 {
@@ -101,6 +112,16 @@ Test(backfills, keep_it_for_a_disabled_lambda_for_a_limited_time)
     entry.registered_ns -= BACKFILLS_KEEP_NS;
     overwrite("model", UINT64_MAX);
     cr_assert_eq(time_of("model", 2), 0);
+}
+
+Test(backfills, keep_it_while_it_or_its_successor_cannot_be_read)
+{
+    for (uint64_t number = 2; number <= 3; number++) {
+        unreadable = number;
+        overwrite("model", UINT64_MAX);
+        unreadable = 0;
+        cr_assert_neq(time_of("model", 2), 0);
+    }
 }
 
 Test(backfills, give_it_up_when_the_disk_stays_full)

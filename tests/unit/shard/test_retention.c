@@ -166,13 +166,41 @@ Test(retention, frees_large_values_from_before_its_start_that_small_ones_replace
 }
 
 static unsigned waiting_entry_reads;
+static bool headers_fail, index_fails;
+
+enum sluice_status __real_versions_next(struct versions *self, uint64_t revision, uint64_t *next);
+enum sluice_status __wrap_versions_next(struct versions *self, uint64_t revision, uint64_t *next)
+{
+    return index_fails && revision == lambda.refused ? SLUICE_CORRUPT : __real_versions_next(self, revision, next);
+}
 
 enum sluice_status __real_versions_header(struct versions *self, uint64_t revision, struct entry *out);
 enum sluice_status __wrap_versions_header(struct versions *self, uint64_t revision, struct entry *out)
 {
     if (lambda.refused != 0 && revision == lambda.refused)
         waiting_entry_reads++;
-    return __real_versions_header(self, revision, out);
+    return headers_fail ? SLUICE_MEMORY : __real_versions_header(self, revision, out);
+}
+
+static void waits_within_its_limit(void)
+{
+    feed(3);
+    put_for(2000 * SMALL_MS);
+    cr_assert_leq(whole_from(), lambda.refused);
+    put_for(6000 * SMALL_MS);
+    cr_assert_gt(whole_from(), 20);
+}
+
+Test(retention, waits_for_a_lambda_whose_entry_cannot_be_read)
+{
+    headers_fail = true;
+    waits_within_its_limit();
+}
+
+Test(retention, waits_for_a_lambda_whose_entry_cannot_be_found)
+{
+    index_fails = true;
+    waits_within_its_limit();
 }
 
 Test(retention, reads_the_entry_at_which_a_lambda_waits_only_once)
