@@ -1,4 +1,5 @@
 // The events of one day. Nodes merge each key's results, and this joins their pages and follows new results.
+import { get, orError } from '../base/api.js';
 import { mapLimited } from '../base/loop.js';
 import { forgetLate, noteLate } from '../objects/late.js';
 import { history } from '../objects/reads.js';
@@ -8,10 +9,17 @@ import { scan } from './scan.js';
 const PAUSE = 30n * SECOND; // the longest within an event
 const FIRST_WINDOW = 3600n * SECOND;
 const FOLLOWED_MAX = 1000; // after more new results, the day is read again
+const RECHECK_MS = 60_000; // a lateness can be set and removed between two reads of the pools
 
 const detectorsOf = (cameras) => cameras.flatMap(({ key: camera, detectors }) => detectors.map(({ key }) => ({ key, camera })));
 const corrects = ({ labels = {} }) => 'sluice/replaces' in labels || 'sluice/withdraws' in labels;
 const better = (a, b) => (a.score === b.score ? a.key === b.key && a.version < b.version : a.score > b.score);
+
+// A token for a prefix does not see the enclosing pool, which may have a lateness.
+function mayBeLate(key, pools) {
+  const [pool] = pools.filter(({ prefix }) => prefix === '' || `${key}/`.startsWith(`${prefix}/`)).sort((a, b) => b.prefix.length - a.prefix.length);
+  return !pool || Number.parseFloat(pool.lateness) > 0;
+}
 
 // Events are {camera, label, from, to, best}, and `best` is the {key, version, score} of a result. Newest first.
 function merge(events) {
@@ -37,7 +45,7 @@ export class DayEvents {
   problems = new Map(); // result key -> why its events are incomplete
   #read = new Map(); // result key -> the newest version when it was read
   #onTime = new Map(); // result key -> events
-  #late = new Map(); // key of results or frames -> {events, since}; `since` is the first unread commit timestamp
+  #late = new Map(); // key of results or frames -> {events, since, due}: the first unread commit timestamp, and when to read on
 
   constructor(day) {
     this.day = day;
@@ -60,13 +68,12 @@ export class DayEvents {
       { camera, label: each.label, from: BigInt(each.first_ns), to: BigInt(each.last_ns), best: { key, version: each.version, score: each.score ?? -Infinity } }));
   }
 
-  async #scan(job, from, to, label, signal) {
-    const found = [];
+  // Yields the events of each page.
+  async* #scan(job, from, to, label, signal) {
     for await (const page of scan(job.key, { from, to, only: label, pause: PAUSE }, signal)) {
       if (page.incomplete) this.problems.set(job.key, 'earlier results are no longer kept');
-      found.push(this.#eventsOf(page, job));
+      yield this.#eventsOf(page, job);
     }
-    return found.flat();
   }
 
   // The part of the day that can have unread results, which arrive in any order of event time.
@@ -82,13 +89,18 @@ export class DayEvents {
     return { key, camera, version: fresh.at(-1).version, from: max(from, min(...times)), to: min(to, max(...times)) };
   }
 
-  // Reads backward in growing windows, and calls `changed` after each, so that the newest events come first.
+  // Reads backward in growing windows, so that the newest events come first. A window can take seconds, so this calls
+  // `changed` after each page with events.
   async #sweep(jobs, label, changed, signal) {
     for (let to = this.day.to, length = FIRST_WINDOW; to >= this.day.from; to -= length, length *= 5n) {
       const parts = jobs.map((job) => [job, max(job.from, to - length + 1n), min(job.to, to)]).filter(([, first, last]) => first <= last);
-      const found = await mapLimited(parts, (part) => this.#scan(...part, label, signal), 4);
-      for (const [index, [{ key }]] of parts.entries()) this.#onTime.set(key, merge([...this.#onTime.get(key) ?? [], ...found[index]]));
-      if (found.some((events) => events.length > 0)) this.#publish(changed);
+      await mapLimited(parts, async ([job, first, last]) => {
+        for await (const events of this.#scan(job, first, last, label, signal)) {
+          if (events.length === 0) continue;
+          this.#onTime.set(job.key, merge([...this.#onTime.get(job.key) ?? [], ...events]));
+          this.#publish(changed);
+        }
+      }, 4);
     }
   }
 
@@ -99,7 +111,7 @@ export class DayEvents {
     await this.#sweep(jobs.filter(({ anew }) => !anew), null, changed, signal);
     // A correction can remove events.
     for (const job of jobs.filter(({ anew }) => anew)) {
-      this.#onTime.set(job.key, await this.#scan(job, job.from, job.to, null, signal));
+      this.#onTime.set(job.key, (await Array.fromAsync(this.#scan(job, job.from, job.to, null, signal))).flat());
       if (this.#late.has(job.key)) this.#late.set(job.key, { ...this.#late.get(job.key), since: null });
       this.#publish(changed);
     }
@@ -108,11 +120,15 @@ export class DayEvents {
   }
 
   // Late versions can be anywhere after the day's start, so the first call can take much longer than update().
+  // It reads every key, because a pool keeps its late versions when its lateness is removed.
   async updateLate(cameras, changed, signal) {
+    const { pools = [] } = await get('v1/pools', {}, signal).catch(orError);
     const streams = cameras.flatMap(({ key, stream }) => [key, stream]).map((key) => ({ key }));
     for (const [key, [job]] of Map.groupBy([...detectorsOf(cameras), ...streams], (each) => each.key)) {
       const known = this.#late.get(key);
       let since = known?.since;
+      const polled = mayBeLate(key, pools);
+      if (since && !polled && performance.now() < known.due) continue;
       let events = since ? known.events : [];
       let differs = !since && known?.events.length > 0;
       for await (const page of scan(key, { from: this.day.from, to: this.day.to, pause: PAUSE, late_since: since ?? 1 }, signal)) {
@@ -122,7 +138,7 @@ export class DayEvents {
         differs ||= Boolean(page.late);
       }
       // Meanwhile, update() may have met a correction.
-      this.#late.set(key, { events, since: this.#late.get(key) === known ? since : null });
+      this.#late.set(key, { events, since: this.#late.get(key) === known ? since : null, due: polled ? 0 : performance.now() + RECHECK_MS });
       if (differs) this.#publish(changed);
     }
   }

@@ -1,8 +1,9 @@
 // What the Cameras page says where it finds nothing, or not everything.
 import { h } from '../base/dom.js';
 import { sentence } from '../base/format.js';
-import { commands, keyName, note } from '../base/parts.js';
+import { commands, iconButton, keyName, note } from '../base/parts.js';
 import { route } from '../base/route.js';
+import { formatTime, timeOf } from '../time/time.js';
 import { WALL_MAX } from './wall.js';
 
 function prefixForm(prefix) {
@@ -15,13 +16,41 @@ function prefixForm(prefix) {
 
 const PARTIAL = 'There are too many keys to examine all. If a camera or detector is missing, enter a prefix of its results.';
 
-export function noCameras({ prefix, error, partial }) {
+const RULE = 'This page finds keys whose latest version is video, or an image from version 10 on. It can miss other cameras and their detectors. ' +
+  'Add a key to search its whole history, and bookmark the page to keep it.';
+
+function outcome({ key, latest, frame, result, error }) {
+  if (error) return `The search failed: ${sentence(error.message)}`;
+  if (!latest) return 'This key does not exist.';
+  if (!frame) return result ? 'It has detections, but no pictures.' : 'No stored version has the content type of an image, a video frame or a NumPy array.';
+  const at = timeOf(frame, 'object');
+  return h('a', { href: route.with({ at, show: key, camera: null, from: null, to: null }) }, `Last picture at ${formatTime(at, 0)}`);
+}
+
+// The form that adds a key, and what was found in each added one.
+export function additions(added, folded) {
+  const keys = [...added.keys()];
+  const onsubmit = (event) => {
+    event.preventDefault();
+    route.go({ add: [...new Set([...keys, event.target.elements[0].value.replace(/^\//, '')])], camera: null, show: null });
+    event.target.reset();
+  };
+  const remove = (key) => route.go({ add: keys.filter((each) => each !== key), camera: null, show: null });
+  const form = [note(RULE), h('form.row', { onsubmit },
+    h('input', { 'aria-label': 'Key', placeholder: 'A key, such as farm/gate', required: true, autocapitalize: 'none' }), h('button', {}, 'Add'))];
+  return h('div#added', {},
+    folded ? h('details', {}, h('summary', {}, 'Is a camera missing?'), form) : form,
+    [...added].map(([key, found]) => h('div.row', { key },
+      h('p', {}, keyName(key), ': ', h('span.outcome', {}, found ? outcome(found) : 'Searching…')), iconButton('close', `Remove ${key}`, () => remove(key)))));
+}
+
+export function noCameras({ prefix, error, partial }, added) {
   const reason = error?.status === 403 ? 'Your token may not list these keys. Enter its prefix.' : error ? sentence(error.message) : partial && PARTIAL;
   return h('div.page', {}, h('section#welcome.welcome', {},
     h('h1', {}, 'No cameras found'),
-    h('p', {}, reason || 'A key appears here once it has video, or a series of pictures.'),
+    reason && h('p', {}, reason),
     (reason || prefix) && prefixForm(prefix),
-    !error && commands('sluice bridge camera rtsp://camera.local/stream cams/gate')));
+    !error && [additions(added, false), h('p', {}, 'To record a camera:'), commands('sluice bridge camera rtsp://camera.local/stream cams/gate')]));
 }
 
 // `problems` maps result keys to why their events are incomplete.

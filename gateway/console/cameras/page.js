@@ -11,9 +11,10 @@ import { createBar } from '../time/bar.js';
 import { SECOND, TIME_MAX, clamp, dayAround, max, min, parseTime, timeOf } from '../time/time.js';
 import { Timeline } from '../time/timeline.js';
 import { LANES_MAX } from '../time/track.js';
+import { searchAdded } from './added.js';
 import { DayEvents } from './events.js';
 import { ROWS, filters, pager, row, summary } from './list.js';
-import { noCameras, notices } from './notices.js';
+import { additions, noCameras, notices } from './notices.js';
 import { searchHistory } from './samples.js';
 import { findSite, isOutdated } from './site.js';
 import { Thumbnails } from './thumbnails.js';
@@ -51,6 +52,7 @@ class Page {
   thumbnails = new Thumbnails();
   panel = element('aside#events', { 'aria-label': 'Events', onscroll: () => this.loops.thumbnails.wake() });
   failures = new Map();
+  added = new Map(); // key in the address -> what searchAdded() has found, once it has
   site = null;
   stored = null; // {from, to} of all frames and results of its `site`
   found = null; // DayEvents
@@ -76,7 +78,7 @@ class Page {
     });
     this.loops = {
       site: repeat(this.nextSite), screens: repeat(this.nextScreens), events: repeat(this.nextEvents), thumbnails: repeat(this.nextThumbnail),
-      unknown: repeat(this.nextUnknown), late: repeat(this.nextLate),
+      unknown: repeat(this.nextUnknown), late: repeat(this.nextLate), added: repeat(this.nextAdded),
     };
     route.addEventListener('change', () => this.navigate(), { signal: life });
     addEventListener('resize', () => this.draw(), { signal: life });
@@ -104,7 +106,7 @@ class Page {
   }
 
   get finished() {
-    return this.found?.covers(this.cameras) && this.searched === this.found && !isOutdated(this.site);
+    return this.found?.covers(this.cameras) && this.searched === this.found && !isOutdated(this.site) && [...this.added.values()].every(Boolean);
   }
 
   restartEvents() {
@@ -112,7 +114,17 @@ class Page {
     for (const name of ['events', 'unknown', 'late']) this.loops[name].restart();
   }
 
+  readAdded() {
+    const keys = [...new Set(route.values.getAll('add'))].filter(Boolean);
+    if (keys.length === this.added.size && keys.every((key) => this.added.has(key))) return;
+    this.added = new Map(keys.map((key) => [key, this.added.get(key)]));
+    for (const name of ['added', 'site']) this.loops[name].restart();
+    this.draw();
+    this.drawList();
+  }
+
   navigate() {
+    this.readAdded();
     const [from, to] = ['from', 'to'].map(timeIn);
     this.timeline.selection = from && to && from <= to ? { from, to } : null;
     if (this.site && this.site.prefix !== this.prefix) {
@@ -137,7 +149,7 @@ class Page {
 
   async nextSite(signal) {
     const started = performance.now();
-    const site = await findSite(this.prefix, signal);
+    const site = await findSite(this.prefix, signal, [...this.added.values()].filter(Boolean));
     signal.throwIfAborted();
     if (site.prefix !== this.prefix) return 0;
     const changed = JSON.stringify(site.cameras) !== JSON.stringify(this.site?.cameras);
@@ -151,6 +163,18 @@ class Page {
     this.navigate(); // a new day may have begun
     this.drawList();
     return site.error ? Infinity : Math.max(SITE_MS, 30 * (performance.now() - started));
+  }
+
+  async nextAdded(signal) {
+    await mapLimited([...this.added], async ([key, before]) => {
+      const found = await searchAdded(key, before, signal);
+      signal.throwIfAborted();
+      this.added.set(key, found);
+      if (!before?.frame && !before?.result && (found.frame || found.result)) this.loops.site.wake();
+      this.draw();
+      this.drawList();
+    });
+    return SITE_MS;
   }
 
   async nextUnknown(signal) {
@@ -307,6 +331,7 @@ class Page {
     render(this.panel, site && [
       h('header', {}, filters(site.cameras, this.labels, this.day), summary(events.length, cameras.length === 0 || this.finished)),
       h('div.rows', { onscroll: this.loops.thumbnails.wake },
+        additions(this.added, true),
         h('ul', {}, events.slice(first, first + ROWS).map((each) => row(each, this.thumbnails.of(each), this.isSelected(each), () => this.play(each)))),
         pager(first, events.length, (next) => this.turn(next)),
         notices(site, cameras, found?.problems)),
@@ -319,7 +344,7 @@ class Page {
     this.grid = layout(screens, this.root.querySelector('#wall')?.getBoundingClientRect() ?? {});
     render(this.root,
       failure && h('p#failure.notice.bad', {}, sentence(failure.message)),
-      site && (site.cameras.length === 0 ? noCameras(site) : [
+      site && (site.cameras.length === 0 ? noCameras(site, this.added) : [
         h('div.review', { class: failure && 'stale' }, wall(screens, this.grid.columns, this.timeline.shown, screens.length === 1 && site.cameras.length > 1), this.panel),
         this.bar,
       ]));

@@ -17,6 +17,7 @@ const searches = new Map(); // key -> {day, latest} of its last search, which fo
 export const samples = new Map();
 
 export const hasCameraName = (key) => /(^|[/_-])(web)?cam(era)?s?(?![a-z])/i.test(key);
+export const isPicture = (version) => isVideo(version) || /^(image\/|application\/x-npy)/i.test(version.content_type);
 export const isReading = (value) => numbersOf(value).size > 0 && !/"(box|detections|error)"/.test(value.text);
 
 export function isCamera(version) {
@@ -25,7 +26,7 @@ export function isCamera(version) {
   return isVideo(version) || (named && version.content_type === 'application/x-npy');
 }
 
-const versionOf = async (key, number, signal) => (number ? (await history(key, { from: number, to: number }, signal))[0] : null);
+export const versionOf = async (key, number, signal) => (number ? (await history(key, { from: number, to: number }, signal))[0] : null);
 
 // This finds most keys even on a day on which they have no data.
 async function sampleAmong(versions, signal) {

@@ -80,15 +80,17 @@ async function detectorOf({ result, empty }, namesakes, signal) {
   return stream && { key: result.key, label: result.labels?.frame, stream, camera: await keyInLabel(result, 'camera', signal) };
 }
 
-async function search(prefix, signal) {
-  const { versions, partial, now } = await latestVersions(prefix, signal);
-  for (const frame of versions.filter(isCamera)) samples.set(frame.key, { frame });
-  const streams = versions.map(({ key }) => key).filter((key) => samples.get(key)?.frame);
-  const sampled = new Set(samples.keys()); // searchHistory() can add more meanwhile
+async function search(prefix, added, signal) {
+  const { versions: listed, partial, now } = await latestVersions(prefix, signal);
+  for (const frame of listed.filter(isCamera)) samples.set(frame.key, { frame });
+  const versions = [...listed.filter(({ key }) => !added.has(key)), ...[...added.values()].map(({ latest }) => latest)];
+  const sampleOf = (key) => added.get(key) ?? samples.get(key);
+  const streams = versions.map(({ key }) => key).filter((key) => sampleOf(key)?.frame);
+  const sampled = new Set([...samples.keys(), ...added.keys()]); // searchHistory() can add more meanwhile
   const names = Map.groupBy(streams, lastSegment);
-  const rank = ({ key, labels }) => 4 * Boolean(labels?.frame || samples.has(key)) + 2 * names.has(lastSegment(key)) + hasCameraName(key);
+  const rank = ({ key, labels }) => 8 * added.has(key) + 4 * Boolean(labels?.frame || samples.has(key)) + 2 * names.has(lastSegment(key)) + hasCameraName(key);
   const mayBeResult = (each) => !each.deleted && each.size <= RESULT_BYTES_MAX && !/^(image|video)\//i.test(each.content_type) && (streams.length > 0 || each.labels?.frame);
-  const candidates = versions.filter((each) => !samples.get(each.key)?.frame && (each.version > 1 || mayBeResult(each)))
+  const candidates = versions.filter((each) => !sampleOf(each.key)?.frame && (each.version > 1 || added.has(each.key) || mayBeResult(each)))
     .sort((a, b) => rank(b) - rank(a) || b.version - a.version);
   const { live = [], gone = [] } = Object.groupBy(candidates, ({ deleted }) => (deleted ? 'gone' : 'live'));
   const keys = live.slice(0, SMALL_KEYS_MAX).filter((each, index) => mayBeResult(each) && (index < RESULT_KEYS_MAX || each.size <= SMALL_BYTES_MAX)).map(({ key }) => key);
@@ -105,7 +107,7 @@ async function search(prefix, signal) {
       samples.set(each.key, latest);
       sampled.add(each.key);
     }
-    const sample = samples.get(each.key) ?? latest;
+    const sample = sampleOf(each.key) ?? latest;
     return sample?.result && detectorOf(sample, names.get(lastSegment(each.key)), signal);
   }, 4)).filter(Boolean).sort((a, b) => compareKeys(a.key, b.key));
   // A substream stands for its camera. Other users of the label have names in it, not keys.
@@ -117,7 +119,7 @@ async function search(prefix, signal) {
   const cameras = [...new Set([...streams, ...detectors.map(({ stream }) => stream)].map(cameraOf))].sort((a, b) => removed.has(a) - removed.has(b) || compareKeys(a, b))
     .map((key, index) => ({ key, hue: index % 6, stream: substreams.get(key) ?? key, detectors: detectors.filter(({ stream }) => cameraOf(stream) === key) }));
   const used = new Set([...streams, ...detectors.map(({ key }) => key)]);
-  const withData = (each) => (each.deleted ? samples.get(each.key).frame ?? samples.get(each.key).result : each);
+  const withData = (each) => (each.deleted || added.has(each.key) ? sampleOf(each.key).frame ?? sampleOf(each.key).result : each);
   const newest = min(now, max(1n, ...versions.filter(({ key }) => used.has(key)).map((each) => timeOf(withData(each), 'object'))));
   const unknown = examined.filter(({ key, version }) => version > 1 && !sampled.has(key)).map((each) => ({ ...each, likely: rank(each) > 0 }));
   return { cameras, newest, unknown, partial: partial || candidates.length > examined.length };
@@ -125,10 +127,12 @@ async function search(prefix, signal) {
 
 // {prefix, cameras, newest, unknown, partial, error}. A camera is {key, hue, stream, detectors}. `newest` is the event time
 // of the latest data. `unknown` has the latest versions of the keys that only searchHistory() can recognize, and `partial`
-// says that not all keys were examined.
-export async function findSite(prefix, signal) {
-  if (recent?.prefix !== prefix || performance.now() - recent.read > FRESH_MS || isOutdated(recent)) {
-    recent = { prefix, cameras: [], unknown: [], ...await search(prefix, signal).catch(orError), read: performance.now() };
+// says that not all keys were examined. `findings` are from searchAdded(), and can be outside the prefix.
+export async function findSite(prefix, signal, findings = []) {
+  const added = new Map(findings.filter(({ frame, result }) => frame || result).map((each) => [each.key, each]));
+  const scope = JSON.stringify([prefix, ...added.keys()]);
+  if (recent?.scope !== scope || performance.now() - recent.read > FRESH_MS || isOutdated(recent)) {
+    recent = { prefix, scope, cameras: [], unknown: [], ...await search(prefix, added, signal).catch(orError), read: performance.now() };
   }
   return recent;
 }

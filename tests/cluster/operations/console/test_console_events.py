@@ -1,13 +1,16 @@
 """The Cameras page lists all events of a day, whatever came after them and whenever they were stored."""
 
 import json
+import signal
 
 import av
 import pytest
 import sluice
 from browser import LAN_HOST
 from console_tools import call_json, end_pauses, plain_picture, put
+from fake_clock import FakeClock
 from footage import copy_frames, see_frame, time_of
+from harness import Empty
 
 MINUTE = 25 * 60  # in frames
 # Follows a detector as the page does. Requests pass through intercept(url, fetch), which the test defines.
@@ -15,10 +18,14 @@ FOLLOW = """
 const {DayEvents} = await import('/console/cameras/events.js');
 const {dayAround} = await import('/console/time/time.js');
 const [key, real, found] = [args[0], fetch, new DayEvents(dayAround(BigInt(args[1])))];
-window.fetch = (request) => (request.url.includes(key) ? intercept(new URL(request.url), real) : real(request));
+window.fetch = (request) => (request.url.includes(encodeURIComponent(key)) ? intercept(new URL(request.url), real) : real(request));
 window.update = async () => {
   await found.update([{key: 'camera', detectors: [{key}]}], null, () => {});
   return [...found.events.map(({label}) => label), ...found.problems.values()];
+};
+window.updateLate = async () => {
+  await found.updateLate([{key, stream: key, detectors: [{key}]}], () => {});
+  return found.events.map(({label}) => label);
 };
 """
 
@@ -90,6 +97,81 @@ def test_the_search_for_cameras_scans_no_sensor_and_no_whole_history(page, lan):
     """) == [["error", True]]
 
 
+def put_texts(http, key, text):
+    for _ in range(3):
+        put(http, key, text, "text/plain")
+
+
+def test_a_key_with_pictures_between_readings_can_be_added_and_removed(page, lan):
+    put_texts(lan.http(), "between/a&b", "20")
+    put_pictures(lan.http(), "between/a&b", [3, 4])
+    put_texts(lan.http(), "between/a&b", "21")
+    page.open(lan.http_port, "cameras?prefix=between/", LAN_HOST).see("#welcome", "It can miss other cameras")
+    page.fill("#added input", "between/a&b", enter=True)
+    page.click("#events .outcome a")
+    page.see_exactly(f"#wall[data-at='{time_of(4)}'] .stage .name", ["between/a&b"])
+    page.see("#events", "It can miss other cameras")
+    page.click("button", "Remove between/a&b")
+    page.see("#welcome", "No cameras found")
+
+
+@pytest.mark.long
+def test_the_only_camera_can_be_added_days_after_its_last_frame(page, footage, tmp_path):
+    site, clock = Empty(nodes=1), FakeClock(tmp_path / "clock", -3 * 86400)
+    node = site.nodes[1]
+    node.env = clock.env
+    with site:
+        put_texts(site.http(), "gate", "starting")
+        copy_frames(site.http(), "gate", footage("h264").versions[:12])
+        node.kill(signal.SIGTERM)
+        clock.set(0)
+        node.start()
+        site.wait_ready(60)
+        put_texts(site.http(), "gate", "offline")
+        times = [int(each["time_ns"]) for each in site.http().call("GET", "/v1/history/gate").json["versions"]]
+        assert times[-1] - times[-4] > 2 * 86400 * 10**9
+        page.open(site.http_port, "cameras").see("#welcome", "It can miss other cameras")
+        page.fill("#added input", "gate", enter=True)
+        page.click("#events .outcome a")
+        page.driver.refresh()
+        see_frame(page, ".screen", 11)
+
+
+@pytest.mark.long
+def test_added_keys_outside_the_prefix_say_what_they_have_and_are_followed(page, lan):
+    http = lan.http()
+    for key in "outside/sensor", "outside/found":
+        put(http, key, "20", "text/plain")
+    put_result(http, "outside/found", 0, "fox", Sluice_Labels="frame=outside/gone")
+    put(http, "outside/found", "20", "text/plain")
+    page.open(lan.http_port, "cameras?prefix=inside/&add=outside/typo&add=outside/sensor&add=outside/found&add=" + "x" * 2000, LAN_HOST)
+    page.see_exactly(".event .label", ["fox"])
+    for row, text in enumerate(["does not exist", "No stored version", "detections, but no pictures", "The search failed"], 1):
+        page.see(f"#added div:nth-of-type({row}) .outcome", text)
+    put(lan.http(), "outside/sensor", plain_picture((9, 0, 0)), "image/png")
+    assert lan.http().call("DELETE", "/v1/objects/outside/sensor").status < 300
+    end_pauses(page)
+    page.click(".outcome a")
+    page.see_exactly(".stage .name", ["outside/sensor"])
+
+
+def test_only_pools_with_a_lateness_are_polled_for_late_results(page, lan):
+    call_json(lan.http(), "PUT", "/v1/pools/polled", {"shards": 1})
+    follow(page, lan, "polled/found", "(url, fetch) => ++window.requests && fetch(url)")
+
+    def poll():
+        return page.run("window.requests = 0; const labels = await updateLate(); return [requests, ...labels]")
+
+    assert [poll(), poll()] == [[1], [0]]
+    call_json(lan.http(), "PATCH", "/v1/pools/polled", {"lateness": "500ms"})
+    lan.wait_for(lambda: put_result(lan.http(), "polled/found", 1, "fox") or lan.http().call("GET", "/v1/history/polled/found").json["versions"][-1].get("late"),
+                 30, "nothing is late")
+    assert poll() == [1, "fox"]
+    put_result(lan.http(), "polled/found", 2, "owl")
+    call_json(lan.http(), "PATCH", "/v1/pools/polled", {"lateness": 0})
+    assert [poll(), poll()] == [[1, "owl", "fox"], [0, "owl", "fox"]]
+
+
 @pytest.mark.long_variants("pictures")
 @pytest.mark.parametrize("kind", ["video", "pictures"])
 def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page, lan, footage, tmp_path, kind):
@@ -135,6 +217,18 @@ def test_new_results_behind_a_short_page_are_not_skipped(page, lan):
     put_result(lan.http(), "short-page", 1, "second")
     put_result(lan.http(), "short-page", 2, "third")
     assert [update(), update()] == [["second", "first"], ["third", "second", "first"]]
+
+
+def test_events_are_listed_before_the_next_page_is_read(page, lan):
+    update = follow(page, lan, "early", """async (url, fetch) => {
+      if (url.searchParams.has('cursor')) {
+        window.listed = found.events.map(({label}) => label);
+        return Response.json({events: []});
+      }
+      const page = await (await fetch(url)).json();
+      return Response.json(page.events?.length > 0 ? {...page, cursor: 'next'} : page);
+    }""")
+    assert update() == page.run("return listed") == ["first"]
 
 
 @pytest.mark.long_variants("1000-overtaken")
