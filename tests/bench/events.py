@@ -29,7 +29,8 @@ from video import encode, record
 
 CAMERAS, DAY_S, SECOND = ("north", "east", "south", "west"), 86_400, 10**9
 START = int(datetime.datetime(2025, 5, 1, tzinfo=zoneinfo.ZoneInfo(ZONE)).timestamp()) * SECOND
-# The labels at a second of the day, and a camera's events. Its first result also has a fox, which the console finds last.
+# The labels at a second of the day, and a camera's events. Its first result also has a fox, at the start of the last
+# window that the console reads. A fox at its end, 18:00, would appear only after a scan of the whole day.
 SHAPES = {
     "quiet": (lambda second: [], 1),
     "visits": (lambda second: ["person"] * (second % 600 < 60), 145),
