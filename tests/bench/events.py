@@ -29,8 +29,8 @@ from video import encode, record
 
 CAMERAS, DAY_S, SECOND = ("north", "east", "south", "west"), 86_400, 10**9
 START = int(datetime.datetime(2025, 5, 1, tzinfo=zoneinfo.ZoneInfo(ZONE)).timestamp()) * SECOND
-# The labels at a second of the day, and a camera's events. Its first result also has a fox, at the start of the last
-# window that the console reads. A fox at its end, 18:00, would appear only after a scan of the whole day.
+# The labels at a second of the day, and a camera's events. The last result before 18:00 also has a fox, which the
+# console finds last.
 SHAPES = {
     "quiet": (lambda second: [], 1),
     "visits": (lambda second: ["person"] * (second % 600 < 60), 145),
@@ -68,7 +68,7 @@ def fill(cluster, database, labels_at, count):
     database.execute("create table results (camera, time, result, primary key (camera, time)) without rowid")
     with ThreadPoolExecutor(1) as sender:
         for first in range(0, count, 2500):
-            moments = [(START + row * DAY_S * SECOND // count, results_of(*labels_at(row * DAY_S // count), *["fox"] * (row == 0)))
+            moments = [(START + row * DAY_S * SECOND // count, results_of(*labels_at(row * DAY_S // count), *["fox"] * (row == count * 3 // 4 - 1)))
                        for row in range(first, min(first + 2500, count))]
             rows = [(camera, at, *next(results)) for at, results in moments for camera in CAMERAS]
             lines = "".join(f'{{"key":"found/{camera}","object_time":"{at}","labels":{{"frame":"cams/{camera}"}},'
