@@ -1,6 +1,6 @@
 #include "core/base/clock.h"
 
-#include <stdio.h>
+#include <stddef.h>
 #include <time.h>
 
 #include "core/base/panic.h"
@@ -26,6 +26,15 @@ uint64_t clock_realtime_ns(void)
 #define DAY_S        UINT64_C(86400)
 #define DAYS_TO_1970 719468u /* from 1 March of year 0 */
 
+/* Returns the end. With snprintf, times would be a tenth of the cost of a history response. */
+static char *put_field(char *out, uint64_t value, size_t digits, char separator)
+{
+    for (size_t i = digits; i-- > 0; value /= 10)
+        out[i] = (char)('0' + value % 10);
+    out[digits] = separator;
+    return out + digits + 1;
+}
+
 void clock_format_rfc3339(uint64_t time_ns, char out[CLOCK_TEXT_BYTES])
 {
     uint64_t seconds = time_ns / NS_PER_S;
@@ -40,9 +49,12 @@ void clock_format_rfc3339(uint64_t time_ns, char out[CLOCK_TEXT_BYTES])
     uint64_t month = month_from_march < 10 ? month_from_march + 3 : month_from_march - 9;
     uint64_t year = days / 146097 * 400 + year_of_era + (month <= 2);
 
-    /* UINT64_MAX lies in the year 2554: the casts below lose nothing. */
-    int length = snprintf(out, CLOCK_TEXT_BYTES, "%04u-%02u-%02uT%02u:%02u:%02u.%09uZ", (unsigned)year, (unsigned)month,
-                          (unsigned)day, (unsigned)(second_of_day / 3600), (unsigned)(second_of_day / 60 % 60),
-                          (unsigned)(second_of_day % 60), (unsigned)(time_ns % NS_PER_S));
-    ASSERT(length == 30);
+    char *at = put_field(out, year, 4, '-'); /* UINT64_MAX lies in the year 2554 */
+    at = put_field(at, month, 2, '-');
+    at = put_field(at, day, 2, 'T');
+    at = put_field(at, second_of_day / 3600, 2, ':');
+    at = put_field(at, second_of_day / 60 % 60, 2, ':');
+    at = put_field(at, second_of_day % 60, 2, '.');
+    at = put_field(at, time_ns % NS_PER_S, 9, 'Z');
+    *at = '\0';
 }

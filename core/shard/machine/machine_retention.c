@@ -41,7 +41,8 @@ void machine__superseded(struct machine *self, const struct version *latest, con
     if (latest->version != 0)
         self->superseded += large_value_size(latest->content_type, latest->content_type_size, latest->value_size) +
                             MACHINE_VERSION_COST;
-    if (latest->object_time > self->newest_superseded && !wire_key_internal(latest->key, latest->key_size))
+    /* Both have the same key, but only the new version's is in the processor's cache. */
+    if (latest->object_time > self->newest_superseded && !wire_key_internal(made->key, made->key_size))
         self->newest_superseded = latest->object_time;
 }
 

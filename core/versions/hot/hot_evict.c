@@ -8,6 +8,7 @@
 #include "core/versions/memory.h"
 
 #define CLOCK_STEPS_PER_POP 16u /* while the clock finds nothing, the window shrinks too */
+#define PREFETCH_ENTRIES    4u
 
 void hot__version_drop(struct hot *self, struct hot_version *version)
 {
@@ -87,8 +88,23 @@ static void object_trim(struct hot *self, struct hot_object *object, uint64_t re
         hot__version_own(self, oldest, object->key_size);
 }
 
+/* The oldest entries have long left the processor's caches. GCC drops calls of a function that only prefetches. */
+static inline __attribute__((always_inline)) void prefetch_pops(struct hot *self)
+{
+    if (self->first + PREFETCH_ENTRIES > self->last)
+        return;
+    const struct hot_slot *later = hot_slot(self, self->first + PREFETCH_ENTRIES),
+                          *next = hot_slot(self, self->first + 1);
+    __builtin_prefetch(later->body, 1);
+    if (later->made_count == 1)
+        __builtin_prefetch(later->made.one, 1);
+    if (next->made_count == 1)
+        __builtin_prefetch(&next->made.one->versions[next->made.one->start], 1);
+}
+
 static void pop_entry(struct hot *self)
 {
+    prefetch_pops(self);
     uint64_t revision = self->first;
     struct hot_slot *slot = hot_slot(self, revision);
     uint32_t body_size = slot->body == NULL ? 0 : slot->body->size;

@@ -198,7 +198,7 @@ uint64_t blocks_prepare(struct store *store)
     uint64_t bytes = 0;
     for (struct store_group *group = store->touched; group != NULL; group = group->next_touched) {
         for (struct store_item *item = group->first; item != NULL;
-             item = store__next(item, item->form == FORM_TABLE ? STORE_HEAD_BYTES : 0)) {
+             item = store__next(item, item->form == FORM_TABLE ? STORE_HEAD_BYTES : sizeof(struct buf))) {
             item->form = form_of(store, item);
             const enum sluice_status status = item->again ? recognize(store, item) : SLUICE_OK;
             if (status != SLUICE_OK)

@@ -28,9 +28,11 @@ bool copy_suits(struct slice value)
     const char *first = value.data, *last = first + value.size - 1;
     while (first < last && is_space(*first))
         first++;
+    if (*first != '{' && *first != '[') /* reading the end would cost a cache miss */
+        return false;
     while (first < last && is_space(*last))
         last--;
-    return (*first == '{' && *last == '}') || (*first == '[' && *last == ']');
+    return *last == (*first == '{' ? '}' : ']');
 }
 
 static bool looks_like_csv(const uint8_t *value, size_t size)
