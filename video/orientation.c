@@ -11,10 +11,35 @@ static const struct matrix {
 } matrices[ORIENTATION_MAX + 1] = {{1, 0, 0, 1}, {1, 0, 0, 1},  {-1, 0, 0, 1},  {-1, 0, 0, -1}, {1, 0, 0, -1},
                                    {0, 1, 1, 0}, {0, 1, -1, 0}, {0, -1, -1, 0}, {0, -1, 1, 0}};
 
+/* FFmpeg 7 keeps a stream's side data in its codec parameters. */
+static const void *find_matrix(const AVStream *stream, size_t *size)
+{
+#if LIBAVFORMAT_VERSION_MAJOR < 61
+    return av_stream_get_side_data(stream, AV_PKT_DATA_DISPLAYMATRIX, size);
+#else
+    const AVPacketSideData *side = av_packet_side_data_get(
+        stream->codecpar->coded_side_data, stream->codecpar->nb_coded_side_data, AV_PKT_DATA_DISPLAYMATRIX);
+    *size = side != NULL ? side->size : 0;
+    return side != NULL ? side->data : NULL;
+#endif
+}
+
+static void *add_matrix(AVStream *stream)
+{
+#if LIBAVFORMAT_VERSION_MAJOR < 61
+    return cli_must(av_stream_new_side_data(stream, AV_PKT_DATA_DISPLAYMATRIX, MATRIX_BYTES));
+#else
+    const AVPacketSideData *side =
+        cli_must(av_packet_side_data_new(&stream->codecpar->coded_side_data, &stream->codecpar->nb_coded_side_data,
+                                         AV_PKT_DATA_DISPLAYMATRIX, MATRIX_BYTES, 0));
+    return side->data;
+#endif
+}
+
 int orientation_of_stream(const AVStream *stream)
 {
     size_t size = 0;
-    const int32_t *given = (const void *)av_stream_get_side_data(stream, AV_PKT_DATA_DISPLAYMATRIX, &size);
+    const int32_t *given = find_matrix(stream, &size);
     int nearest = 1;
     int64_t most = 0;
     for (int each = 1; given != NULL && size >= MATRIX_BYTES && each <= ORIENTATION_MAX; each++) {
@@ -43,7 +68,7 @@ void orientation_set(AVStream *stream, int orientation)
     const int32_t display[3][3] = {{m.a * ONE, m.b * ONE, 0},
                                    {m.c * ONE, m.d * ONE, 0},
                                    {shift(m.a, m.c, width, height), shift(m.b, m.d, width, height), 1 << 30}};
-    memcpy(cli_must(av_stream_new_side_data(stream, AV_PKT_DATA_DISPLAYMATRIX, MATRIX_BYTES)), display, MATRIX_BYTES);
+    memcpy(add_matrix(stream), display, MATRIX_BYTES);
 }
 
 bool orientation_swaps_sides(int orientation)
