@@ -66,7 +66,7 @@ def test_a_download_has_exactly_the_intervals_pictures_at_their_times(page, lan,
 @pytest.mark.long
 @pytest.mark.parametrize("encoding", ["h264", "h265"])
 def test_a_download_leaves_out_what_cannot_be_decoded_and_says_so(page, lan, footage, tmp_path, encoding):
-    source, key = footage(encoding), f"holes/{encoding}"
+    source, key = footage(encoding), f"clip-holes/{encoding}"
     copy_frames(lan.http(), key, source.versions[3:29] + source.versions[30:])
     ask_for(page, lan, key, 0, 59, tmp_path / "console")
     page.see("#toast", "no longer kept. The recording has 1 gap.")
