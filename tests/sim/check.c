@@ -8,6 +8,7 @@
 #include "core/versions/trimmed.h"
 #include "tests/check/check.h"
 #include "tests/sim/bulk.h"
+#include "tests/sim/cuts.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/frames.h"
 #include "tests/sim/sim.h"
@@ -242,6 +243,10 @@ static void check_readable(const struct sim_node *node, uint32_t number)
                  (unsigned long long)versions, sluice_status_text(status));
 }
 
+/* A queued or retried write can commit long after the users have stopped. Its response and its watch events get this
+ * long to arrive. The wait does not depend on what the watches have seen, so one that stalls still fails. */
+#define DELIVERY_NS (500 * NS_PER_MS)
+
 bool sim_at_rest(void)
 {
     for (uint32_t group = 0; group <= sim.group_count; group++)
@@ -253,7 +258,7 @@ bool sim_at_rest(void)
                 (replica == NULL || versions_applied(replica->versions, NULL) != sim.logs[group].count))
                 return false;
         }
-    return true;
+    return sim.now >= sim_model_changed_at() + DELIVERY_NS;
 }
 
 /* Everything that moved has arrived, everybody knows, and nobody holds what is another's. */

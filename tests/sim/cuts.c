@@ -7,9 +7,12 @@
 #include "core/base/crc.h"
 #include "core/shard/common/common__.h"
 #include "tests/sim/bulk.h"
+#include "tests/sim/cuts.h"
 #include "tests/sim/expiry.h"
 #include "tests/sim/mirror.h"
 #include "tests/sim/sim.h"
+
+static uint64_t changed_at;
 
 /* Checksum of the value that the operation made: of a patch, what its leader wrote beside it. */
 static uint32_t checksum_of(const struct wire_operation_view *view)
@@ -57,7 +60,13 @@ void sim_model_take(struct versions *versions, const struct entry *entry)
         model->states[model->count++] = (struct sim_state){.time = entry->time,
                                                            .version = deleted ? SIM_CUT_DELETED : number,
                                                            .crc = deleted ? 0 : checksum_of(&view)};
+        changed_at = sim.now;
     }
+}
+
+uint64_t sim_model_changed_at(void)
+{
+    return changed_at;
 }
 
 static struct sim_state model_at(uint32_t key, uint64_t at)
@@ -73,6 +82,7 @@ void sim_model_free(void)
 {
     for (uint32_t key = 0; key < SIM_KEYS; key++)
         free(sim.models[key].states);
+    changed_at = 0;
 }
 
 /* What was taken by its prefix does not tell what was deleted from what never was. */
