@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/versions/dedup.h"
 #include "tests/sim/bulk.h"
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
@@ -319,6 +320,39 @@ static void run_in_peace(uint64_t span)
             sim_fail("liveness: more than %u events without faults, and no end", HEAL_EVENTS_MAX);
 }
 
+/* Is the node's volatile budget full because of idempotency keys, with no history left for retention to drop? */
+static bool full_of_keys(struct host *host)
+{
+    const uint64_t used = host->budget.own.bytes, budget = host->options.volatile_bytes_max;
+    uint64_t keys = 0;
+    for (uint32_t key = 0; key < SIM_KEYS; key++) {
+        const struct sim_model *model = &sim.models[key];
+        const struct versions *versions = host_group_versions(host, sim_group_of_key(key));
+        if (versions != NULL && model->count > 1 &&
+            model->states[model->count - 1].time > versions_whole_after(versions))
+            return false;
+    }
+    for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next)
+        keys += replica->memory_only ? dedup_bytes(replica->versions) : 0;
+    return used > budget - budget / 16 && keys > budget / 4;
+}
+
+#define KEY_EXPIRY_MINUTES 17
+
+/* Such a pool is right to refuse writes, but must accept them again when the keys have expired. */
+static void outwait_keys(void)
+{
+    bool full = false;
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        full = full || (sim.nodes[id].up && full_of_keys(sim.nodes[id].host));
+    if (!full)
+        return;
+    sim_say("clients wait for idempotency keys to expire");
+    sim.quiet_until = sim.now + NS_PER_S * 60 * KEY_EXPIRY_MINUTES;
+    for (uint64_t until = sim.quiet_until + HEAL_NS; sim.now < until;)
+        run_in_peace(HEAL_NS);
+}
+
 void sim_run_seed(uint64_t seed, uint64_t steps)
 {
     memset(&sim.random, 0, sizeof(sim.random));
@@ -370,6 +404,8 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     /* Where each value is a large one and messages pass each other, a full window takes its time. */
     for (int i = 0; i < HEAL_TIMES && sim.totals.acknowledged == before; i++)
         run_in_peace(HEAL_NS);
+    if (sim.totals.acknowledged == before)
+        outwait_keys();
     if (sim.totals.acknowledged == before)
         sim_fail("liveness: no write succeeded in %llu s without faults",
                  (unsigned long long)(HEAL_TIMES * HEAL_NS / NS_PER_S));
