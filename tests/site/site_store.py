@@ -6,7 +6,7 @@ import json
 import time
 import urllib.parse
 
-from site_plan import Version
+from site_plan import LARGE_BYTES, Version
 
 PATIENCE_S = 120
 UNREADABLE = "unreadable"
@@ -26,8 +26,10 @@ class Store:
         """The response, or None if the connection failed."""
         if isinstance(body, dict):
             body, headers = json.dumps(body), {"Content_Type": "application/json", **headers}
+        # Sluice-Timeout includes the upload, which takes a commit for each chunk: too long if a sync takes a second.
+        headers["Sluice_Processing_Timeout" if len(body or b"") >= LARGE_BYTES else "Sluice_Timeout"] = "20s"
         try:
-            return self.connection.call(method, "/v1/" + path, body, Sluice_Timeout="20s", **headers)
+            return self.connection.call(method, "/v1/" + path, body, **headers)
         except (OSError, http.client.HTTPException):
             return None
 
