@@ -167,6 +167,7 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
     struct emit records = {0};
     self->settings.hides_restated = member_flag(self->state, "hides_restated");
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
+    self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S; /* the read may have used it up */
     bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
     good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
     note_store_wait(self, clock_monotonic_ns() - transfer->started_ns);

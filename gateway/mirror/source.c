@@ -14,6 +14,7 @@
 #include "protocol/corrections.h"
 
 #define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
+#define SCAN_FACTOR     4u       /* or after this multiple of the time until its first scan had ended */
 #define SCAN_FIRST      16u
 #define RECORD_OVERHEAD 96u
 
@@ -495,24 +496,47 @@ static bool skip_to_listing(struct reader *self)
     return true;
 }
 
-static bool fill(struct reader *self)
+static bool scan_and_take(struct reader *self, uint32_t limit)
 {
-    uint64_t end_ns = clock_monotonic_ns() + SCAN_NS, limit = SCAN_FIRST;
-    bool good = true;
-    while (good && !self->full && (self->scanned == 0 || clock_monotonic_ns() < end_ns)) {
-        struct sluice_answer *answer = NULL;
-        if (scan(self, (uint32_t)limit, &answer)) {
-            good = (self->at->cut != 0 ? take_listing : take)(self, answer) && local__has_time(self->store);
-        } else {
-            bool lost = answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST;
-            good = lost && (self->scanned > 0 || skip_to_listing(self));
-            self->full = true;
-        }
-        sluice_answer_free(answer);
-        /* The nodes read whole log entries, so ask for little more than will fit. */
-        uint64_t room = self->budget - MIN(self->used, self->budget);
-        limit = MIN(LOCAL_BATCH, 2 + room * self->scanned / (self->used + 1));
+    struct sluice_answer *answer = NULL;
+    bool good;
+    if (scan(self, limit, &answer)) {
+        good = (self->at->cut != 0 ? take_listing : take)(self, answer);
+    } else {
+        bool lost = answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST;
+        good = lost && (self->scanned > 0 || skip_to_listing(self));
+        self->full = true;
     }
+    sluice_answer_free(answer);
+    return good;
+}
+
+/* If the nodes are too slow for this scan, the page ends before it. */
+static bool extend(struct reader *self)
+{
+    const struct page before = *self->page;
+    const size_t size = self->records->out.size;
+    /* The nodes read whole log entries, so ask for little more than will fit. */
+    const uint64_t room = self->budget - MIN(self->used, self->budget);
+    if (scan_and_take(self, (uint32_t)MIN(LOCAL_BATCH, 2 + room * self->scanned / (self->used + 1))))
+        return true;
+    *self->page = before;
+    self->records->out.size = size;
+    self->full = true;
+    return self->store->status == SLUICE_DEADLINE;
+}
+
+/* Each page costs several round trips and syncs. With a fixed time for scans, slow nodes would shrink every page to its
+ * small first scan, and the mirror would fall ever further behind. */
+static bool fill(struct reader *self, uint64_t began_ns)
+{
+    bool good = true;
+    while (good && !self->full && self->scanned == 0)
+        good = local__has_time(self->store) && scan_and_take(self, SCAN_FIRST);
+    const uint64_t first_ns = clock_monotonic_ns() - began_ns;
+    const uint64_t end_ns = MIN(began_ns + MAX(SCAN_NS, SCAN_FACTOR * first_ns), self->store->deadline_ns);
+    while (good && !self->full && clock_monotonic_ns() < end_ns && local__has_time(self->store))
+        good = extend(self);
     return good;
 }
 
@@ -527,6 +551,7 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
                           .at = at,
                           .records = records,
                           .budget = MIN(budget, PAGE_BYTES_MAX)};
+    const uint64_t began_ns = clock_monotonic_ns();
     uint64_t history = local__history(store, end);
     const struct position before = *at;
     bool starts = at->history == 0;
@@ -545,7 +570,9 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
     self.until = at->relist != 0 ? MIN(self.until, at->relist) : self.until;
     at->history = history;
     page->more = true;
-    if (!(changed ? take_change(&self) : starts && settings->no_history ? skip_to_listing(&self) : fill(&self)))
+    if (!(changed                          ? take_change(&self)
+          : starts && settings->no_history ? skip_to_listing(&self)
+                                           : fill(&self, began_ns)))
         return false;
     page->more |= page->gap != 0; /* a push drops a page that has nothing to say */
     page->records = (struct slice){records->out.data, records->out.size};
