@@ -3,42 +3,53 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/lambda/lambda__.h"
 
-static bool has_cursor(const json_t *cursors, uint32_t shard)
+/* UINT64_MAX: the cursor has no such member. */
+static uint64_t time_of(const json_t *cursor, const char *name)
 {
-    for (size_t i = 0; i < json_array_size(cursors); i++)
-        if (json_integer_value(json_object_get(json_array_get(cursors, i), "shard")) == shard)
-            return true;
-    return false;
+    const char *text = json_string_value(json_object_get(cursor, name));
+    return text == NULL ? UINT64_MAX : strtoull(text, NULL, 10);
 }
 
-/* A shard has no cursor while it has no leader, or while its leader loads the lambda. */
-static bool covers(const struct sluice_client *client, const json_t *cursors, const struct map_watch *watch)
+/* A write gets its timestamp before it commits, so events after this time may be yet to come. A shard has no cursor
+ * while it has no leader, or while its leader loads the lambda. Nodes of earlier releases report no closed time. */
+static uint64_t shard_closed(const json_t *cursors, uint32_t shard)
+{
+    uint64_t closed = 0;
+    for (size_t i = 0; i < json_array_size(cursors); i++)
+        if (json_integer_value(json_object_get(json_array_get(cursors, i), "shard")) == shard)
+            closed = MAX(closed, time_of(json_array_get(cursors, i), "closed_ns"));
+    return closed;
+}
+
+static uint64_t watch_closed(const struct sluice_client *client, const json_t *cursors, const struct map_watch *watch)
 {
     uint32_t *shards = NULL;
     size_t count = 0;
     bool literal = watch->kind == WIRE_PATTERN_KEY || watch->kind == WIRE_PATTERN_PREFIX;
     const char *prefix = literal ? watch->pattern : "";
-    bool all = route__shards_of_prefix(client, prefix, strlen(prefix), &shards, &count);
-    for (size_t i = 0; all && i < count; i++)
-        all = has_cursor(cursors, shards[i]);
+    uint64_t closed = route__shards_of_prefix(client, prefix, strlen(prefix), &shards, &count) ? UINT64_MAX : 0;
+    for (size_t i = 0; closed != 0 && i < count; i++) {
+        const uint64_t time = shard_closed(cursors, shards[i]);
+        closed = MIN(closed, time);
+    }
     free(shards);
-    return all;
+    return closed;
 }
 
 static uint64_t oldest_of(const struct sluice_client *client, const struct map_lambda *lambda, const json_t *cursors)
 {
     uint64_t oldest = UINT64_MAX;
-    for (size_t i = 0; i < lambda->watch_count; i++)
-        if (lambda->watches[i].kind < MAP_WATCH_DELTAS && !covers(client, cursors, &lambda->watches[i]))
-            return 0;
-    for (size_t i = 0; i < json_array_size(cursors); i++) {
-        const char *text = json_string_value(json_object_get(json_array_get(cursors, i), "oldest_ns"));
-        uint64_t time = text == NULL ? UINT64_MAX : strtoull(text, NULL, 10);
-        oldest = time < oldest ? time : oldest;
+    for (size_t i = 0; i < lambda->watch_count; i++) {
+        const struct map_watch *watch = &lambda->watches[i];
+        const uint64_t closed = watch->kind < MAP_WATCH_DELTAS ? watch_closed(client, cursors, watch) : UINT64_MAX;
+        oldest = MIN(oldest, closed);
     }
+    for (size_t i = 0; i < json_array_size(cursors); i++)
+        oldest = MIN(oldest, time_of(json_array_get(cursors, i), "oldest_ns"));
     return oldest;
 }
 
@@ -85,7 +96,8 @@ static void ask_nodes(struct job *job)
 {
     struct progress_job *self = (struct progress_job *)job;
     self->gather.prompt = true;
-    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, job->name, strlen(job->name), gathered))
+    /* The NUL after the name asks for closed times, which can cost a sync. Earlier releases ignore it. */
+    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, job->name, strlen(job->name) + 1, gathered))
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
 }
 

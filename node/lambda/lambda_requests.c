@@ -1,9 +1,11 @@
 /* Serves clients' requests about lambdas: validating uploads, following logs, and status. */
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "core/shard/feed_time.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/permissions.h"
 
@@ -169,6 +171,21 @@ void lambda_requests__drop_tails(struct node__lambdas *self, const struct fabric
 
 /* ---- Requests ---- */
 
+/* Adds "closed_ns" to the cursors in one lambda's status, and frees the old text. NULL: no memory. */
+static char *with_closed_times(struct host *host, char *text)
+{
+    json_auto_t *status = json_loads(text, JSON_ALLOW_NUL, NULL);
+    const json_t *cursors = json_object_get(json_array_get(status, 0), "cursors");
+    free(text);
+    for (size_t i = 0; i < json_array_size(cursors); i++) {
+        json_t *cursor = json_array_get(cursors, i);
+        const uint64_t closed = host_close_feeds(host, (uint32_t)json_integer_value(json_object_get(cursor, "shard")));
+        if (json_object_set_new(cursor, "closed_ns", json_sprintf("%llu", (unsigned long long)closed)) != 0)
+            return NULL;
+    }
+    return json_dumps(status, JSON_COMPACT);
+}
+
 void lambdas__request(struct node *node, struct fabric_link *link, const struct wire_header *header, const void *body)
 {
     struct node__lambdas *self = node->lambdas;
@@ -196,6 +213,8 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
             lambda_feed_reading(feed->sink,
                                 !feed->triggers && !feed->background.read && host_feed_reading(feed->source));
         char *text = lambda_host_status(self->host, header->body_size == 0 ? NULL : name);
+        if (text != NULL && header->body_size == strlen(name) + 1) /* a window asks: see client/lambda/pipeline.c */
+            text = with_closed_times(node->host, text);
         /* Whoever hears that a version is active may put what only that one watches: by the end of this round it is
          * fed.
          */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/shard/common/common__.h"
+#include "core/shard/feed_time.h"
 #include "core/shard/read/read__.h"
 
 #define SLOTS         64u /* a bit each in `filled` */
@@ -277,4 +278,20 @@ bool host_feed_reading(const struct host_feed *feed)
 {
     const struct host__reader *reader = (const struct host__reader *)(const void *)feed;
     return !reader->asleep && reader->next_revision <= versions_applied(reader->replica->versions, NULL);
+}
+
+uint64_t host_close_feeds(struct host *self, uint32_t group)
+{
+    struct replica *replica = host__replica(self, group);
+    if (replica == NULL || replica->sleepers == NULL)
+        return 0;
+    (void)replica__closed(replica, host_time(self));
+    const uint64_t unseen = replica->sleepers->seen + 1;
+    if (unseen > versions_applied(replica->versions, NULL))
+        return replica__closed_time(replica);
+    /* A sleeping feed may yet be woken for this entry. */
+    struct entry entry;
+    const bool found = !versions_on_disk_only(replica->versions, unseen) &&
+                       versions_header(replica->versions, unseen, &entry) == SLUICE_OK;
+    return found && entry.time > 0 ? entry.time - 1 : 0;
 }

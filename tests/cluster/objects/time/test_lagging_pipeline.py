@@ -1,6 +1,7 @@
 """Windows over the results of a pipeline that has fallen behind by more than the lateness."""
 
 import collections
+import concurrent.futures
 import signal
 import time
 
@@ -9,6 +10,7 @@ from harness import Cluster
 from lambda_upload import install_lambda, lambda_status
 from ledger import make_pool
 from reads_kit import act, put
+from slow_disk import slow_disk
 from timed_kit import MS, REPORT, expect, reports, state_keys
 from waiting import wait_for
 
@@ -77,6 +79,25 @@ def test_each_window_runs_once_with_all_results_of_events_that_were_on_time():
         assert final_read(cluster, times[-1]) == (404, "true")
         late = lambda_status(cluster, "first")["events"] - len(times)
         assert lambda_status(cluster, "timed")["counters"] == {"late_versions": late}
+
+
+def test_a_window_waits_for_an_input_that_has_its_timestamp_but_is_not_committed():
+    cluster = Cluster(nodes=1)
+    disk = slow_disk(cluster)
+    with cluster, concurrent.futures.ThreadPoolExecutor(1) as writer:
+        for pool in "in", "scores", "sums":
+            make_pool(cluster, pool, shards=1, lateness="3s")
+        install_lambda(cluster, "first", STAGE.format("in", 0, "scores"), cut="origin")
+        install_lambda(cluster, "timed", WINDOWS, cut="origin")
+        event_time = time.time_ns()
+        put(cluster.http(), "in/a", b"1", event_time)
+        wait_for(lambda: state_keys(cluster))
+        time.sleep(0.3)  # the lambdas become idle
+        with disk.paused():
+            second = writer.submit(cluster.http().put, "in/a", b"1", Sluice_Object_Time=str(event_time), Sluice_Timeout="30s")
+            time.sleep(4)
+        assert second.result().status == 200
+        expect_windows(cluster, [event_time] * (1 if second.result().json.get("late") else 2))
 
 
 @pytest.mark.deep
