@@ -479,7 +479,7 @@ def test_a_lambda_is_uploaded_whole_and_steered_by_its_name():
         check(server.sluice("lambda", "rm", "shapes", "--force"), 0, "shapes: removed")
         assert server.requests[-1][:2] == ("DELETE", "/v1/lambdas/shapes?force=true"), server.requests[-1]
     with Server(problem(422, "unprocessable", "shapes.so: undefined symbol: moo")) as server:
-        check(server.sluice("lambda", "put", BUILD / "sluice", "--name", "x"), 1, err="undefined symbol: moo")
+        check(server.sluice("lambda", "put", BUILD / "lambdas/hello.so", "--name", "x"), 1, err="undefined symbol: moo")
     with Server(answer({"lambdas": [{"name": "shapes", "version": 2, "state": "failed", "placement": "all", "order": "key", "events": 5, "failures": 1, "parked": 1, "queued": 0, "error": "boom"}]})) as server:
         check(server.sluice("lambda", "ls"), 0, "shapes  2        failed  all        key    5       1         1       0       boom")
         assert json.loads(check(server.sluice("lambda", "ls", "--json"), 0).stdout)["error"] == "boom"
