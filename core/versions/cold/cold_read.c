@@ -72,12 +72,7 @@ enum sluice_status cold_entry_header(const struct cold *self, uint32_t group, ui
     cold_key key;
     size_t key_size = cold__entry_key(key, group, revision), size;
     rocksdb_pinnableslice_t *found;
-    enum sluice_status status = span_entry(self, group, revision, out);
-    if (status == SLUICE_OK) {
-        *body_size = out->body->size;
-        buf_unref(out->body);
-        out->body = NULL;
-    }
+    enum sluice_status status = span_entry_header(self, group, revision, out, body_size);
     if (status != SLUICE_NOT_FOUND)
         return status;
     status = get(self, key, key_size, &found);
@@ -567,7 +562,8 @@ enum sluice_status cold_revision_after(const struct cold *self, uint32_t group, 
         return SLUICE_AGAIN;
     /* The answer lies in [low, high]; what has a mark is not read. */
     while (status == SLUICE_OK && low < high) {
-        uint64_t middle = low + (high - low) / 2, next;
+        /* Until a pool is as old as its age limit, every cutoff precedes the first entry. */
+        uint64_t middle = low == 1 && high <= COLD_MARK_EVERY ? low : low + (high - low) / 2, next;
         struct entry entry;
         status = next_header(self, group, middle, high - 1, &next, &entry);
         if (status == SLUICE_NOT_FOUND) {

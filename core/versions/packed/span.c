@@ -347,3 +347,35 @@ enum sluice_status span_entry(const struct cold *cold, uint32_t group, uint64_t 
     cold__thaw(&frozen);
     return status;
 }
+
+/* False: the entry is compressed, has just moved, or cannot be read now. */
+static bool read_file_header(const struct cold *cold, const struct span *self, size_t slot, struct entry *out,
+                             uint32_t *body_size)
+{
+    uint8_t stored[sizeof(struct entry_header)];
+    const size_t head = span_head(self, slot);
+    return self->size[slot] >= sizeof(stored) &&
+           span_read_file_block(cold, self, head, span_file_offset(self, head, slot), sizeof(stored),
+                                cold->fetches == NULL, stored) == SLUICE_OK &&
+           entry_header_read(stored, sizeof(stored), out, body_size) == SLUICE_OK && out->group == self->group &&
+           out->index == self->first + slot;
+}
+
+enum sluice_status span_entry_header(const struct cold *cold, uint32_t group, uint64_t revision, struct entry *out,
+                                     uint32_t *body_size)
+{
+    struct span span;
+    const size_t slot = revision % SPAN_SLOTS;
+    enum sluice_status status = span_read(cold, group, revision, &span);
+    if (status != SLUICE_OK || span.left[slot] == 0)
+        return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
+    if (span_in_file(&span, slot) && read_file_header(cold, &span, slot, out, body_size))
+        return SLUICE_OK;
+    status = nowait_missed() ? SLUICE_AGAIN : span_entry(cold, group, revision, out);
+    if (status == SLUICE_OK) {
+        *body_size = out->body->size;
+        buf_unref(out->body);
+        out->body = NULL;
+    }
+    return status;
+}

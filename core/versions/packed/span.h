@@ -75,9 +75,11 @@ enum sluice_status span_read_file_block(const struct cold *cold, const struct sp
 enum sluice_status span_file_entry(const struct cold *cold, struct slice stored, uint32_t group, uint64_t revision,
                                    struct entry *out) SLUICE_MUST_CHECK;
 
-/* As cold_entry and cold_next, for the entries in blocks alone. */
+/* As cold_entry, cold_entry_header and cold_next, for the entries in blocks alone. */
 enum sluice_status span_entry(const struct cold *cold, uint32_t group, uint64_t revision,
                               struct entry *out) SLUICE_MUST_CHECK;
+enum sluice_status span_entry_header(const struct cold *cold, uint32_t group, uint64_t revision, struct entry *out,
+                                     uint32_t *body_size) SLUICE_MUST_CHECK;
 enum sluice_status span_next(const struct cold *cold, uint32_t group, uint64_t revision, uint64_t last,
                              uint64_t *next) SLUICE_MUST_CHECK;
 

@@ -12,7 +12,7 @@ import sluice
 from harness import BUILD, Empty
 from lambda_upload import install_lambda
 from mixed import LEVEL, Mixed
-from byte_counts import SEED, SIZES, call, io_bytes, noise, restart
+from byte_counts import SEED, SIZES, await_calm, call, cold_cost_below, io_bytes, noise, restart
 from waiting import wait_for
 
 # No cache is large enough to hide what an earlier reader has read.
@@ -209,3 +209,22 @@ def test_a_get_reads_a_small_part_of_a_compressed_batch(size):
         assert all(client.get(key).value == values[key] for key in [*values][::len(values) // 5])
         assert io_bytes(cluster, "rchar") - before < 5 * 60_000
         assert {each.key: each.value for each in client.history(prefix="site/")} == values
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("compresses", [False, True])
+def test_finding_a_time_in_the_log_loads_no_values(compresses):
+    size = 15_000
+    with Mixed(nodes=1, sluiced_options=OPTIONS) as cluster:
+        cluster.wait_level(LEVEL)
+        call(cluster, "PUT", "pools/site", {"shards": 1})
+        client = sluice.Client(cluster.url, timeout=90)
+        written = [client.put("site/frame", frame(number, size, compresses)) for number in range(200)]
+        if not compresses:  # otherwise the headers are compressed with the values
+            with cold_cost_below(cluster, 2 * size):
+                at = written[100].time_ns
+                response = cluster.http(90).call("GET", f"/v1/history?prefix=site/&from={at}&to={at}", Accept="application/x-ndjson")
+                assert [json.loads(line)["version"] for line in response.body.splitlines()] == [written[100].version]
+        with cold_cost_below(cluster, 2 * size):
+            call(cluster, "PATCH", "pools/site", {"retention": {"ttl": "7d"}})
+            await_calm(cluster)
