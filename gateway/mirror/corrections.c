@@ -130,7 +130,7 @@ void corrections__add_withdrawal(struct emit *records, const struct sluice_objec
     page_add_record(records, &withdrawal, prefix_size);
 }
 
-void corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
+bool corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
                            const struct sluice_object *objects, size_t count, enum choice *choices)
 {
     const struct sluice_object *last = NULL;
@@ -142,6 +142,7 @@ void corrections__withhold(struct local_store *store, const struct map_mirror *e
             last = &objects[i];
     }
     json_auto_t *record = last != NULL ? json_pack("{s:s}", "key", last->key) : NULL;
-    if (record != NULL) /* a source whose disk is full must go on sending */
-        (void)local__save(store, end->id, UNCORRECTED_KIND, record, RECORD_ANY_VERSION);
+    /* A source whose disk is full must go on sending. */
+    return record == NULL || local__save(store, end->id, UNCORRECTED_KIND, record, RECORD_ANY_VERSION) ||
+           store->status == SLUICE_STORAGE_FULL || store->status == SLUICE_BUSY;
 }

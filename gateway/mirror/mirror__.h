@@ -48,7 +48,7 @@ bool corrections__choose(struct local_store *store, const struct settings *setti
                          const struct sluice_object *objects, size_t count, enum choice *choices,
                          struct withdrawn_range *ranges);
 /* Instead of that, for a target below level 6: skips what it would take for readings, and updates the record. */
-void corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
+bool corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
                            const struct sluice_object *objects, size_t count, enum choice *choices);
 void corrections__add_withdrawal(struct emit *records, const struct sluice_object *object, struct withdrawn_range range,
                                  size_t prefix_size);

@@ -297,8 +297,8 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
     if (listing)
         return true;
     const bool corrects = self->settings->hides_restated;
-    if (!corrects)
-        corrections__withhold(self->store, self->end, self->settings, objects, count, choices);
+    if (!corrects && !corrections__withhold(self->store, self->end, self->settings, objects, count, choices))
+        return false;
     return (corrects || skip_repetitions(self, objects, count, choices)) &&
            (self->settings->every_ns == 0 || subsample(self, objects, count, choices)) &&
            (!corrects || corrections__choose(self->store, self->settings, objects, count, choices, self->ranges));
@@ -523,7 +523,7 @@ static bool extend(struct reader *self)
     *self->page = before;
     self->records->out.size = size;
     self->full = true;
-    return self->store->status == SLUICE_DEADLINE;
+    return self->store->status == SLUICE_DEADLINE || self->store->status == SLUICE_OUTCOME_UNKNOWN;
 }
 
 /* Each page costs several round trips and syncs. With a fixed time for scans, slow nodes would shrink every page to its
