@@ -37,7 +37,8 @@ static void sweep_next(struct calls *self)
         self->sweeping = false;
         return;
     }
-    sluice__progress(self->client, &(struct sluice_call){.admin = true}, map->lambdas[self->sweep.index++].name,
+    /* A call needs no closed times: each of its uncommitted writes belongs to an unfinished event. */
+    sluice__progress(self->client, &(struct sluice_call){.admin = true}, map->lambdas[self->sweep.index++].name, false,
                      &self->sweep.progress, progress_came, self);
 }
 

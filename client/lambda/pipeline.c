@@ -66,6 +66,7 @@ struct progress_job {
     struct gather gather;
     struct change change;
     struct pipeline_progress *out;
+    bool closing;
 };
 
 static void ask_nodes(struct job *job);
@@ -97,7 +98,7 @@ static void ask_nodes(struct job *job)
     struct progress_job *self = (struct progress_job *)job;
     self->gather.prompt = true;
     /* The NUL after the name asks for closed times, which can cost a sync. Earlier releases ignore it. */
-    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, job->name, strlen(job->name) + 1, gathered))
+    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, job->name, strlen(job->name) + self->closing, gathered))
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
 }
 
@@ -108,13 +109,14 @@ static void progress_deinit(struct job *job)
     change__deinit(&self->change);
 }
 
-void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name,
+void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name, bool closing,
                       struct pipeline_progress *out, sluice_done done, void *arg)
 {
     struct progress_job *self = job__create(client, sizeof(*self), call, done, arg, progress_deinit);
     if (self == NULL)
         return;
     self->out = out;
+    self->closing = closing;
     self->job.name = text__dup(name, strlen(name));
     if (self->job.name == NULL)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");

@@ -16,8 +16,9 @@ struct pipeline_progress {
     bool stopped;      /* it is disabled or has failed to load */
     bool timed;        /* it registers a timer or window; otherwise those of earlier versions never fire */
 };
-/* Fills `out` before it answers OK. NOT_FOUND: there is no such lambda. */
-void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name,
+/* Fills `out` before it answers OK. NOT_FOUND: there is no such lambda. With `closing`, `oldest` also covers writes
+ * that are not yet committed. It can then lag by one request and a sync. */
+void sluice__progress(struct sluice_client *client, const struct sluice_call *call, const char *name, bool closing,
                       struct pipeline_progress *out, sluice_done done, void *arg);
 
 #endif

@@ -96,7 +96,7 @@ static void progress_read(void *arg, const struct sluice_answer *answer)
 static void read_progress(struct sluice_client *client, struct inner_call *call)
 {
     struct request *self = begin(client, call);
-    sluice__progress(client, &self->options, self->name, self->out, progress_read, self);
+    sluice__progress(client, &self->options, self->name, true, self->out, progress_read, self);
 }
 
 static enum sluice_status progress(void *arg, const struct lambda_call *call, const char *name,
