@@ -248,21 +248,29 @@ bool paxos_next_members(const struct paxos *self, uint64_t *voters, uint64_t *in
             return true;
         }
     }
+    /* The most advanced learner comes first and the least advanced voter goes first: a stuck one blocks no other. */
+    uint16_t best = 0;
     for (uint64_t rest = paxos_learners(self); rest != 0 && count < PAXOS_REPLICAS_MAX; rest &= rest - 1) {
         uint16_t node = (uint16_t)__builtin_ctzll(rest);
-        if (keeps_up(self, node)) {
-            *voters = now | paxos_mask(node);
-            *instance = self->followers[node].instance;
-            return true;
-        }
+        if (keeps_up(self, node) && (best == 0 || self->followers[node].match > self->followers[best].match))
+            best = node;
+    }
+    if (best != 0) {
+        *voters = now | paxos_mask(best);
+        *instance = self->followers[best].instance;
+        return true;
     }
     uint64_t surplus = now & ~self->wanted & ~paxos_mask(self->options.node);
     if (surplus == 0 || ((self->wanted & ~now) != 0 && count < PAXOS_REPLICAS_MAX))
         return false;
-    for (uint64_t rest = surplus; rest != 0; rest &= rest - 1)
+    for (uint64_t rest = surplus; rest != 0; rest &= rest - 1) {
+        uint16_t node = (uint16_t)__builtin_ctzll(rest);
+        if (best != 0 && self->followers[node].match >= self->followers[best].match)
+            continue;
         if (can_go_on(self, now & ~(rest & -rest))) {
             *voters = now & ~(rest & -rest);
-            return true;
+            best = node;
         }
-    return false;
+    }
+    return best != 0;
 }

@@ -5,6 +5,7 @@
 #include "core/base/crc.h"
 #include "core/shard/bodies/bodies.h"
 #include "core/shard/common/common__.h"
+#include "core/shard/members.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/unfinished.h"
@@ -312,7 +313,8 @@ void host_flush(struct host *self)
             bodies__pump(replica);
         if (replica->patches != NULL)
             patch__pump(replica);
-        if (replica->queued_count > 0)
+        if (replica->queued_count > 0 &&
+            (replica->paxos.wanted == replica->paxos.members.voters || !replica__pauses_for_members(replica)))
             replica__propose(replica);
         if (replica->shrink.running)
             shrink__pump(replica, now);

@@ -1,6 +1,12 @@
 /* Changing a group's members to those that the cluster map wants. */
+#include "core/shard/members.h"
+
 #include "core/base/crc.h"
+#include "core/shard/refill/refill.h"
 #include "core/shard/replication/replication__.h"
+
+#define PAUSE_NS_MAX NS_PER_S   /* after the last commit */
+#define NEAR_BYTES   (8u << 20) /* writes do not wait for a replica that lacks more */
 
 void host_group_admit(struct host *self, uint32_t group)
 {
@@ -48,6 +54,63 @@ static bool unconfirmed(const struct replica *self)
            paxos->transfer_to == 0 && paxos->members.voters == paxos->wanted && paxos_settled(paxos);
 }
 
+/* A full replica declines committed values. If the new quorum needed one that lacks some, nothing could commit again,
+ * not even its removal. With an odd number of new voters, the quorum that commits the change includes a new quorum. */
+static bool needs_whole_log(const struct replica *self, uint64_t voters)
+{
+    const struct paxos *paxos = &self->paxos;
+    const uint64_t removed = paxos->members.voters & ~voters;
+    if (self->memory_only || self->machine == NULL || paxos_mask_count(voters) % 2 != 0)
+        return false;
+    if (removed == 0)
+        return voters != paxos->members.voters;
+    /* A voter that has lost its data is in no quorum anyway. */
+    const uint16_t node = (uint16_t)__builtin_ctzll(removed);
+    const bool given_up =
+        (removed & paxos->lost_nodes) != 0 && paxos_members_instance(&paxos->members, node) < paxos->lost_below;
+    return !given_up && !paxos->followers[node].learner && !paxos->followers[node].lost;
+}
+
+static bool has_whole_log(const struct replica *self, uint16_t node)
+{
+    return self->paxos.followers[node].match == self->paxos.last;
+}
+
+static bool is_near(const struct replica *self, uint16_t node)
+{
+    const struct paxos_follower *follower = &self->paxos.followers[node];
+    if (has_whole_log(self, node))
+        return true;
+    return follower->acknowledged && !follower->snapshot && !follower->paced &&
+           self->host->disk.pressure[node] < DISK_NO_REPLICATION &&
+           (follower->next > self->paxos.stable || progress__left_bytes(self, node) <= NEAR_BYTES);
+}
+
+static bool holds_for_quorum(const struct replica *self, uint64_t voters,
+                             bool (*holds)(const struct replica *self, uint16_t node))
+{
+    uint32_t count = 0;
+    for (uint64_t rest = voters; rest != 0; rest &= rest - 1) {
+        const uint16_t node = (uint16_t)__builtin_ctzll(rest);
+        count += node == self->paxos.options.node ||
+                 (pairs_alive(&self->host->pairs, node, 0, host__turn(self->host)) && holds(self, node));
+    }
+    return count >= quorum_size(paxos_mask_count(voters));
+}
+
+bool replica__pauses_for_members(struct replica *self)
+{
+    const uint64_t until_ns = self->paxos.waiting_ns + PAUSE_NS_MAX;
+    uint64_t voters, instance;
+    if (self->members_map > self->wanted_map || !paxos_next_members(&self->paxos, &voters, &instance) ||
+        !needs_whole_log(self, voters) || host__turn(self->host) >= until_ns ||
+        !holds_for_quorum(self, voters, is_near) || !shrink__permits(self, voters))
+        return false;
+    self->stepped = true;
+    host__due(self->host, until_ns);
+    return true;
+}
+
 void replica__propose_members(struct replica *self)
 {
     struct host *host = self->host;
@@ -63,6 +126,8 @@ void replica__propose_members(struct replica *self)
         voters = self->paxos.members.voters;
     }
     if (!shrink__permits(self, voters))
+        return;
+    if (needs_whole_log(self, voters) && !holds_for_quorum(self, voters, has_whole_log))
         return;
     const struct entry_members change = {.voters = voters, .instance = instance, .map_epoch = self->wanted_map};
     uint32_t size = self->wanted_map == 0 ? ENTRY_MEMBERS_BYTES_MIN : sizeof(change);

@@ -190,3 +190,99 @@ Test(yielding, a_stalled_lambda_costs_one_that_advances_nothing)
         host_feed_stop(feeds[i]);
     small_run(5 * SMALL_MS);
 }
+
+TestSuite(moving, .fini = small_close);
+
+#define ONE   UINT64_C(2)
+#define TWO   UINT64_C(4)
+#define THREE UINT64_C(8)
+
+static void want(uint64_t nodes)
+{
+    struct host_wanted wanted[SMALL_NODES_MAX];
+    uint32_t count = 0;
+    for (uint16_t id = 1; id <= 3; id++)
+        if ((nodes & paxos_mask(id)) != 0)
+            wanted[count++] = (struct host_wanted){.node = id};
+    for (uint16_t id = 1; id <= 3; id++)
+        host_group_want(small.nodes[id].host, 1, wanted, count, 0, 0);
+}
+
+static void start_on(uint64_t founders, uint64_t full_nodes)
+{
+    small_open(3);
+    small.founders = founders;
+    small.options.window = 1024;
+    for (uint16_t id = 1; id <= 3; id++)
+        small_start(id);
+    full = full_nodes;
+    run_for(1);
+    cr_assert_eq(small_wait_leader(), 1);
+    put_frames();
+}
+
+static uint64_t voters_after_wanting(uint64_t nodes)
+{
+    want(nodes);
+    run_for(3);
+    small_put("key", "value", 5);
+    return small_replica(1)->paxos.members.voters;
+}
+
+static bool copy_has_begun(void)
+{
+    return small_replica(1)->paxos.followers[2].match > 0;
+}
+
+Test(moving, is_taken_back_if_the_target_fills_up_during_the_copy)
+{
+    start_on(ONE, 0);
+    want(TWO);
+    cr_assert(small_until(copy_has_begun, NS_PER_S));
+    full = TWO;
+    run_for(2);
+    cr_assert_lt(small_replica(2)->paxos.last, FRAMES);
+    cr_assert_eq(voters_after_wanting(ONE), ONE);
+}
+
+Test(moving, a_full_learner_blocks_neither_writes_nor_another_learner)
+{
+    start_on(ONE, TWO);
+    cr_assert_eq(voters_after_wanting(ONE | TWO), ONE);
+    cr_assert_neq(voters_after_wanting(ONE | TWO | THREE) & THREE, 0);
+}
+
+Test(moving, a_voter_stays_until_a_full_one_has_caught_up)
+{
+    start_on(0, THREE);
+    cr_assert_eq(voters_after_wanting(ONE | THREE), ONE | TWO | THREE);
+    full = 0;
+    cr_assert_eq(voters_after_wanting(ONE | THREE), ONE | THREE);
+}
+
+Test(moving, a_full_voter_is_removed_first)
+{
+    start_on(0, THREE);
+    cr_assert_eq(voters_after_wanting(ONE), ONE);
+}
+
+Test(moving, writes_wait_for_a_learner_that_is_almost_ready_but_not_forever)
+{
+    static struct small_link link;
+    start_on(ONE, 0);
+    want(ONE | TWO);
+    cr_assert(small_until(copy_has_begun, NS_PER_S));
+    small.nodes[2].stalled = true;
+    run_for(2);
+    small_put("key", "value", 5);
+    small_send_write(1, &link, "key", "value", 5, 0);
+    small_run(100 * SMALL_MS);
+    cr_assert_eq(link.replies, 0);
+    run_for(1);
+    cr_assert(link.replies == 1 && link.header.status == SLUICE_OK);
+    small_send_write(1, &link, "key", "value", 5, 0);
+    small.nodes[2].stalled = false;
+    small_run(100 * SMALL_MS);
+    cr_assert(link.replies == 2 && link.header.status == SLUICE_OK);
+    cr_assert_eq(small_replica(1)->paxos.members.voters, ONE | TWO);
+}
