@@ -384,6 +384,20 @@ Test(repair, a_replica_that_cannot_tell_of_its_newest_entry_has_no_vote_until_it
     }
     node->record_count = kept;
     small_start(2);
+    cr_assert_not(small_replica(2)->paxos.options.amnesiac, "the entry's header is intact");
+    cr_assert_eq(small_replica(2)->paxos.stable_opened, opened);
+    struct entry newest;
+    struct entry_header header;
+    cr_assert_eq(
+        versions_entry(small_replica(1)->versions, versions_applied(small_replica(2)->versions, NULL), &newest),
+        SLUICE_OK);
+    entry_header_write(&newest, &header);
+    buf_unref(newest.body);
+    small_stop(2);
+    store_close(small.stores[2]);
+    cr_assert_gt(damage((const uint8_t *)&header, sizeof(header)), 0);
+    small.stores[2] = open_store();
+    small_start(2);
     cr_assert(small_replica(2)->paxos.options.amnesiac);
     cr_assert(small_until(votes_again, 10000 * SMALL_MS));
 }
