@@ -403,7 +403,7 @@ def mirrors(port):
     call(port, "GET", "/v1/mirrors", 200)
     call(port, "GET", "/v1/mirrors?x=1", 400)
     call(port, "PUT", "/v1/mirrors/second", 409, definition, slow, seconds=40)
-    call(port, "PUT", "/v1/mirrors/second", 404, {"resume": True}, slow, seconds=40)
+    call(port, "PUT", "/v1/mirrors/second", 404, b'{"resume": true}', slow, seconds=40)
     call(port, "PUT", path, 400, b"{}", JSON)
     call(port, "PUT", path, 415, b"{}", ("Content-Type: text/plain",))
     call(port, "PUT", path, 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
