@@ -185,7 +185,8 @@ def read_all(http, values):
     assert answer.status == 200 and len(answer.json["objects"]) == len(values), answer.body[:300]
 
 
-def start_with_harmed(cluster, victims, begin=0.4, end=0.8, count=600):
+def start_with_harmed(cluster, victims, begin=0.4, end=0.6, count=600):
+    """Spares the format record, without which the store does not open. Its block can begin before 0.8 of a table."""
     http = cluster.http(60)
     values = {f"farm/{n:04}": os.urandom(600) for n in range(count)}
     for key, value in values.items():
