@@ -162,7 +162,8 @@ def harm_the_index(directory, begin, end):
     """Flips a bit in each kB of a part of the store's tables: there lies what finds the versions."""
     for table in pathlib.Path(directory, "store").glob("*.sst"):
         data = bytearray(table.read_bytes())
-        for place in range(int(len(data) * begin), int(len(data) * end), 1000):
+        # The last 6 KiB have the metadata and the block with the format record, without which the store does not open.
+        for place in range(int(len(data) * begin), min(int(len(data) * end), len(data) - 6144), 1000):
             data[place] ^= 0x10
         table.write_bytes(data)
 
@@ -185,8 +186,7 @@ def read_all(http, values):
     assert answer.status == 200 and len(answer.json["objects"]) == len(values), answer.body[:300]
 
 
-def start_with_harmed(cluster, victims, begin=0.4, end=0.6, count=600):
-    """Spares the format record, without which the store does not open. Its block can begin before 0.8 of a table."""
+def start_with_harmed(cluster, victims, begin=0.4, end=0.8, count=600):
     http = cluster.http(60)
     values = {f"farm/{n:04}": os.urandom(600) for n in range(count)}
     for key, value in values.items():
@@ -239,8 +239,12 @@ def test_a_disk_that_damages_its_store_again_is_left_to_a_person():
     with Cluster() as cluster:
         (cluster.directory / "node3" / "store.damaged-before").mkdir()
         http, values = start_with_harmed(cluster, [3])
-        read_all(http, values)
-        cluster.wait_for(lambda: "still quarantined" in pathlib.Path(cluster.nodes[3].log).read_text(), 30, "the log does not say so")
+
+        def refuses():
+            read_all(http, values)  # reads may not reach the node until it leads again
+            return "still quarantined" in pathlib.Path(cluster.nodes[3].log).read_text()
+
+        cluster.wait_for(refuses, 30, "the log does not say so")
         assert cluster.nodes[3].running() and disk_of(cluster, 3)["state"] == "damaged"
         read_all(http, values)
 
