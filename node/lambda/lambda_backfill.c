@@ -1,7 +1,9 @@
 /* Which part of a shard's log a backfill covers, and whether all of that history is still there. */
+#include <stdio.h>
 #include <string.h>
 
 #include "core/base/pattern.h"
+#include "core/shard/cursor.h"
 #include "core/versions/scopes.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/backfill.h"
@@ -42,6 +44,27 @@ static bool is_past_range(const struct node__feed *feed, uint64_t *applied)
     return time > feed->background.to_ns;
 }
 
+/* A later leader cannot tell whether retention removed versions before or after the backfill ran them. The shard
+ * therefore records a gap as a second cursor, whose name is frozen. */
+static void gap_cursor(const struct node__feed *feed, char out[sizeof(feed->cursor)])
+{
+    (void)snprintf(out, sizeof(feed->cursor), "!%s", feed->cursor + 1);
+}
+
+static bool has_gap(const struct node__feed *feed)
+{
+    char name[sizeof(feed->cursor)];
+    gap_cursor(feed, name);
+    return host_cursor(feed->lambdas->node->host, feed->group, name) != 0;
+}
+
+void lambda_backfill__record_gap(const struct node__feed *feed)
+{
+    char name[sizeof(feed->cursor)];
+    gap_cursor(feed, name);
+    host_cursor_propose(feed->lambdas->node->host, feed->group, name, 1);
+}
+
 enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct map_lambda *entry, uint64_t next)
 {
     struct node *node = feed->lambdas->node;
@@ -60,7 +83,10 @@ enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct m
         return status;
     status = host_revision_after(node->host, feed->group, feed->after, &out->first);
     const struct scope_cutoffs cutoffs = watched_cutoffs(versions, feed->lambda);
-    if (feed->after < cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end)
+    const bool dropped = feed->after < cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end;
+    if (dropped && status == SLUICE_OK)
+        lambda_backfill__record_gap(feed);
+    if (dropped || has_gap(feed))
         out->gap = "retention has dropped some of the versions since that time";
     else if (map->history.cause == MAP_HISTORY_RESTORED && feed->after < map->history.id)
         out->gap = "the store was restored from a backup after that time, and restored versions are not events";

@@ -124,8 +124,11 @@ static bool can_miss(const struct node__feed *feed)
 static void feed_behind(void *arg, uint64_t from, uint64_t upto)
 {
     const struct node__feed *feed = arg;
-    if (can_miss(feed))
-        lambda_feed_behind(feed->sink, from, upto);
+    if (!can_miss(feed))
+        return;
+    lambda_feed_behind(feed->sink, from, upto);
+    if (from < feed->backfill.end)
+        lambda_backfill__record_gap(feed);
 }
 
 static void feed_missed(void *arg, uint64_t count, bool exact)

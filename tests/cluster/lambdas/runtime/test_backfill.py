@@ -1,5 +1,7 @@
 """--from: a lambda runs over history, each event at its own cut, and continues live."""
 
+import time
+
 import pytest
 from delivery_kit import Feeder, kill_leader, names, objects, pool, put, status, upload, wait_idle, wait_status
 from harness import Cluster
@@ -71,6 +73,20 @@ def test_history_that_retention_has_dropped_is_reported(cluster, tmp_path):
     assert results(cluster, "short", "left") == [("a", "5", "None")]
     assert "retention has dropped" in status(cluster, "short")["last_error"]
     assert "incomplete" not in install(cluster, tmp_path, "elsewhere", "none", "--from", "-1h").stderr
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("end", [(), ("--to", "now")], ids=["in-order", "background"])
+def test_a_gap_is_still_reported_by_the_next_leader(cluster, tmp_path, end):
+    name = f"kept{len(end)}"
+    pool(cluster, name, retention={"count": 1})
+    for _ in range(5):
+        put(cluster, f"{name}/in/a")
+    cluster.wait_for(lambda: cluster.http().get(f"{name}/in/a", "?version=4").status == 410, PATIENCE_S, "retention drops nothing")
+    assert "finished with gaps" in install(cluster, tmp_path, name, "left", "--from", "-1h", *end).stdout
+    time.sleep(2)  # lets the cursor commit; before that, the next leader finds the gap by itself
+    kill_leader(cluster, f"{name}/in/a")
+    assert "retention has dropped" in str(wait_status(cluster, name, lambda now: now["backfill"]["finished"])["backfill"]["gap"])
 
 
 @pytest.mark.deep
