@@ -16,7 +16,7 @@ static void call_free(struct call *self)
 {
     call_result__destroy(self->candidate);
     json_decref(self->reports);
-    json_decref(self->patches);
+    call_trail__deinit(&self->trail);
     json_decref(self->grants);
     free(self);
 }
@@ -243,5 +243,7 @@ void calls__destroy(struct calls *self)
     ASSERT(list__empty(&self->all) && list__empty(&self->watches));
     timer__stop(&self->client->timers, &self->poll_timer);
     call_stages_destroy(self->stages);
+    json_decref(self->progress);
+    json_decref(self->sweep.found);
     free(self);
 }

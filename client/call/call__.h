@@ -14,6 +14,17 @@ struct call_result {
     char texts[];
 };
 
+/* How far trail.c has come. Times are the cluster's. */
+struct call_trail {
+    json_t *progress; /* as in struct calls */
+    uint64_t until, map_epoch;
+    size_t input; /* the next one */
+    char awaited[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    uint64_t awaited_time; /* which that lambda must pass; 0: none */
+    enum call_reason reason;
+    char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1], *key; /* of the reason */
+};
+
 struct call {
     struct list link; /* calls->all */
     struct calls *calls;
@@ -50,9 +61,7 @@ struct call {
     uint64_t gone_ns;  /* a reported result that has not come by then is lost; 0: none is reported */
     bool partial;      /* a node has dropped reports */
 
-    /* patches.c */
-    json_t *patches;   /* the reports whose labels have been looked up; they replace those of the nodes */
-    const char *patch; /* the key in `reports` of the one that is being looked up */
+    struct call_trail trail;
     char texts[];
 };
 
@@ -65,9 +74,11 @@ struct calls {
     uint64_t stages_map;        /* client->maps_taken at that time */
     struct timer poll_timer;
     bool polling, sweeping;
-    uint64_t horizon; /* all lambdas have finished their events before this cluster time */
+    uint64_t swept;   /* the cluster time at which the last whole sweep began */
+    json_t *progress; /* by name, the time before which that sweep found a lambda's events finished */
     struct {
-        uint64_t next_ns, horizon, map_epoch;
+        uint64_t next_ns, began, map_epoch;
+        json_t *found;
         size_t index;
         struct pipeline_progress progress;
     } sweep;
@@ -109,12 +120,16 @@ uint64_t call_poll__lambdas(const struct map *map);
 void call_poll__schedule(struct call *call);
 void call_poll__due(struct timer *timer);
 
-/* patches.c. False: no report is left whose labels it could read. */
-bool call_patches__read(struct call *self);
+/* trail.c. `progress` is of a sweep that began after `until`, and no report has come since that time. */
+void call_trail__follow(struct call *self, json_t *progress, uint64_t until);
+uint64_t call_trail__oldest(const json_t *progress, const char *lambda);
+void call_trail__deinit(struct call_trail *self);
 
 /* failure.c. These answer the call, and do not end it. */
 void call_failure__report(struct call *self, const struct call_outcome *outcome);
 void call_failure__timeout(struct call *self);
+/* Of the client's map. NULL: no memory. */
+const struct call_stages *call_failure__stages(struct calls *calls);
 /* By the reports so far. */
 struct call_outcome call_failure__outcome(const struct call *self);
 

@@ -66,7 +66,7 @@ void call_failure__report(struct call *self, const struct call_outcome *outcome)
     answer(self, reasons[outcome->reason].status, reasons[outcome->reason].name, outcome->lambda, detail);
 }
 
-static const struct call_stages *current_stages(struct calls *calls)
+const struct call_stages *call_failure__stages(struct calls *calls)
 {
     if (calls->stages == NULL || calls->stages_map != calls->client->maps_taken) {
         call_stages_destroy(calls->stages);
@@ -79,8 +79,8 @@ static const struct call_stages *current_stages(struct calls *calls)
 struct call_outcome call_failure__outcome(const struct call *self)
 {
     const bool may_be_old = self->replayed || self->finished;
-    return call_outcome_of(current_stages(self->calls), self->reports, self->key, may_be_old ? self->labels : NULL,
-                           self->prefix);
+    return call_outcome_of(call_failure__stages(self->calls), self->reports, self->key,
+                           may_be_old ? self->labels : NULL, self->prefix);
 }
 
 /* An unfinished lambda may still write the result, so an earlier failure is not the reason. */

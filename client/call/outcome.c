@@ -240,22 +240,27 @@ static bool has_ended(struct tally *self, const struct stage *stage, const char 
     return is_first;
 }
 
+static void follow_stage(struct tally *self, const struct stage *stage, const char *key, const char *labels,
+                         json_int_t hops)
+{
+    if (has_ended(self, stage, key, labels, hops) || !may_contribute(self, stage))
+        return;
+    if (stage->lambda->enabled)
+        self->outcome.awaited = stage->lambda->name;
+    else
+        blame(self, REASON_DISABLED, stage->lambda->name, key, "");
+}
+
 /* False: no lambda watches the key. `labels` NULL: only reports say what is skipped. */
 static bool follow_write(struct tally *self, const char *key, const char *labels, json_int_t hops)
 {
     bool watched = false;
     for (size_t i = 0; i < self->stages->count; i++) {
         const struct stage *stage = &self->stages->each[i];
-        const char *name = stage->lambda->name;
         if (!watches(stage, key))
             continue;
         watched = true;
-        if (has_ended(self, stage, key, labels, hops) || !may_contribute(self, stage))
-            continue;
-        if (stage->lambda->enabled)
-            self->outcome.awaited = name;
-        else
-            blame(self, REASON_DISABLED, name, key, "");
+        follow_stage(self, stage, key, labels, hops);
     }
     return watched;
 }
@@ -356,4 +361,41 @@ struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *re
     const struct call_outcome path = whole.lambda != NULL ? evaluate(tally, reports, key) : whole;
     free(tally.visited);
     return path.lambda != NULL ? path : whole;
+}
+
+bool call_stages_input(const struct call_stages *self, size_t number, struct call_input *out)
+{
+    for (size_t index = 0, count = 0; self != NULL && index < self->count; index++) {
+        const struct stage *stage = &self->each[index];
+        *out = (struct call_input){.stage = index,
+                                   .lambda = stage->lambda->name,
+                                   .may_skip = stage->version->options.label[0] != '\0' || !stage->lambda->enabled};
+        for (size_t i = 0; i < stage->pattern_count; i++) {
+            out->has_timers |= stage->version->watches[i].kind == MAP_WATCH_TIMED;
+            if (stage->patterns[i] != NULL && count++ == number)
+                out->prefix = pattern_prefix(stage->patterns[i], &out->prefix_size);
+        }
+        if (count > number)
+            return true;
+    }
+    return false;
+}
+
+struct call_outcome call_outcome_of_write(const struct call_stages *stages, const struct call_input *input,
+                                          const struct sluice_object *write, const char *result)
+{
+    const struct stage *stage = &stages->each[input->stage];
+    struct tally tally = {.stages = stages, .result = result, .visited = calloc(stages->count, sizeof(bool))};
+    char *key = write == NULL ? NULL : strndup(write->key, write->key_size);
+    char *labels = write == NULL || write->deleted
+                       ? NULL
+                       : strndup(write->labels_size > 0 ? write->labels : "", write->labels_size);
+    if (tally.visited == NULL || (key == NULL && may_contribute(&tally, stage)))
+        tally.outcome.awaited = input->lambda;
+    else if (key != NULL && watches(stage, key))
+        follow_stage(&tally, stage, key, labels, 0);
+    free(labels);
+    free(key);
+    free(tally.visited);
+    return (struct call_outcome){.reason = tally.outcome.reason, .awaited = tally.outcome.awaited};
 }

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "api/sluice.h"
 #include "protocol/lambda/call.h"
 #include "protocol/map/map.h"
 
@@ -38,5 +39,20 @@ void call_stages_destroy(struct call_stages *self);
  * Nodes may skip old events without a report. Given the call's `labels`, it applies the label filters itself. */
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
                                     const char *labels, const char *result);
+
+/* One watch of one version of a lambda. Borrows from the stages. */
+struct call_input {
+    size_t stage;
+    const char *lambda, *prefix;
+    size_t prefix_size;
+    bool may_skip;   /* the lambda has a label filter, or is disabled */
+    bool has_timers; /* it may run again after an event is finished */
+};
+/* False: there are no more. */
+bool call_stages_input(const struct call_stages *self, size_t number, struct call_input *out);
+/* What the map alone says about a stored write at the input's lambda: `reason` and `awaited`. `write` NULL: any write.
+ */
+struct call_outcome call_outcome_of_write(const struct call_stages *stages, const struct call_input *input,
+                                          const struct sluice_object *write, const char *result);
 
 #endif

@@ -11,30 +11,32 @@
 #define SWEEP_NS     NS_PER_S
 #define RESULT_NS    NS_PER_S /* from the report of a result until the watch or the search must have it */
 
-/* --- The horizon, for calls whose reports are lost --- */
+/* --- Sweeps of the lambdas' progress, for calls whose reports are lost --- */
 
 static void sweep_next(struct calls *self);
 
 static void progress_came(void *arg, const struct sluice_answer *answer)
 {
     struct calls *self = arg;
-    self->sweeping = answer->status == SLUICE_OK;
+    const struct map *map = self->client->map;
+    self->sweeping = answer->status == SLUICE_OK && map->epoch == self->sweep.map_epoch;
     if (!self->sweeping)
         return;
-    if (!self->sweep.progress.stopped)
-        self->sweep.horizon = MIN(self->sweep.horizon, self->sweep.progress.oldest);
+    const uint64_t oldest = self->sweep.progress.stopped ? UINT64_MAX : self->sweep.progress.oldest;
+    /* A lambda without an entry counts as lagging. */
+    (void)json_object_set_new(self->sweep.found, map->lambdas[self->sweep.index - 1].name,
+                              json_integer((json_int_t)MIN(oldest, self->sweep.began)));
     sweep_next(self);
 }
 
 static void sweep_next(struct calls *self)
 {
     const struct map *map = self->client->map;
-    self->sweeping = map->epoch == self->sweep.map_epoch && self->sweep.horizon > self->horizon;
-    if (!self->sweeping)
-        return;
-    if (self->sweep.index == map->lambda_count) {
-        self->horizon = self->sweep.horizon;
-        self->sweeping = false;
+    self->sweeping = self->sweep.index < map->lambda_count;
+    if (!self->sweeping) {
+        self->swept = self->sweep.began;
+        json_decref(self->progress);
+        self->progress = json_incref(self->sweep.found);
         return;
     }
     /* A call needs no closed times: each of its uncommitted writes belongs to an unfinished event. */
@@ -48,7 +50,9 @@ static void sweep(struct calls *self)
     if (self->sweeping || now < self->sweep.next_ns)
         return;
     self->sweep.next_ns = now + SWEEP_NS;
-    self->sweep.horizon = self->client->seen_time;
+    self->sweep.began = self->client->seen_time;
+    json_decref(self->sweep.found);
+    self->sweep.found = json_object();
     self->sweep.map_epoch = self->client->map->epoch;
     self->sweep.index = 0;
     sweep_next(self);
@@ -59,7 +63,8 @@ static void sweep(struct calls *self)
 struct poll {
     struct job job;
     struct gather gather;
-    uint64_t horizon; /* before the requests were sent */
+    uint64_t swept;   /* as in struct calls, before the requests were sent */
+    json_t *progress; /* likewise */
     size_t count;
     uint64_t origins[CALL_ORIGINS_MAX];
 };
@@ -122,16 +127,14 @@ static bool merge_reports(const struct poll *poll, size_t index, struct call *ca
         map_epoch = MAX(map_epoch, number(reply, "map_epoch"));
         call->partial |= !merge_entry(&call->reports, entry);
     }
-    if (call->patches != NULL)
-        (void)json_object_update(call->reports, call->patches);
     if (journals != call->journals)
         call->quiet = client->seen_time;
     call->journals = journals;
     return map_epoch != 0 && map_epoch <= client->map->epoch;
 }
 
-/* Without all reports, a pipeline is finished if every lambda has passed the time of its last report, and none has
- * reported anything since. */
+/* Without all reports, a pipeline is finished if no lambda has an event of it left from before its last report, and
+ * none has reported anything since. */
 static void judge(const struct poll *poll, struct call *call)
 {
     const struct sluice_client *client = poll->job.client;
@@ -151,13 +154,15 @@ static void judge(const struct poll *poll, struct call *call)
         call_failure__report(call, &outcome);
         call__end(call);
         return;
-    } else if (((call->replayed && certain) || poll->horizon > quiet) && call_patches__read(call)) {
-        return;
-    } else if (poll->horizon > quiet) {
-        call->finished = true;
-        call->search_end = client->seen_time;
     } else if (client->seen_time > quiet) {
+        /* A first attempt that waits for a slow lambda adds no reads to the load. */
+        const bool queued =
+            !call->replayed && outcome.awaited != NULL && call_trail__oldest(poll->progress, outcome.awaited) <= quiet;
         sweep(call->calls);
+        if (poll->swept > quiet && !queued) {
+            call_trail__follow(call, poll->progress, quiet);
+            return;
+        }
     }
     call_search__advance(call);
 }
@@ -190,7 +195,9 @@ static void poll_ended(void *arg, const struct sluice_answer *answer)
 
 static void poll_deinit(struct job *job)
 {
-    gather__deinit(&((struct poll *)job)->gather);
+    struct poll *self = (struct poll *)job;
+    gather__deinit(&self->gather);
+    json_decref(self->progress);
 }
 
 /* Takes the calls that are due by `until_ns`. */
@@ -228,7 +235,8 @@ void call_poll__due(struct timer *timer)
         return;
     choose(self, calls, first_ns + (now - first_ns) / 2); /* those that have waited longest go first */
     choose(self, calls, now);
-    self->horizon = calls->horizon;
+    self->swept = calls->swept;
+    self->progress = json_incref(calls->progress);
     self->gather.prompt = true;
     if (!gather__start(&self->gather, &self->job, WIRE_CALL_REPORTS, self->origins, self->count * sizeof(uint64_t),
                        gathered))

@@ -74,6 +74,9 @@ static void notes_came(void *arg, const struct sluice_answer *answer)
         outcome.reason = REASON_FAILED;
     } else if (self->gaps && outcome.reason <= REASON_UNWATCHED) {
         outcome.reason = REASON_GONE;
+    } else if (self->trail.reason > outcome.reason && self->trail.key != NULL) {
+        outcome = (struct call_outcome){
+            .reason = self->trail.reason, .lambda = self->trail.lambda, .key = self->trail.key, .text = ""};
     }
     fail(self, &outcome);
     json_decref(note);

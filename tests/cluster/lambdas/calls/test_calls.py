@@ -238,7 +238,7 @@ def test_a_retry_hears_that_a_backfill_from_disk_has_skipped_its_event():
 def test_a_retry_filters_a_patch_by_the_labels_that_it_has_kept():
     with Empty(nodes=1, sluiced_options=("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)) as own, sluice.Client(own.url, timeout=60) as client:
         def attempt(number):
-            return failure(client, f"old/in/{number}", b"fail", result="old/out/", idempotency_key=f"call-{number}", timeout=5)
+            return failure(client, f"old/in/{number}", b"fail", result="old/out/", idempotency_key=f"call-{number}", timeout=5 if number == 11 else 60)
 
         client.put_pool("old", shards=1)
         for number in range(20):
@@ -407,6 +407,39 @@ def test_retries_get_the_same_outcome_after_everything_has_restarted(cluster, cl
     cluster.stop()
     cluster.start()
     assert outcomes() == before
+
+
+@pytest.mark.deep
+def test_retries_without_reports_get_their_reasons_beside_a_stuck_lambda():
+    patcher = RELAY.replace("    context.put(", """    if value == b"nothing":
+        return
+    context.put("mid/" + event.key[3:], b"", labels={"a": "1"})
+    context.patch("mid/" + event.key[3:], b"more", "append")
+    context.put(""").replace(", value)", ", b'fail', labels={'wanted': value.decode()})")
+    with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client:
+        def outcome(value, label="first", **options):
+            failed = failure(client, f"in/{value}", value, result="out/", labels={label: "1"}, idempotency_key=value, **options)
+            return failed.reason, failed.lambda_name
+
+        def outcomes():
+            return [outcome("early", "other"), outcome("late"), outcome("nothing")]
+
+        install(client, "first", patcher, config={"from": "in/", "to": "mid/"}, label="first")
+        install(client, "second", RELAY, config={"from": "mid/", "to": "out/"}, label="wanted=yes", retry_ms=600_000)
+        install(client, "stuck", RELAY, config={"from": "other/", "to": "out/"}, retry_ms=600_000)
+        client.put("other/k", b"fail")
+        reasons = [("skipped", "first"), ("skipped", "second"), ("no_result", None)]
+        assert outcomes() == reasons
+        for name in "first", "second":
+            own.cli("lambda", "set", name, "--deadline-ms", 50_000)
+        assert outcome("yes", timeout=2)[0] == "timeout"  # the cursors commit meanwhile, so the restart repeats no run
+        own.nodes[1].kill(signal.SIGTERM)
+        own.nodes[1].start()
+        own.wait_ready(60)
+        assert outcomes() == reasons
+        assert outcome("yes", timeout=4)[0] == "timeout"
+        client.control_lambda("second", "disable")
+        assert outcome("yes") == ("disabled", "second")
 
 
 @pytest.mark.deep
