@@ -139,13 +139,14 @@ static enum sluice_status was_replaced(const struct page *page, const struct ver
 static enum sluice_status find_tag(struct page *page, const struct version *version)
 {
     page->tag = 0;
-    if (version->time < page->query->epoch || version_is_backdated(version) ||
-        repair__lost(page->replica, version->revision))
+    if (version->time < page->query->epoch || version_is_backdated(version))
         return SLUICE_OK;
     const enum sluice_status status = entry_reader__find(page->tags, version);
-    if (status == SLUICE_OK)
+    if (status == SLUICE_OK && !page->tags->entry.lost)
         page->tag = causes__tag(page->replica->group, page->tags->command, &page->tags->view, version);
-    return status;
+    const bool unknown =
+        status == SLUICE_GONE || (status == SLUICE_CORRUPT && repair__lost(page->replica, version->revision));
+    return unknown ? SLUICE_OK : status;
 }
 
 /* For a query with a cut, tags or a filter, whose walk has no values: only those of visible versions are read. */

@@ -10,7 +10,7 @@
 /* Like versions_entry, but gives a placeholder for a lost entry. CORRUPT: try again in a later round.
  * IO: the index cannot be read either. */
 enum sluice_status repair__entry(struct replica *self, uint64_t revision, struct entry *out) SLUICE_MUST_CHECK;
-/* Is this corrupt entry lost? If not, its repair is under way. */
+/* Is this entry lost? Call it only after a read has found the entry corrupt, because it starts the repair. */
 bool repair__lost(struct replica *self, uint64_t revision);
 /* A mask of the voters that were silent when this entry was declared lost; 0 if it is not lost. */
 uint64_t repair__unheard(const struct replica *self, uint64_t revision);

@@ -7,20 +7,21 @@ from harness import BUILD, Empty
 
 
 class Store(Empty):
-    """An empty store of one node, made of the programs in `build`."""
+    """An empty store of one node by default, made of the programs in `build`."""
 
-    def __init__(self, build=BUILD, options=()):
-        super().__init__(nodes=1, sluiced_options=options)
+    def __init__(self, build=BUILD, options=(), nodes=1):
+        super().__init__(nodes=nodes, sluiced_options=options)
         self.build = build
         self.use(build)
         self.client = self.http()
 
     def use(self, build):
-        self.nodes[1].command[0] = str(build / "sluiced")
+        for node in self.nodes.values():
+            node.command[0] = str(build / "sluiced")
         self.gateway.command[0] = str(build / "sluice-gateway")
 
     def stop(self):
-        for process in self.gateway, self.nodes[1]:
+        for process in self.gateway, *self.nodes.values():
             process.kill()
 
     def run(self, *arguments, data=None, token=""):

@@ -65,9 +65,10 @@ def restore(store, *arguments):
 
 
 @pytest.fixture
-def store():
-    with Store() as running:
+def store(request):
+    with Store(nodes=getattr(request, "param", 1)) as running:
         yield running
+        assert not [line for node in running.nodes.values() for line in node.log.read_text().splitlines() if "is corrupt" in line]
 
 
 @pytest.fixture
@@ -345,6 +346,30 @@ def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_p
     assert all(found == [value] for value, found in results.items()), results
     assert len(results) + len(status(target, "two")["parked_events"]) == 3
     assert len(results) == 3 or kind == "plain"
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("store", "cold"), [(3, False), (1, True)], indirect=["store"])
+def test_a_plain_backup_has_the_origins_of_objects_that_are_newer_than_a_parked_event(store, target, tmp_path, cold):
+    broken = tmp_path / "broken"
+    broken.touch()
+    install(store, tmp_path, "one", target="mid", extra='context.put("side/a", "own")')
+    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra=f'assert not os.path.exists("{broken}"); value = context.get("side/a").value')
+    store.put("in/a", "1")
+    store.wait_for(lambda: status(store, "two")["parked_events"], 30, "nothing is parked")
+    later = {f"later/{size}": os.urandom(size) for size in (1, 3000, 100_000, 2_000_000)}
+    for key, value in later.items():
+        assert store.client.put(key, value).status == 201
+    store.works("pool", "set", "/", "--backlog-age", "1s")
+    time.sleep(1)
+    if cold:
+        restart(store)
+    store.backup(tmp_path / "b")
+    broken.unlink()
+    restore(target, tmp_path / "b")
+    assert all(target.client.get(key).body == value for key, value in later.items())
+    target.works("lambda", "replay", "two")
+    await_value(target, "out/a", "own")
 
 
 @pytest.mark.long
