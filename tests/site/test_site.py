@@ -7,11 +7,14 @@ import subprocess
 import lab
 import pytest
 
+# Up to seven nodes use all of a small machine, and would starve the tests beside them.
+LONG = pytest.mark.long, pytest.mark.alone
+
 
 @pytest.mark.parametrize("arguments", [
     pytest.param(("--seed", "1"), marks=pytest.mark.deep, id="one-node"),
-    pytest.param(("--seed", "5"), marks=pytest.mark.long, id="three-nodes"),
-    pytest.param(("--seed", os.environ.get("SLUICE_SEED", "100"), "--minutes", "8"), marks=pytest.mark.long, id="campaign"),
+    pytest.param(("--seed", "5"), marks=LONG, id="three-nodes"),
+    pytest.param(("--seed", os.environ.get("SLUICE_SEED", "100"), "--minutes", "8"), marks=LONG, id="campaign"),
 ])
 def test_a_site_keeps_its_history_and_heals(arguments):
     if reason := lab.missing():
