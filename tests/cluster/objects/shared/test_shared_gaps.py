@@ -35,6 +35,11 @@ def stores():
         yield source, target
 
 
+def cutoff(site, prefix):
+    [shard] = [each for each in site.ok("GET", "cluster")["shards"] if each["pool"] == prefix]
+    return max(int(each["time_ns"]) for each in shard["replicas"][0]["cutoffs"][""])
+
+
 def test_a_restore_refuses_a_store_whose_retention_would_trim_a_shared_pool(stores, tmp_path):
     source, target = stores
     pool(source, "farm")
@@ -140,6 +145,8 @@ def test_a_continued_restore_fails_if_a_lifted_limit_trims_an_ordinary_pool(stor
     if strict:
         pool(target, "farm", retention=strict)
         wait_until_trimmed(target, {key: 1})
+        # A size limit's first cutoff covers only the versions that the pool has; the next one reaches the present.
+        wait_for(lambda: cutoff(target, "farm") > int(at))
         pool(target, "farm", retention=lenient)
     errors = target.cli("restore", tmp_path, status=1 if strict else 0).stderr
     assert ("older versions in the pool farm" in errors) == bool(strict)
