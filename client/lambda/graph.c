@@ -7,6 +7,7 @@
 #include "client/grants__.h"
 #include "client/lambda/graph_check.h"
 #include "client/lambda/lambda__.h"
+#include "client/lambda/triggers__.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
 #include "protocol/lambda/lambda_pins.h"
@@ -260,6 +261,14 @@ void sluice_graph_delete(struct sluice_client *client, const struct sluice_call 
 
 /* --- Put --- */
 
+static bool has_pending_triggers(const struct gather *gather, const struct map *map, const char *graph)
+{
+    for (size_t i = 0; i < map->lambda_count; i++)
+        if (graph_stage_of(graph, map->lambdas[i].name) && triggers__pending(gather, map, &map->lambdas[i]))
+            return true;
+    return false;
+}
+
 /* Waits for a moment until the nodes have loaded the stages, so that who applies a graph sees whether that went well.
  */
 static void settling(struct gather *gather)
@@ -274,7 +283,11 @@ static void settling(struct gather *gather)
     json_t *answer = graph_json(gather, map, entry);
     const char *state = json_string_value(json_object_get(answer, "state"));
     uint64_t now = clock_monotonic_ns();
-    if (state == NULL || strcmp(state, "loading") != 0 || now >= self->settled_by_ns) {
+    const bool pending = state != NULL && has_pending_triggers(gather, map, entry->name);
+    const bool loading = state != NULL && strcmp(state, "loading") == 0;
+    if (pending ? !triggers__can_wait(&self->job) : !loading || now >= self->settled_by_ns) {
+        if (pending)
+            json_object_set_new(answer, "state", json_string(lambda__worse_state(state, "loading")));
         job__answer_document(&self->job, answer);
         return;
     }

@@ -12,6 +12,7 @@
 #include "client/lambda/lambda_object__.h"
 #include "client/lambda/lambda_settings__.h"
 #include "client/lambda/lambda_status__.h"
+#include "client/lambda/triggers__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/kept_files.h"
@@ -137,6 +138,18 @@ void sluice_lambda_get(struct sluice_client *client, const struct sluice_call *c
 
 /* --- Delete, enable, disable --- */
 
+static void changed_shows(struct job *job);
+
+static void subscriptions_known(struct gather *gather)
+{
+    changed_shows(&LIST__OF(gather, struct lambda_job, gather)->job);
+}
+
+static void gather_subscriptions(struct timer *timer)
+{
+    gather_statuses(LIST__OF(timer, struct lambda_job, again), subscriptions_known);
+}
+
 static void changed_shows(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
@@ -144,6 +157,11 @@ static void changed_shows(struct job *job)
     if (lambda == NULL && self->copies.job == NULL &&
         (job->client->map->level >= KEEPS_ROLLBACK_LEVEL || copies__needed(job->client->map))) {
         copies__delete(&self->copies, job, changed_shows);
+        return;
+    }
+    if (triggers__pending(&self->gather, job->client->map, lambda) && triggers__can_wait(job)) {
+        self->again.fire = gather_subscriptions;
+        timer__set(&job->client->timers, &self->again, clock_monotonic_ns() + SETTLE_EVERY_NS);
         return;
     }
     job__answer_document(job, lambda == NULL ? json_pack("{s:s, s:b}", "name", self->job.name, "deleted", 1)
@@ -281,10 +299,12 @@ static void settling(struct gather *gather)
         const char *its = upload_state(self, entry);
         state = state == NULL ? its : lambda__worse_state(state, its);
     }
-    bool settled = state != NULL && strcmp(state, "loading") != 0;
+    const bool pending = triggers__pending(gather, client->map, map_lambda_find(client->map, self->job.name));
+    if (state == NULL || pending)
+        state = "loading";
     uint64_t now = clock_monotonic_ns();
-    if (settled || now >= self->settled_by_ns)
-        uploaded_answer(self, state == NULL ? "loading" : state);
+    if (strcmp(state, "loading") != 0 || (pending ? !triggers__can_wait(&self->job) : now >= self->settled_by_ns))
+        uploaded_answer(self, state);
     else
         timer__set(&client->timers, &self->again, now + SETTLE_EVERY_NS);
 }
