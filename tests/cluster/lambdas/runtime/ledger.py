@@ -13,6 +13,9 @@ from harness import Busy
 from lambda_kit import PATIENCE_S
 from lambda_upload import lambda_status as status
 
+# On a busy machine, the default timeout can cause an election, which loses unfinished trigger events.
+STEADY_LEADERS = ("--peer-timeout-ms", 5000, "--peer-timeout-max-ms", 5000)
+
 
 def install(cluster, file, *options):
     done = cluster.cli("lambda", "put", file, "--timeout", 50, *options, status=None)

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from harness import ROOT, Cluster
 from lambda_kit import PATIENCE_S, value
-from ledger import Events, install, keys, kill_in_turn, make_pool, settled, status
+from ledger import STEADY_LEADERS, Events, install, keys, kill_in_turn, make_pool, settled, status
 
 # Each counts per key and per barn, and publishes both counts.
 SOURCES = {
@@ -106,7 +106,7 @@ def test_counts_per_key_and_per_barn_are_exact_while_nodes_are_killed(tmp_path, 
 @pytest.mark.deep
 @pytest.mark.long_variants("trigger")
 def test_a_burst_on_one_name_is_counted_exactly(tmp_path, kind):
-    with Cluster() as cluster:
+    with Cluster(sluiced_options=STEADY_LEADERS if kind == "trigger" else ()) as cluster:
         make_pool(cluster, "in", kind=kind)
         install(cluster, build(tmp_path, "count.py"))
         cluster.wait_for_preferred_leaders()

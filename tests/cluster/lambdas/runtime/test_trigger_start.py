@@ -5,7 +5,7 @@ import json
 import pytest
 from harness import Cluster
 from lambda_upload import upload_lambda
-from ledger import keys, make_pool, settled
+from ledger import STEADY_LEADERS, keys, make_pool, settled
 
 pytestmark = pytest.mark.deep
 
@@ -35,7 +35,7 @@ def upload(cluster, **manifest):
 @pytest.mark.parametrize("start", ["upload", "enable", "graph"])
 @pytest.mark.long_variants("enable", "graph")
 def test_a_lambda_that_loads_slowly_misses_no_event(start):
-    with Cluster() as cluster:
+    with Cluster(sluiced_options=STEADY_LEADERS) as cluster:
         upload(cluster, enabled=start != "graph")
         client = cluster.http(90)
         if start == "enable":
