@@ -16,6 +16,7 @@
 #define QUICK_MAX_NS   (5 * NS_PER_S)
 #define SLOW_FACTOR    3u
 #define SLOW_STORE_NS  (250 * NS_PER_MS)
+#define SLOW_READ_NS   (5 * NS_PER_S)
 #define STORE_NS_MAX   (STEP_TIMEOUT_S * NS_PER_S / 3 * 2)
 #define ACKNOWLEDGE_NS (500 * NS_PER_MS)
 #define TICK_MS        100u
@@ -51,6 +52,7 @@ struct pump {
     bool more;               /* the source has more beyond `scanned` */
     bool changed;            /* it may have by now */
     bool unacknowledged;     /* the source has not seen `state` */
+    bool reads_slowly;       /* the last page of a push took SLOW_READ_NS to prepare */
     struct sluice_watch *watch;
     uint64_t started_ns, allowed_ns, acknowledged_ns, retry_ns;
     uint64_t stores_ns;     /* the sum of the long waits for either cluster's store */
@@ -170,7 +172,9 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
     self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S; /* the read may have used it up */
     bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
     good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
-    note_store_wait(self, clock_monotonic_ns() - transfer->started_ns);
+    const uint64_t took_ns = clock_monotonic_ns() - transfer->started_ns;
+    note_store_wait(self, took_ns);
+    self->reads_slowly = took_ns >= SLOW_READ_NS;
     if (good && due) {
         page_write(&page, &transfer->exchange.request);
         transfer->exchange.held = self->count > 0;
@@ -215,9 +219,12 @@ static bool start_page(struct pump *self)
     return curl_multi_add_handle(self->multi, exchange->curl) == CURLM_OK || local__no_memory(self->store);
 }
 
+/* Transfers pause while a push reads, and are lost if the read fails, so a slow source does not read ahead. */
 static bool page_wanted(const struct pump *self)
 {
-    return self->count == 0 ? self->more || self->changed || heartbeat_due(self) : self->more && self->count < WINDOW;
+    if (self->count == 0)
+        return self->more || self->changed || heartbeat_due(self);
+    return self->more && self->count < WINDOW && !self->reads_slowly;
 }
 
 /* --- Finishing a page --- */

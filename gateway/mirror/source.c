@@ -16,6 +16,9 @@
 #define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
 #define SCAN_FACTOR     4u       /* or after this multiple of the time until its first scan had ended */
 #define SCAN_FIRST      16u
+#define SPAN_FIRST_NS   (4 * NS_PER_S) /* of history in one scan */
+#define SPAN_FACTOR     8u
+#define SPAN_MAX_NS     (256 * NS_PER_S) /* beyond it, a scan has no bound */
 #define RECORD_OVERHEAD 96u
 
 struct reader {
@@ -27,6 +30,7 @@ struct reader {
     struct emit *records;
     uint64_t now, until; /* the source's present, and the time at which the page ends at the latest */
     uint64_t budget, used, scanned, count;
+    uint64_t span_ns;                           /* grows whenever a scan exhausts it */
     struct withdrawn_range ranges[LOCAL_BATCH]; /* of the last scan's choices */
     uint64_t reinstated[LOCAL_BATCH]; /* of a listing: the commit timestamp at which to reinstate each value, or 0 */
     bool full;
@@ -65,6 +69,16 @@ static bool is_removed(enum sluice_status status)
     return status == SLUICE_GONE || status == SLUICE_NOT_FOUND || status == SLUICE_EPOCH_LOST;
 }
 
+/* Each shard searches until it finds a version, and may pass many that retention has removed. Without a bound, every
+ * scan would cost as much as the whole backlog. Unordered versions come first but can have any time. */
+static uint64_t scan_end(const struct reader *self)
+{
+    const struct position *at = self->at;
+    const bool bounded = at->cut == 0 && at->time > RANGE_UNORDERED_TIME && self->span_ns <= SPAN_MAX_NS;
+    const uint64_t large_by = at->large | UINT32_MAX; /* its identity has the upper half of its time */
+    return bounded ? MIN(MAX(at->time + self->span_ns, large_by), self->now) : self->now;
+}
+
 static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **answer)
 {
     const struct position *at = self->at;
@@ -90,7 +104,8 @@ static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **ans
         sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
         return local__await(self->store, answer);
     }
-    struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = self->now, .limit = limit, .gaps = true};
+    const uint64_t end = scan_end(self);
+    struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = end, .limit = limit, .gaps = true};
     char cursor[SLUICE_RANGE_CURSOR_BYTES];
     if (at->shard != 0) {
         const struct sluice_object last = {.time_ns = at->time,
@@ -98,7 +113,7 @@ static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **ans
                                            .restored = at->restored != 0,
                                            .revision = at->revision,
                                            .operation = (uint32_t)at->operation};
-        sluice_range_cursor(&last, self->now, cursor);
+        sluice_range_cursor(&last, end, cursor);
         range.time_from_ns = at->time;
         range.cursor = cursor;
     }
@@ -415,6 +430,7 @@ static bool take(struct reader *self, const struct sluice_answer *scanned)
 {
     const struct sluice_object *objects = scanned->objects;
     enum choice choices[LOCAL_BATCH] = {SKIP};
+    const uint64_t end = scan_end(self);
     size_t count = 0;
     self->vanished = false;
     take_gaps(self, scanned);
@@ -432,7 +448,9 @@ static bool take(struct reader *self, const struct sluice_answer *scanned)
         self->until = self->at->relist = self->at->time;
     if (self->full)
         return self->count > 0 || add_chunk(self, &objects[taken]);
-    if (scanned->cursor == NULL || count < scanned->object_count) {
+    if (scanned->cursor == NULL && end < self->until) {
+        self->span_ns *= SPAN_FACTOR;
+    } else if (scanned->cursor == NULL || count < scanned->object_count) {
         self->full = true;
         self->page->more = false;
         pass_end(self);
@@ -550,6 +568,7 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
                           .page = page,
                           .at = at,
                           .records = records,
+                          .span_ns = SPAN_FIRST_NS,
                           .budget = MIN(budget, PAGE_BYTES_MAX)};
     const uint64_t began_ns = clock_monotonic_ns();
     uint64_t history = local__history(store, end);

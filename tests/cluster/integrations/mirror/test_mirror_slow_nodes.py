@@ -37,6 +37,29 @@ class WarningRelay(Relay):
         return super().request(data)
 
 
+class StallingRelay(Relay):
+    """Delays the value `SLOW`, and holds the value `STUCK` until `released` is set."""
+
+    SLOW, STUCK = b"a slow value", b"a stuck value"
+
+    def response(self, data):
+        if self.SLOW in data:
+            time.sleep(6)
+        if self.STUCK in data:
+            self.released.wait()
+        return super().response(data)
+
+
+class CountingRelay(Relay):
+    """Counts the requests that name the prefix `behind/`."""
+
+    count = 0
+
+    def request(self, data):
+        self.count += data.count(b"behind/")
+        return super().request(data)
+
+
 class RelayedSite(Site):
     """Its gateway reaches the node through `relay`."""
 
@@ -88,3 +111,50 @@ def test_a_timeout_does_not_lose_the_warning_of_a_withheld_correction(released_5
         wait_for(lambda: target.http().get("copy/last").status == 200, 60, "nothing arrives", interval=0.2)
         assert source.relay.held
         assert "could not apply corrections" in source.cli("mirror", "show", "push").stdout
+
+
+@pytest.mark.long
+def test_a_page_that_was_slow_to_read_does_not_wait_for_the_next():
+    source = RelayedSite(StallingRelay)
+    with source.relay, source, Site() as target, Mirror("slow", source, target, "to") as mirror:
+        mirror.put("first", StallingRelay.SLOW + bytes(4_000_000))
+        mirror.put("second", StallingRelay.STUCK + bytes(300_000))
+        mirror.add()
+        wait_for(lambda: mirror.status()["versions"] == 1, 40, "the first page does not arrive", interval=0.2)
+        source.relay.released.set()
+        mirror.catch_up()
+        assert mirror.status()["versions"] == 2
+
+
+@pytest.mark.long
+def test_pages_do_not_each_search_the_removed_versions_of_the_backlog():
+    source = RelayedSite(CountingRelay)
+    source.nodes[1].command += ["--history-ms-min", "1000"]
+    with source.relay, source, Site() as target, Mirror("behind", source, target, "to") as mirror:
+        source.ok("PUT", "pools/behind", {"shards": 1})
+        source.ok("PUT", "pools/behind/camera", {"shards": 1, "kind": "volatile", "retention": {"count": 18}})
+        mirror.put("camera/frame")
+        source.ok("PUT", "holds/audit", {})
+        time.sleep(5)  # longer than the span of a first scan
+        mirror.put("clip", bytes(65 << 20))  # 17 pages
+        time.sleep(5)
+        for _ in range(1200):
+            mirror.put("camera/frame", bytes(50_000))
+        wait_for(lambda: source.ask("GET", "objects/behind/camera/frame?version=1180").status == 410, 60, "retention removes nothing")
+        source.relay.count = 0
+        mirror.add()
+        mirror.catch_up()
+        assert source.relay.count < 550  # over 800 with unbounded scans
+        assert len(target.ask("GET", "objects/copy/behind/clip").body) == 65 << 20
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("direction", ["to", "from"])
+def test_a_pause_in_the_backlog_loses_no_version(direction):
+    with Site() as source, Site() as target, Mirror("pause", source, target, direction) as mirror:
+        for pause in 5, 0:
+            for number in range(20):
+                mirror.put(str(number % 7))
+            time.sleep(pause)
+        mirror.add()
+        mirror.check()
