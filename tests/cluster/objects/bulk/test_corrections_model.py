@@ -188,7 +188,7 @@ def test_reads_equal_the_model(kind, rounds):
             for each in run.random.sample(["live", "import", "replace", "replace", "withdraw"] * 4, 20):
                 run.step(each)
             if kind == "persistent" and number % 3 == 1:  # reads then come from the storage engine
-                node = cluster.nodes[cluster.leader_of(KEY)]
+                node = cluster.nodes[1]
                 node.kill(signal.SIGTERM)
                 node.start()
                 run.step("live")
