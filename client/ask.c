@@ -696,6 +696,25 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
     finish(self, reply);
 }
 
+/* Did the node decide the request from the shard's state? A refusal then identifies the leader as a success does. */
+static bool is_decision(enum sluice_status status)
+{
+    if (status == SLUICE_INVALID || status == SLUICE_BUSY)
+        return false;
+    return sluice_status_http(status) < 500 || status == SLUICE_STORAGE_FULL || status == SLUICE_QUOTA_EXCEEDED;
+}
+
+/* Parked requests wait for the route's backoff only while nodes say that they cannot lead. After a response that any
+ * replica could have given, the next one goes at once. */
+static void advance_route(struct route *route, const struct peer *peer, enum sluice_status status)
+{
+    const bool cannot_lead = status == SLUICE_NOT_LEADER || status == SLUICE_UNAVAILABLE || status == SLUICE_STALE_MAP;
+    if (is_decision(status))
+        route__leads(route, peer->node);
+    else if (!cannot_lead && !list__empty(&route->parked))
+        timer__set(&route->client->timers, &route->retry, clock_monotonic_ns());
+}
+
 static void take_message(struct peer *peer, const struct wire_header *header, const uint8_t *body, struct buf *owner,
                          struct buf *detached)
 {
@@ -739,11 +758,8 @@ static void take_message(struct peer *peer, const struct wire_header *header, co
     if (reply.status == SLUICE_OK && self->sent_bytes > 0)
         drain_done(&peer->drain, clock_monotonic_ns(), self->sent_bytes);
     detach(self);
-    if (reply.status == SLUICE_OK && leads &&
-        (route->leader != peer->node || !list__empty(&route->parked) || route->no_quorum_ns != 0)) {
-        self->state = ASK_IDLE;
-        route__leads(route, peer->node);
-    }
+    if (leads && (route->leader != peer->node || !list__empty(&route->parked) || route->no_quorum_ns != 0))
+        advance_route(route, peer, reply.status);
     answered(self, peer, &reply);
 }
 
