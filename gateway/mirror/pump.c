@@ -19,6 +19,7 @@
 #define SLOW_READ_NS   (5 * NS_PER_S)
 #define STORE_NS_MAX   (STEP_TIMEOUT_S * NS_PER_S / 3 * 2)
 #define ACKNOWLEDGE_NS (500 * NS_PER_MS)
+#define RESPITE_NS     (15 * NS_PER_S)
 #define TICK_MS        100u
 #define RETRY_MIN_NS   (200 * NS_PER_MS)
 #define RETRY_MAX_NS   (5 * NS_PER_S)
@@ -53,6 +54,7 @@ struct pump {
     bool changed;            /* it may have by now */
     bool unacknowledged;     /* the source has not seen `state` */
     bool reads_slowly;       /* the last page of a push took SLOW_READ_NS to prepare */
+    bool commits_slowly;     /* the last acknowledgement of a push took SLOW_STORE_NS */
     struct sluice_watch *watch;
     uint64_t started_ns, allowed_ns, acknowledged_ns, retry_ns;
     uint64_t stores_ns;     /* the sum of the long waits for either cluster's store */
@@ -125,14 +127,23 @@ static bool acknowledge(struct pump *self)
 {
     const uint64_t began_ns = clock_monotonic_ns();
     const bool good = source__acknowledge(self->store, self->end, self->state);
-    note_store_wait(self, clock_monotonic_ns() - began_ns);
+    const uint64_t took_ns = clock_monotonic_ns() - began_ns;
+    note_store_wait(self, took_ns);
+    self->commits_slowly = took_ns >= SLOW_STORE_NS;
     return good;
+}
+
+/* Postpones acknowledgements and new nonces within a large object. On a slow disk, both would be due for each chunk,
+ * and their commits would take most of the time. */
+static uint64_t respite_ns(const struct pump *self)
+{
+    return self->commits_slowly && self->sent.offset != 0 ? RESPITE_NS : 0;
 }
 
 static bool acknowledgement_due(struct pump *self)
 {
     uint64_t now = clock_monotonic_ns();
-    if (!self->unacknowledged || now < self->acknowledged_ns + ACKNOWLEDGE_NS)
+    if (!self->unacknowledged || now < self->acknowledged_ns + ACKNOWLEDGE_NS + respite_ns(self))
         return false;
     self->unacknowledged = false;
     self->acknowledged_ns = now;
@@ -171,6 +182,7 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
     self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S; /* the read may have used it up */
     bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
+    self->sender.respite_ns = page.to.offset != 0 ? respite_ns(self) : 0;
     good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
     const uint64_t took_ns = clock_monotonic_ns() - transfer->started_ns;
     note_store_wait(self, took_ns);

@@ -70,7 +70,7 @@ static bool renew(struct sender *self, struct local_store *store, const struct m
 bool sender__stamp(struct sender *self, struct local_store *store, const struct map_mirror *end, const json_t *state,
                    struct position *position)
 {
-    bool fresh = self->renewed_ns != 0 && clock_monotonic_ns() < self->renewed_ns + RENEW_NS;
+    bool fresh = self->renewed_ns != 0 && clock_monotonic_ns() < self->renewed_ns + RENEW_NS + self->respite_ns;
     if (!fresh && !renew(self, store, end, state))
         return false;
     position->overtaken = MIN(position->overtaken, OVERTAKEN_MAX) | self->nonce << NONCE_SHIFT;

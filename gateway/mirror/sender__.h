@@ -7,6 +7,7 @@
 struct sender {
     uint64_t nonce;
     uint64_t renewed_ns; /* monotonic; 0: the next page needs a new nonce */
+    uint64_t respite_ns; /* the next page may have a nonce that is so much older than usual */
 };
 
 /* Puts a nonce that this cluster has recorded into the end position of a page. `state` is the target's latest. */

@@ -142,6 +142,21 @@ def test_a_mirror_keeps_its_pages_large(direction):
 
 
 @pytest.mark.long
+def test_a_mirror_does_not_commit_for_each_chunk_of_a_large_object():
+    source, target, clip = Cluster(nodes=1), Empty(nodes=1), os.urandom(65 << 20)  # 17 chunks
+    disk = slow_disk(source)
+    with source, target:
+        put(source, "farm/clip", clip)
+        disk.set(1000)
+        source.cli("mirror", "add", "up", "--prefix", "farm/", "--into", "farm/", "--to", target.url)
+        expect(target, "farm/clip", clip)
+        disk.set(0)
+        records = source.http().call("GET", "/v1/objects?prefix=_sluice/").json["objects"]
+        (nonces,) = (int(each["version"]) for each in records if each["key"].endswith(".sender"))
+        assert nonces <= 10
+
+
+@pytest.mark.long
 def test_a_new_node_joins_and_is_filled():
     cluster = Cluster(nodes=1, fabric="tcp", sluiced_options=("--root-shards", 2))
     disk = slow_disk(cluster)
