@@ -238,7 +238,7 @@ def test_a_retry_hears_that_a_backfill_from_disk_has_skipped_its_event():
 def test_a_retry_filters_a_patch_by_the_labels_that_it_has_kept():
     with Empty(nodes=1, sluiced_options=("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)) as own, sluice.Client(own.url, timeout=60) as client:
         def attempt(number):
-            return failure(client, f"old/in/{number}", b"fail", result="old/out/", idempotency_key=f"call-{number}", timeout=5 if number == 11 else 60)
+            return failure(client, f"old/in/{number}", b"fail", result="old/out/", idempotency_key=f"call-{number}", timeout=5)
 
         client.put_pool("old", shards=1)
         for number in range(20):
