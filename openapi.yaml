@@ -3265,7 +3265,7 @@ components:
         code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, quota_exceeded, rate_limited, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
         detail: {description: The error message., type: string}
         version: {description: The version that caused the error., type: integer}
-        reason: {description: Why a call whose write was applied has no result., enum: [failed, skipped, disabled, no_result, overloaded, gone, timeout]}
+        reason: {description: Why a call whose write was applied has no result., enum: [failed, skipped, disabled, no_result, unknown, overloaded, gone, timeout]}
         lambda: {description: "With `reason`: the lambda, if the token may manage it.", type: string}
         keys: {description: "For a batch that spans shards: each key's shard.", type: array, items: {type: object, properties: {key: {type: string}, shard: {type: integer}}}}
         affinity: {description: "For such a batch: a pool's `affinity` that would keep its keys in one shard.", type: string}

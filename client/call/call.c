@@ -89,6 +89,8 @@ static void written(void *arg, const struct sluice_answer *answer)
     const struct sluice_object *input = &answer->objects[0];
     self->origin = call_origin_id(&(struct run_place){.shard = input->shard, .time = input->time_ns});
     self->time = self->searched = input->time_ns;
+    self->shard = input->shard;
+    self->revision = input->version != 0 ? input->revision : 0;
     self->replayed = answer->replayed;
     if (self->replayed) /* the watch delivers all later results */
         self->search_end = client->seen_time;

@@ -42,6 +42,8 @@ struct call {
     bool overtaken;           /* a later call with the same prefix has got its result */
     bool replayed;
     uint64_t origin, time; /* of its write; 0 until that is acknowledged */
+    uint64_t revision;     /* likewise; 0 for a trigger event */
+    uint32_t shard;
 
     /* search.c. Times are the cluster's. */
     struct call_result *candidate;
@@ -74,8 +76,9 @@ struct calls {
     uint64_t stages_map;        /* client->maps_taken at that time */
     struct timer poll_timer;
     bool polling, sweeping;
-    uint64_t swept;   /* the cluster time at which the last whole sweep began */
-    json_t *progress; /* by name, the time before which that sweep found a lambda's events finished */
+    uint64_t swept;     /* the cluster time at which the last whole sweep began */
+    uint64_t swept_map; /* the map's epoch during it */
+    json_t *progress;   /* by lambda, what that sweep found: "oldest", "stopped_at" and "backfill_at" */
     struct {
         uint64_t next_ns, began, map_epoch;
         json_t *found;

@@ -15,9 +15,13 @@ static const struct {
     [REASON_NO_RESULT] = {"no_result", SLUICE_UNPROCESSABLE,
                           "the pipeline has finished without a put under the result prefix", NULL},
     [REASON_UNWATCHED] = {"no_result", SLUICE_UNPROCESSABLE, "no lambda that can write watches the key", NULL},
+    [REASON_UNKNOWN] =
+        {"unknown", SLUICE_UNPROCESSABLE,
+         "the pipeline has ended without a result, and the nodes cannot tell whether every stage has run", NULL},
     [REASON_FILTERED] = {"skipped", SLUICE_UNPROCESSABLE, "skipped", ", which does not pass its filter"},
     [REASON_SUPERSEDED] = {"skipped", SLUICE_UNPROCESSABLE, "skipped", " for a newer version (order latest)"},
     [REASON_DISABLED] = {"disabled", SLUICE_UNPROCESSABLE, "has not handled", ", because it is disabled"},
+    [REASON_UNLOADED] = {"disabled", SLUICE_UNPROCESSABLE, "has not handled", ", because it has failed to load"},
     [REASON_OVERLOADED] = {"overloaded", SLUICE_BUSY, "dropped", ", because its queue is full"},
     [REASON_REFUSED] = {"failed", SLUICE_UNPROCESSABLE, "could not write", ""},
     [REASON_FAILED] = {"failed", SLUICE_UNPROCESSABLE, "failed on", ""},
@@ -78,9 +82,9 @@ const struct call_stages *call_failure__stages(struct calls *calls)
 
 struct call_outcome call_failure__outcome(const struct call *self)
 {
-    const bool may_be_old = self->replayed || self->finished;
-    return call_outcome_of(call_failure__stages(self->calls), self->reports, self->key,
-                           may_be_old ? self->labels : NULL, self->prefix);
+    const struct call_retry retry = {self->labels, self->time};
+    return call_outcome_of(call_failure__stages(self->calls), self->reports, self->key, self->replayed ? &retry : NULL,
+                           self->prefix);
 }
 
 /* An unfinished lambda may still write the result, so an earlier failure is not the reason. */
@@ -88,8 +92,7 @@ void call_failure__timeout(struct call *self)
 {
     const struct call_outcome outcome = call_failure__outcome(self);
     const bool named = owns(self, outcome.awaited);
-    /* A retry may only have presumed the skip. */
-    const bool blamed = outcome.lambda != NULL && !(self->replayed && outcome.reason == REASON_FILTERED);
+    const bool blamed = outcome.lambda != NULL;
     char detail[DETAIL_BYTES];
     const size_t size =
         (size_t)snprintf(detail, sizeof(detail), "the write was applied, but %s%s had not finished at the timeout%s",

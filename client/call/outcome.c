@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_labels.h"
+#include "core/base/clock.h"
 #include "core/base/pattern.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/permissions.h"
@@ -20,6 +21,7 @@ struct stage {
 };
 
 struct call_stages {
+    const struct map *map;
     struct graph **graphs; /* ends with NULL */
     size_t count;
     struct stage each[];
@@ -75,8 +77,10 @@ struct call_stages *call_stages_create(const struct map *map)
             return NULL;
         }
     }
-    if (self != NULL)
-        add_graphs(self, map);
+    if (self == NULL)
+        return NULL;
+    self->map = map;
+    add_graphs(self, map);
     return self;
 }
 
@@ -154,7 +158,8 @@ struct report {
 
 struct tally {
     const struct call_stages *stages;
-    const char *labels, *result;
+    const struct call_retry *retry;
+    const char *result;
     struct report *reports, *end;
     struct call_outcome outcome;
     bool on_path;  /* the edges of graphs count, and the failures of side branches do not */
@@ -221,23 +226,58 @@ static bool pay(struct tally *self, const char *lambda, const char *key, json_in
     return false;
 }
 
-/* Is the stage finished with a write? Only the filter of a first version proves a skip. An earlier version may have run
- * the event, or still be running it, and a backfill may run an event that an earlier version has skipped. */
+bool call_backfill_covers(const struct map_lambda *lambda, uint64_t time)
+{
+    const struct map_background *backfill = &lambda->background;
+    return backfill->started_ns != 0 && !backfill->cancelled && backfill->from_ns <= time && time <= backfill->to_ns;
+}
+
+static bool covers(const struct map_lambda *lambda, uint64_t time)
+{
+    return time > map_lambda_after(lambda) || call_backfill_covers(lambda, time);
+}
+
+/* Has every event since that time met the present selection? A former version runs until the next one has loaded. */
+static bool is_unchanged(const struct map_lambda *lambda, uint64_t time)
+{
+    return lambda->selection_ns == 0 || lambda->selection_ns + LAMBDA_TIME_MS_MAX * NS_PER_MS < time;
+}
+
+static bool skips_superseded(const struct map_lambda *lambda)
+{
+    return strcmp(map_lambda_order(lambda), "latest") == 0;
+}
+
+/* `labels` NULL: they are not known. */
+static bool filters_out(const struct stage *stage, const char *labels)
+{
+    const char *filter = stage->version->options.label;
+    return labels != NULL && filter[0] != '\0' && !sluice_labels_match(filter, strlen(filter), labels, strlen(labels));
+}
+
+/* Is the stage finished with a write? Only an unchanged filter proves a skip. With another one, a former version may
+ * have run the event, or still be running it, and a backfill may run an event that a former version has skipped. */
 static bool has_ended(struct tally *self, const struct stage *stage, const char *key, const char *labels,
                       json_int_t hops)
 {
     const struct map_lambda *lambda = stage->lambda;
-    const char *filter = stage->version->options.label;
-    const bool is_first = stage->version->version <= 1;
-    const bool filters = labels != NULL && filter[0] != '\0' && lambda->enabled;
-    if (!filters || sluice_labels_match(filter, strlen(filter), labels, strlen(labels))) {
+    if (self->retry == NULL)
+        return pay(self, lambda->name, key, hops, false);
+    const bool unchanged = is_unchanged(lambda, self->retry->time);
+    if (!filters_out(stage, labels)) {
         const bool backfills = map_lambda_after(lambda) < lambda->registered_ns || lambda->background.started_ns != 0;
-        return pay(self, lambda->name, key, hops, is_first ? filters : backfills && self->labels != NULL);
+        return pay(self, lambda->name, key, hops, unchanged ? labels != NULL : backfills);
     }
-    if (!is_first && pay(self, lambda->name, key, hops, false))
-        return true;
+    if (!unchanged || !lambda->enabled || !covers(lambda, self->retry->time))
+        return pay(self, lambda->name, key, hops, false);
     blame(self, REASON_FILTERED, lambda->name, key, "");
-    return is_first;
+    return true;
+}
+
+static bool is_trigger(const struct map *map, const char *key)
+{
+    const struct map_pool *pool = map_pool_of(map, key, strlen(key));
+    return pool != NULL && pool->kind == MAP_POOL_TRIGGER;
 }
 
 static void follow_stage(struct tally *self, const struct stage *stage, const char *key, const char *labels,
@@ -245,7 +285,8 @@ static void follow_stage(struct tally *self, const struct stage *stage, const ch
 {
     if (has_ended(self, stage, key, labels, hops) || !may_contribute(self, stage))
         return;
-    if (stage->lambda->enabled)
+    /* A lambda may have run a retry's event before it was disabled. Its cursor shows that, which trail.c reads. */
+    if (stage->lambda->enabled || (self->retry != NULL && !is_trigger(self->stages->map, key)))
         self->outcome.awaited = stage->lambda->name;
     else
         blame(self, REASON_DISABLED, stage->lambda->name, key, "");
@@ -278,8 +319,7 @@ static void take_report(struct tally *self, const struct report *report)
     blame(self, reasons[report->kind], report->lambda, report->key, report->text);
     if (report->kind == CALL_PUT && strncmp(report->key, self->result, strlen(self->result)) == 0)
         self->outcome.written = true;
-    const bool filters =
-        self->labels != NULL && report->kind == CALL_PUT && strcmp(report->text, CALL_LABELS_KEPT) != 0;
+    const bool filters = report->kind == CALL_PUT && strcmp(report->text, CALL_LABELS_KEPT) != 0;
     if (report->kind == CALL_PUT || report->kind == CALL_REMOVED)
         (void)follow_write(self, report->key, filters ? report->text : NULL, report->hops + 1);
 }
@@ -335,12 +375,14 @@ static struct call_outcome evaluate(struct tally self, json_t *reports, const ch
     const struct call_stages *stages = self.stages;
     if (!read_reports(&self, reports))
         return (struct call_outcome){.uncertain = true};
-    if (!follow_write(&self, key, self.labels, 0) && self.end == self.reports)
+    if (!follow_write(&self, key, self.retry != NULL ? self.retry->labels : NULL, 0) && self.end == self.reports)
         self.outcome.reason = REASON_UNWATCHED;
     for (const struct report *each = self.reports; each < self.end; each++)
         take_report(&self, each);
     for (size_t i = 0; i < stages->count; i++) {
         const struct map_lambda *version = stages->each[i].version;
+        /* A former version, with other watches, may owe reports. */
+        self.outcome.uncertain |= self.retry != NULL && version->selection_ns > self.retry->time;
         for (size_t k = 0; k < version->watch_count; k++)
             if (map_watch_is_fan_in(version->watches[k].kind, version->watches[k].pattern))
                 follow_fan_in(&self, &stages->each[i], k);
@@ -350,9 +392,9 @@ static struct call_outcome evaluate(struct tally self, json_t *reports, const ch
 }
 
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
-                                    const char *labels, const char *result)
+                                    const struct call_retry *retry, const char *result)
 {
-    struct tally tally = {.stages = stages, .labels = labels, .result = result};
+    struct tally tally = {.stages = stages, .retry = retry, .result = result};
     if (stages == NULL || (tally.visited = calloc(stages->count + 1, sizeof(bool))) == NULL)
         return (struct call_outcome){.uncertain = true};
     const struct call_outcome whole = evaluate(tally, reports, key);
@@ -368,8 +410,9 @@ bool call_stages_input(const struct call_stages *self, size_t number, struct cal
     for (size_t index = 0, count = 0; self != NULL && index < self->count; index++) {
         const struct stage *stage = &self->each[index];
         *out = (struct call_input){.stage = index,
-                                   .lambda = stage->lambda->name,
-                                   .may_skip = stage->version->options.label[0] != '\0' || !stage->lambda->enabled};
+                                   .lambda = stage->lambda,
+                                   .may_skip = stage->version->options.label[0] != '\0' ||
+                                               skips_superseded(stage->lambda) || stage->lambda->selection_ns != 0};
         for (size_t i = 0; i < stage->pattern_count; i++) {
             out->has_timers |= stage->version->watches[i].kind == MAP_WATCH_TIMED;
             if (stage->patterns[i] != NULL && count++ == number)
@@ -390,12 +433,19 @@ struct call_outcome call_outcome_of_write(const struct call_stages *stages, cons
     char *labels = write == NULL || write->deleted
                        ? NULL
                        : strndup(write->labels_size > 0 ? write->labels : "", write->labels_size);
-    if (tally.visited == NULL || (key == NULL && may_contribute(&tally, stage)))
-        tally.outcome.awaited = input->lambda;
-    else if (key != NULL && watches(stage, key))
-        follow_stage(&tally, stage, key, labels, 0);
+    struct call_outcome outcome = {0};
+    if (key == NULL || (watches(stage, key) && covers(stage->lambda, write->time_ns))) {
+        const bool contributes = tally.visited == NULL || may_contribute(&tally, stage);
+        const bool unchanged = key != NULL && is_unchanged(stage->lambda, write->time_ns);
+        if (unchanged && filters_out(stage, labels))
+            outcome.reason = REASON_FILTERED;
+        else if (contributes && (unchanged ? skips_superseded(stage->lambda) : input->may_skip))
+            outcome.reason = REASON_UNKNOWN;
+        if (contributes && (outcome.reason != REASON_FILTERED || !stage->lambda->enabled))
+            outcome.awaited = stage->lambda->name;
+    }
     free(labels);
     free(key);
     free(tally.visited);
-    return (struct call_outcome){.reason = tally.outcome.reason, .awaited = tally.outcome.awaited};
+    return outcome;
 }

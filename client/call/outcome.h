@@ -12,9 +12,11 @@
 enum call_reason {
     REASON_NO_RESULT,
     REASON_UNWATCHED,
+    REASON_UNKNOWN,
     REASON_FILTERED,
     REASON_SUPERSEDED,
     REASON_DISABLED,
+    REASON_UNLOADED,
     REASON_OVERLOADED,
     REASON_REFUSED,
     REASON_FAILED,
@@ -35,24 +37,33 @@ struct call_outcome {
 struct call_stages *call_stages_create(const struct map *map);
 void call_stages_destroy(struct call_stages *self);
 
-/* `reports` are those of WIRE_CALL_REPORTS from all nodes, or NULL. `key` is what the call wrote.
- * Nodes may skip old events without a report. Given the call's `labels`, it applies the label filters itself. */
+/* The write of a retry's first attempt. Nodes may skip old events without a report, so a retry applies the filters. */
+struct call_retry {
+    const char *labels;
+    uint64_t time;
+};
+
+/* `reports` are those of WIRE_CALL_REPORTS from all nodes, or NULL. `key` is what the call wrote. `retry` may be NULL.
+ */
 struct call_outcome call_outcome_of(const struct call_stages *stages, json_t *reports, const char *key,
-                                    const char *labels, const char *result);
+                                    const struct call_retry *retry, const char *result);
 
 /* One watch of one version of a lambda. Borrows from the stages. */
 struct call_input {
     size_t stage;
-    const char *lambda, *prefix;
+    const struct map_lambda *lambda;
+    const char *prefix;
     size_t prefix_size;
-    bool may_skip;   /* the lambda has a label filter, or is disabled */
+    bool may_skip;   /* it has a label filter or the order latest, or may have had */
     bool has_timers; /* it may run again after an event is finished */
 };
 /* False: there are no more. */
 bool call_stages_input(const struct call_stages *self, size_t number, struct call_input *out);
-/* What the map alone says about a stored write at the input's lambda: `reason` and `awaited`. `write` NULL: any write.
- */
+/* What the map alone says about a stored write at the input's lambda: `awaited`, and the `reason` once the lambda has
+ * passed it. `write` NULL: any write. */
 struct call_outcome call_outcome_of_write(const struct call_stages *stages, const struct call_input *input,
                                           const struct sluice_object *write, const char *result);
+/* Is a write of that time an event of the lambda's background backfill? */
+bool call_backfill_covers(const struct map_lambda *lambda, uint64_t time);
 
 #endif

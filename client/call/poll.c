@@ -22,10 +22,11 @@ static void progress_came(void *arg, const struct sluice_answer *answer)
     self->sweeping = answer->status == SLUICE_OK && map->epoch == self->sweep.map_epoch;
     if (!self->sweeping)
         return;
-    const uint64_t oldest = self->sweep.progress.stopped ? UINT64_MAX : self->sweep.progress.oldest;
+    const struct pipeline_progress *found = &self->sweep.progress;
     /* A lambda without an entry counts as lagging. */
     (void)json_object_set_new(self->sweep.found, map->lambdas[self->sweep.index - 1].name,
-                              json_integer((json_int_t)MIN(oldest, self->sweep.began)));
+                              json_pack("{s:I, s:O, s:O}", "oldest", (json_int_t)MIN(found->oldest, self->sweep.began),
+                                        "stopped_at", found->stopped_at, "backfill_at", found->backfill_at));
     sweep_next(self);
 }
 
@@ -37,6 +38,7 @@ static void sweep_next(struct calls *self)
         self->swept = self->sweep.began;
         json_decref(self->progress);
         self->progress = json_incref(self->sweep.found);
+        self->swept_map = self->sweep.map_epoch;
         return;
     }
     /* A call needs no closed times: each of its uncommitted writes belongs to an unfinished event. */
@@ -63,8 +65,8 @@ static void sweep(struct calls *self)
 struct poll {
     struct job job;
     struct gather gather;
-    uint64_t swept;   /* as in struct calls, before the requests were sent */
-    json_t *progress; /* likewise */
+    uint64_t swept, swept_map; /* as in struct calls, before the requests were sent */
+    json_t *progress;          /* likewise */
     size_t count;
     uint64_t origins[CALL_ORIGINS_MAX];
 };
@@ -159,7 +161,7 @@ static void judge(const struct poll *poll, struct call *call)
         const bool queued =
             !call->replayed && outcome.awaited != NULL && call_trail__oldest(poll->progress, outcome.awaited) <= quiet;
         sweep(call->calls);
-        if (poll->swept > quiet && !queued) {
+        if (poll->swept > quiet && poll->swept_map == client->map->epoch && !queued) {
             call_trail__follow(call, poll->progress, quiet);
             return;
         }
@@ -236,6 +238,7 @@ void call_poll__due(struct timer *timer)
     choose(self, calls, first_ns + (now - first_ns) / 2); /* those that have waited longest go first */
     choose(self, calls, now);
     self->swept = calls->swept;
+    self->swept_map = calls->swept_map;
     self->progress = json_incref(calls->progress);
     self->gather.prompt = true;
     if (!gather__start(&self->gather, &self->job, WIRE_CALL_REPORTS, self->origins, self->count * sizeof(uint64_t),

@@ -74,6 +74,10 @@ static void notes_came(void *arg, const struct sluice_answer *answer)
         outcome.reason = REASON_FAILED;
     } else if (self->gaps && outcome.reason <= REASON_UNWATCHED) {
         outcome.reason = REASON_GONE;
+    } else if (self->trail.reason == REASON_UNKNOWN) {
+        /* Complete reports leave no doubt. */
+        if (outcome.reason < REASON_UNKNOWN && (outcome.awaited != NULL || outcome.uncertain || self->partial))
+            outcome.reason = REASON_UNKNOWN;
     } else if (self->trail.reason > outcome.reason && self->trail.key != NULL) {
         outcome = (struct call_outcome){
             .reason = self->trail.reason, .lambda = self->trail.lambda, .key = self->trail.key, .text = ""};

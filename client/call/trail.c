@@ -1,5 +1,5 @@
 /* Follows a call's trail, the writes that the store has of its origin, where reports may be missing. For each watch
- * of a lambda that lags, filters or is disabled, it:
+ * of a lambda that lags, may skip events or is stopped, it:
  *
  * 1. checks the call's own write;
  * 2. reads the origin's writes under the watch's prefix, and checks those;
@@ -18,7 +18,7 @@ static void check_inputs(struct call *self);
 
 uint64_t call_trail__oldest(const json_t *progress, const char *lambda)
 {
-    return (uint64_t)json_integer_value(json_object_get(progress, lambda));
+    return (uint64_t)json_integer_value(json_object_get(json_object_get(progress, lambda), "oldest"));
 }
 
 /* No log has their events. */
@@ -32,9 +32,40 @@ static bool reaches_triggers(const struct map *map, const struct call_input *inp
     return false;
 }
 
+static const json_t *cursors_of(const struct call *self, const struct call_input *input, const char *list)
+{
+    return json_object_get(json_object_get(self->trail.progress, input->lambda->name), list);
+}
+
 static bool lags(const struct call *self, const struct call_input *input)
 {
-    return call_trail__oldest(self->trail.progress, input->lambda) <= self->trail.until;
+    return call_trail__oldest(self->trail.progress, input->lambda->name) <= self->trail.until ||
+           json_array_size(cursors_of(self, input, "stopped_at")) > 0 || input->lambda->background.to_ns > self->time;
+}
+
+/* NULL: the list has none of that shard. */
+static const json_t *cursor_of(const json_t *cursors, uint32_t shard)
+{
+    for (size_t i = 0; i < json_array_size(cursors); i++)
+        if (json_integer_value(json_object_get(json_array_get(cursors, i), "shard")) == shard)
+            return json_array_get(cursors, i);
+    return NULL;
+}
+
+static bool has_passed(const json_t *cursor, const struct sluice_object *write)
+{
+    return write->revision != 0 && (uint64_t)json_integer_value(json_object_get(cursor, "revision")) >= write->revision;
+}
+
+static void blame(struct call_trail *self, enum call_reason reason, const struct call_input *input,
+                  const struct sluice_object *write)
+{
+    if (reason <= self->reason)
+        return;
+    self->reason = reason;
+    (void)snprintf(self->lambda, sizeof(self->lambda), "%s", input->lambda->name);
+    free(self->key);
+    self->key = write == NULL ? NULL : strndup(write->key, write->key_size);
 }
 
 /* `write` NULL: there may be writes that the store does not show. */
@@ -43,16 +74,26 @@ static bool must_wait(struct call *self, const struct call_input *input, const s
     struct call_trail *trail = &self->trail;
     const struct call_outcome outcome =
         call_outcome_of_write(call_failure__stages(self->calls), input, write, self->prefix);
-    if (write != NULL && outcome.reason > trail->reason) {
-        trail->reason = outcome.reason;
-        (void)snprintf(trail->lambda, sizeof(trail->lambda), "%s", input->lambda);
-        free(trail->key);
-        trail->key = strndup(write->key, write->key_size);
+    blame(trail, outcome.reason, input, write);
+    if (outcome.awaited == NULL)
+        return false;
+    const json_t *stops = cursors_of(self, input, "stopped_at");
+    if (write != NULL) {
+        const json_t *stop = cursor_of(stops, write->shard);
+        const bool backfills = call_backfill_covers(input->lambda, write->time_ns) &&
+                               !has_passed(cursor_of(cursors_of(self, input, "backfill_at"), write->shard), write);
+        if (stop != NULL &&
+            (backfills || (write->time_ns > map_lambda_after(input->lambda) && !has_passed(stop, write))))
+            blame(trail, input->lambda->enabled ? REASON_UNLOADED : REASON_DISABLED, input, write);
+        if (stop != NULL || backfills)
+            return stop == NULL;
+    } else if (json_array_size(stops) > 0) {
+        blame(trail, REASON_UNKNOWN, input, NULL);
     }
     const uint64_t time = write == NULL || input->has_timers ? trail->until : write->time_ns;
-    if (outcome.awaited == NULL || call_trail__oldest(trail->progress, input->lambda) > time)
+    if (call_trail__oldest(trail->progress, outcome.awaited) > time)
         return false;
-    (void)snprintf(trail->awaited, sizeof(trail->awaited), "%s", input->lambda);
+    (void)snprintf(trail->awaited, sizeof(trail->awaited), "%s", outcome.awaited);
     trail->awaited_time = time;
     return true;
 }
@@ -99,11 +140,13 @@ static void check_inputs(struct call *self)
                                       .key_size = strlen(self->key),
                                       .labels = self->labels,
                                       .labels_size = strlen(self->labels),
+                                      .revision = self->revision,
+                                      .shard = self->shard,
                                       .time_ns = self->time};
-    /* A former version, with other watches, may still be running. */
-    const bool changed = self->lambdas != call_poll__lambdas(client->map);
     bool stops = stages == NULL;
     for (struct call_input input; !stops && call_stages_input(stages, self->trail.input, &input); self->trail.input++) {
+        /* A former version, with other watches, may still be running. */
+        const bool changed = input.lambda->selection_ns > self->time;
         stops = must_wait(self, &input, &own) ||
                 ((changed || reaches_triggers(client->map, &input)) && must_wait(self, &input, NULL));
         if (!stops && (input.may_skip || lags(self, &input))) {

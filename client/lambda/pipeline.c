@@ -71,6 +71,18 @@ struct progress_job {
 
 static void ask_nodes(struct job *job);
 
+/* The nodes' lists of that name, as one. NULL: no memory. */
+static json_t *joined_lists(const struct gather *gather, const char *lambda, const char *name)
+{
+    json_auto_t *all = json_array();
+    for (size_t i = 0; i < gather->count; i++) {
+        json_t *list = json_object_get(lambda__entry(&gather->nodes[i], lambda), name);
+        if (json_is_array(list) && json_array_extend(all, list) != 0)
+            return NULL;
+    }
+    return json_incref(all);
+}
+
 static void gathered(struct gather *gather)
 {
     struct progress_job *self = LIST__OF(gather, struct progress_job, gather);
@@ -83,10 +95,16 @@ static void gathered(struct gather *gather)
     }
     json_t *status = lambda__json(gather, lambda);
     const char *state = json_string_value(json_object_get(status, "state"));
+    json_auto_t *stopped_at = self->closing ? NULL : joined_lists(gather, lambda->name, "stopped_at");
+    json_auto_t *backfill_at = self->closing ? NULL : joined_lists(gather, lambda->name, "backfill_at");
+    /* Without a cursor, a shard counts as lagging. */
+    (void)json_array_extend(json_object_get(status, "cursors"), stopped_at);
     *self->out =
         (struct pipeline_progress){.identity = lambda->identity,
                                    .oldest = oldest_of(client, lambda, json_object_get(status, "cursors")),
                                    .now = client->seen_time,
+                                   .stopped_at = stopped_at,
+                                   .backfill_at = backfill_at,
                                    .timed = is_timed(lambda) || is_timed(lambda->canary),
                                    .stopped = !lambda->enabled || (state != NULL && strcmp(state, "failed") == 0)};
     json_decref(status);

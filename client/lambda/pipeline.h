@@ -15,6 +15,9 @@ struct pipeline_progress {
     uint64_t now;      /* no write of those runs has a later timestamp */
     bool stopped;      /* it is disabled or has failed to load */
     bool timed;        /* it registers a timer or window; otherwise those of earlier versions never fire */
+    /* Only without `closing`, and borrowed until `done` returns. Lists of committed cursors, {"shard", "revision"}:
+     * where the lambda is stopped, which `oldest` then leaves out, and those of its background backfill. */
+    struct json_t *stopped_at, *backfill_at;
 };
 /* Fills `out` before it answers OK. NOT_FOUND: there is no such lambda. With `closing`, `oldest` also covers writes
  * that are not yet committed. It can then lag by one request and a sync. */

@@ -208,6 +208,7 @@ static enum sluice_status finish(struct edit *edit)
         return SLUICE_OK;
     edit->next->epoch++;
     change__history_found(edit);
+    change__stamp_selections(edit);
     change->text = map_format(edit->next);
     if (change->text == NULL)
         return SLUICE_MEMORY;

@@ -59,6 +59,8 @@ void change__check_owner(struct edit *edit);
 /* canary.c: a version on trial. */
 enum sluice_status change__canary(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 void change__canary_drop(struct map_lambda *lambda);
+/* After any change: sets each lambda's selection_ns. */
+void change__stamp_selections(struct edit *edit);
 
 /* lambdas.c: the changes "lambda_delete" and "lambda_enable". */
 enum sluice_status change__lambda_delete(struct edit *edit) SLUICE_MUST_CHECK;

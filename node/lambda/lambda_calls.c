@@ -1,4 +1,5 @@
 /* Connects the journal of calls to the lambda host, the feeds and clients. */
+#include <jansson.h>
 #include <stdlib.h>
 
 #include "node/lambda/lambda_env.h"
@@ -29,6 +30,43 @@ void lambda_calls__offering(const struct node__feed *feed, const struct version 
     if (feed->upcoming == NULL && !wire_key_internal(event->key, event->key_size) &&
         !lambda_feed_accepts(feed->sink, event))
         lambda_calls__missed(feed, event, origin, CALL_FILTERED);
+}
+
+/* Of the shards that this node leads. NULL: no memory. */
+static json_t *stored_cursors(const struct node__lambdas *self, const char *name, uint64_t from_ns, uint64_t started_ns)
+{
+    char cursor[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    map_cursor_name(name, from_ns, started_ns, cursor);
+    json_auto_t *list = json_array();
+    for (size_t i = 0; i < self->led_count; i++) {
+        const uint32_t shard = self->led[i].group;
+        if (json_array_append_new(list, json_pack("{s:I, s:I}", "shard", (json_int_t)shard, "revision",
+                                                  (json_int_t)host_cursor(self->node->host, shard, cursor))) != 0)
+            return NULL;
+    }
+    return json_incref(list);
+}
+
+char *lambda_calls__add_cursors(const struct node__lambdas *self, const char *name, char *text)
+{
+    const struct map *map = node__map(self->node);
+    const struct map_lambda *lambda = map == NULL ? NULL : map_lambda_find(map, name);
+    json_auto_t *status = lambda == NULL ? NULL : json_loads(text, JSON_ALLOW_NUL, NULL);
+    json_t *entry = json_array_get(status, 0);
+    const char *state = json_string_value(json_object_get(entry, "state"));
+    if (lambda == NULL || state == NULL)
+        return text;
+    free(text);
+    if ((strcmp(state, "disabled") == 0 || strcmp(state, "failed") == 0) &&
+        json_object_set_new(entry, "stopped_at", stored_cursors(self, name, lambda->from_ns, lambda->registered_ns)) !=
+            0)
+        return NULL;
+    const struct map_background *backfill = &lambda->background;
+    if (backfill->started_ns != 0 &&
+        json_object_set_new(entry, "backfill_at",
+                            stored_cursors(self, name, backfill->from_ns, backfill->started_ns)) != 0)
+        return NULL;
+    return json_dumps(status, JSON_COMPACT);
 }
 
 void lambda_calls__serve(struct node__lambdas *self, struct fabric_link *link, const struct wire_header *header,

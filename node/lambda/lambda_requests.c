@@ -215,6 +215,8 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
         char *text = lambda_host_status(self->host, header->body_size == 0 ? NULL : name);
         if (text != NULL && header->body_size == strlen(name) + 1) /* a window asks: see client/lambda/pipeline.c */
             text = with_closed_times(node->host, text);
+        else if (text != NULL)
+            text = lambda_calls__add_cursors(self, name, text);
         /* Whoever hears that a version is active may put what only that one watches: by the end of this round it is
          * fed.
          */

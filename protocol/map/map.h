@@ -189,6 +189,9 @@ struct map_lambda {
     /* Of that backfill, resolved; see lambda_pins.h. NULL: none. */
     struct json_t *pins;
     struct map_background background;
+    /* The latest change of which events it runs: of its watches, label filter or order, or of a canary that differs in
+     * those. 0: none since CALL_LEVEL. A canary has none of its own. */
+    uint64_t selection_ns;
 };
 
 #define MAP_KEYS_MAX  16u

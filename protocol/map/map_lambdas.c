@@ -202,6 +202,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__text_of(reading, item, "a lambda", "signed_by", MAP__NAME_BYTES_MAX, &lambda->signed_by);
     if (status == SLUICE_OK && json_object_get(item, "identity") != NULL)
         status = map__number_of(reading, item, "a lambda", "identity", 0, UINT64_MAX, &lambda->identity);
+    if (status == SLUICE_OK && json_object_get(item, "selection_ns") != NULL)
+        status = map__number_of(reading, item, "a lambda", "selection_ns", 0, UINT64_MAX, &lambda->selection_ns);
     if (status == SLUICE_OK && json_object_get(item, "from") != NULL)
         status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
     if (status == SLUICE_OK && json_object_get(item, "background") != NULL)

@@ -134,7 +134,7 @@ class CallFailed(Error):
 
     code = "unprocessable"
     reason: str = "failed"
-    """One of failed, skipped, disabled, no_result, overloaded, gone and timeout."""
+    """One of failed, skipped, disabled, no_result, unknown, overloaded, gone and timeout."""
     lambda_name: str | None = None
     idempotency_key: str | None = None
     """After a timeout, a call with this key goes on waiting for the same result."""

@@ -150,10 +150,11 @@ Test(call_outcome, a_retry_awaits_only_the_writes_that_may_pass_a_label_filter)
         {"", CALL_FILTERED, 2, false},     {"", CALL_REMOVED, 2, true},
     };
     json_t *reports = json_object();
-    cr_assert_null(call_outcome_of(stages, reports, "in/a", "", "out/").awaited);
+    cr_assert_null(call_outcome_of(stages, reports, "in/a", &(struct call_retry){"", 200}, "out/").awaited);
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
         file_report(reports, steps[i].kind, steps[i].hops, steps[i].text);
-        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/a", "wanted=1\n", "out/");
+        const struct call_outcome outcome =
+            call_outcome_of(stages, reports, "in/a", &(struct call_retry){"wanted=1\n", 200}, "out/");
         cr_expect(outcome.reason == REASON_FILTERED && (outcome.awaited != NULL) == steps[i].waits, "step %zu", i);
     }
     json_decref(reports);
@@ -169,7 +170,7 @@ Test(call_outcome, a_changed_filter_ends_a_retry_only_if_no_version_can_still_ru
         enum call_reason reason;
         bool waits;
     } cases[] = {
-        {"new", 0, 0, REASON_FILTERED, true},
+        {"new", 0, 0, REASON_NO_RESULT, true},
         {"new", 0, CALL_HANDLED, REASON_NO_RESULT, false},
         {"new", 1, CALL_FILTERED, REASON_FILTERED, false},
         {"old", 0, CALL_FILTERED, REASON_FILTERED, false},
@@ -178,7 +179,7 @@ Test(call_outcome, a_changed_filter_ends_a_retry_only_if_no_version_can_still_ru
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct map_lambda lambda = lambdas[0];
-        lambda.version = 2;
+        lambda.selection_ns = 150;
         lambda.registered_ns = 100;
         lambda.from_ns = cases[i].from_ns;
         (void)snprintf(lambda.options.label, sizeof(lambda.options.label), "%s", cases[i].filter);
@@ -186,7 +187,44 @@ Test(call_outcome, a_changed_filter_ends_a_retry_only_if_no_version_can_still_ru
         json_auto_t *reports = json_object();
         if (cases[i].report != 0)
             file_report(reports, cases[i].report, 0, "");
-        const struct call_outcome outcome = call_outcome_of(stages, reports, "in/a", "old=1\n", "out/");
+        const struct call_outcome outcome =
+            call_outcome_of(stages, reports, "in/a", &(struct call_retry){"old=1\n", 200}, "out/");
+        cr_expect(outcome.reason == cases[i].reason && (outcome.awaited != NULL) == cases[i].waits, "case %zu", i);
+        call_stages_destroy(stages);
+    }
+}
+
+Test(call_outcome, a_stored_write_counts_as_skipped_only_if_it_has_met_the_present_filter)
+{
+    const uint64_t minute = 60000000000, written = 100 * minute;
+    const struct {
+        const char *filter;
+        char *order;
+        uint64_t registered_ns, selection_ns;
+        enum call_reason reason;
+        bool waits;
+    } cases[] = {
+        {"new", NULL, 1, 0, REASON_FILTERED, false},
+        {"new", NULL, 1, written - 11 * minute, REASON_FILTERED, false},
+        {"new", NULL, 1, written - minute, REASON_UNKNOWN, true},
+        {"new", NULL, written + 1, 0, REASON_NO_RESULT, false},
+        {"", NULL, 1, written + 1, REASON_UNKNOWN, true},
+        {"old", NULL, 1, written - 11 * minute, REASON_NO_RESULT, true},
+        {"old", (char[]){"latest"}, 1, 0, REASON_UNKNOWN, true},
+    };
+    const struct sluice_object write = {
+        .key = "in/a", .key_size = 4, .labels = "old=1\n", .labels_size = 6, .time_ns = written};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct map_lambda lambda = lambdas[0];
+        lambda.version = 7;
+        lambda.order = cases[i].order;
+        lambda.registered_ns = cases[i].registered_ns;
+        lambda.selection_ns = cases[i].selection_ns;
+        (void)snprintf(lambda.options.label, sizeof(lambda.options.label), "%s", cases[i].filter);
+        struct call_stages *stages = call_stages_create(&(struct map){.lambdas = &lambda, .lambda_count = 1});
+        struct call_input input;
+        cr_assert(call_stages_input(stages, 0, &input));
+        const struct call_outcome outcome = call_outcome_of_write(stages, &input, &write, "out/");
         cr_expect(outcome.reason == cases[i].reason && (outcome.awaited != NULL) == cases[i].waits, "case %zu", i);
         call_stages_destroy(stages);
     }

@@ -172,3 +172,33 @@ Test(canary, keys_have_a_place_that_never_changes)
     }
     cr_assert(below > 4700 && below < 5300, "%u of 100,000 keys are in a canary of 0.05", below);
 }
+
+Test(canary, the_map_records_each_change_of_the_events_that_a_lambda_runs_from_level_6_on, .fini = close_map)
+{
+    static const struct {
+        const char *change, *more;
+        unsigned version;
+        bool stamps;
+    } steps[] = {
+        {"lambda_put", "", 3, false},
+        {"lambda_put", ",\"order\":\"latest\"", 4, true},
+        {"lambda_put", "", 5, true},
+        {"lambda_canary_put", ",\"share\":5", 6, false},
+        {"lambda_canary_promote", "", 6, false},
+        {"lambda_canary_put", ",\"share\":5,\"label\":\"a\"", 7, true},
+        {"lambda_enable", ",\"enabled\":false", 7, false},
+        {"lambda_canary_share", ",\"share\":6", 7, true},
+        {"lambda_canary_drop", "", 7, true},
+        {"lambda_put", ",\"label\":\"a\"", 8, true},
+    };
+    found(5);
+    cr_assert_eq(apply(upload("lambda_put", 1, ",\"order\":\"free\"")), SLUICE_OK, "%s", last.words);
+    cr_assert_eq(apply(upload("lambda_put", 2, "")), SLUICE_OK, "%s", last.words);
+    cr_assert_eq(come(6), SLUICE_OK);
+    cr_assert_eq(thumb()->selection_ns, 0);
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        map->lambdas[0].selection_ns = 1;
+        cr_assert_eq(apply(upload(steps[i].change, steps[i].version, steps[i].more)), SLUICE_OK, "%s", last.words);
+        cr_expect_eq(thumb()->selection_ns, steps[i].stamps ? last.time : 1, "step %zu", i);
+    }
+}

@@ -271,13 +271,15 @@ def test_a_retry_gets_the_result_of_an_event_that_only_the_former_filter_passes(
 
 
 @pytest.mark.long
-def test_a_skip_stands_until_a_backfill_without_the_filter_runs_the_event(cluster, client):
-    options = {"result": "wider/out/", "idempotency_key": "wider"}
+@pytest.mark.parametrize("background", [False, True])
+def test_a_skip_stands_until_a_backfill_without_the_filter_runs_the_event(cluster, client, background):
+    options = {"result": "wider/out/", "idempotency_key": f"wider-{background}"}
     with relay(client, "wider/in/", "wider/out/", label="wanted") as name:
         assert failure(client, "wider/in/k", b"1", **options).reason == "skipped"
         cluster.cli("lambda", "set", name, "--label", "!wanted", env={"SLUICE_TOKEN": ADMIN})
         assert failure(client, "wider/in/k", b"1", **options).reason == "skipped"
-        install(client, name, RELAY, config={"from": "wider/in/", "to": "wider/out/", "sleep": 2}, **{"from": "0"})
+        install(client, name, RELAY, config={"from": "wider/in/", "to": "wider/out/", "sleep": 6}, deadline_ms=60_000,
+                **{"from": "0"}, **({"to": str(time.time_ns())} if background else {}))
         assert client.call("wider/in/k", b"1", **options).value == b"1"
 
 
@@ -440,6 +442,58 @@ def test_retries_without_reports_get_their_reasons_beside_a_stuck_lambda():
         assert outcome("yes", timeout=4)[0] == "timeout"
         client.control_lambda("second", "disable")
         assert outcome("yes") == ("disabled", "second")
+
+
+@pytest.mark.deep
+def test_a_retry_without_reports_gets_only_a_reason_that_is_proven():
+    silent = RELAY.replace("    context.put(", "    return\n    context.put(")
+    with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client, ThreadPoolExecutor(8) as threads:
+        def upload(name, **manifest):
+            install(client, name, silent, config={"from": f"{name}/in/"}, retry_ms=600_000,
+                    permissions={"read": [f"{name}/"], "write": [f"{name}/out/"]}, **manifest)
+
+        def reason(name):
+            return failure(client, f"{name}/in/k", b"fail" * (name == "latest"), result=f"{name}/out/", idempotency_key=name, timeout=20).reason
+
+        def wait_for_cursor(name):
+            last = own.http().put(f"{name}/in/k", b"", **{"Sluice-Labels": "wanted=1"}).json
+            wait_for(lambda: any(each["shard"] == last["shard"] and each["revision"] >= last["revision"] for each in client.get_lambda(name)["cursors"]),
+                     60, f"the cursor of {name} has not committed")
+
+        filtered = {"label": "wanted"}
+        first = {"narrowed": {}, "widened": filtered, "canary": {}, "stuck": filtered, "disabled": {}, "latest": {"order": "latest"}}
+        for name, manifest in first.items():
+            upload(name, **manifest)
+        client.put("stuck/in/k", b"fail", labels={"wanted": "1"})
+        reasons = threads.map(reason, first)
+        wait_for(lambda: client.get_lambda("latest")["failures"], 60, "the call has not run")
+        client.put("latest/in/k", b"")
+        assert [*reasons] == ["no_result", "skipped", "no_result", "skipped", "no_result", "skipped"]
+        for name in first.keys() - {"stuck"}:  # or the restart repeats the runs, and their reports
+            wait_for_cursor(name)
+
+        upload("narrowed", **filtered)
+        upload("widened")
+        upload("canary", canary=0.99, **filtered)
+        upload("stuck", deadline_ms=50_000, **filtered)
+        client.control_lambda("disabled", "disable")
+        own.nodes[1].kill(signal.SIGTERM)
+        own.nodes[1].start()
+        own.wait_ready(60)
+        assert [*threads.map(reason, first)] == ["unknown", "unknown", "unknown", "skipped", "no_result", "unknown"]
+
+
+@pytest.mark.long
+def test_a_call_hears_that_its_lambda_has_failed_to_load():
+    with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client:
+        expiry = time.time() + 20
+        install(client, "expiring", f"{RELAY}\nassert time.time() < {expiry}", config={"from": "in/", "to": "out/"})
+        own.nodes[1].kill(signal.SIGTERM)
+        time.sleep(max(0, expiry - time.time()))
+        own.nodes[1].start()
+        own.wait_ready(60)
+        failed = failure(client, "in/k", b"", result="out/")
+        assert (failed.reason, failed.detail) == ("disabled", "lambda expiring has not handled in/k, because it has failed to load")
 
 
 @pytest.mark.deep
