@@ -13,6 +13,7 @@ addsitedir(str(pathlib.Path(__file__).resolve().parent / "lib"))
 
 import skips
 from harness import BUILD, ROOT, Cluster, Skip
+from installs import Unavailable
 from mixed import RELEASES
 
 gc.freeze()  # or each of the many pytest processes scans its modules again and again
@@ -71,8 +72,12 @@ def disk(tmp_path):
     subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_addoption(parser):
+    parser.addoption("--part", default="1/1", metavar="K/N", help="run every Nth of the selected tests, starting with the Kth")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection_modifyitems(config, items):
     for item in items:
         if {"released", "released_4", "released_5", "release"} & set(item.fixturenames):  # `make test` does not build them
             item.add_marker("deep")
@@ -80,6 +85,10 @@ def pytest_collection_modifyitems(items):
             item.add_marker("long")
         if item.get_closest_marker("alone") and b"mark.alone" not in item.path.read_bytes():
             raise pytest.UsageError(f"{item.nodeid}: write pytest.mark.alone in the test's own file, where scripts/test looks for it")
+    yield  # pytest selects by the marks
+    part, parts = map(int, config.getoption("part").split("/"))
+    chosen = set(sorted(item.nodeid for item in items)[part - 1::parts])
+    items[:] = [item for item in items if item.nodeid in chosen]
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -95,9 +104,9 @@ def pytest_runtest_protocol(item):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(call):
-    """Helpers that also run outside pytest raise the harness's Skip."""
+    """Helpers that also run outside pytest raise Skip or Unavailable."""
     report = (yield).get_result()
-    if call.excinfo is not None and call.excinfo.errisinstance(Skip):
+    if call.excinfo is not None and call.excinfo.errisinstance((Skip, Unavailable)):
         report.outcome, report.longrepr = "skipped", (*report.location[:2], str(call.excinfo.value))
 
 

@@ -21,10 +21,11 @@ def git(tree, *arguments):
 
 
 def lint(tree, *files):
-    # mypy's cache has no lock, and the project's own lint may be running with another module named sluice.
+    # The project's own lint may hold the lock of mypy's cache for minutes.
     variables = {"BUILD": str(BUILD.resolve()), "MYPY_CACHE_DIR": str(BUILD.resolve() / "mypy-of-tests")}
     done = subprocess.run([tree / "scripts/lint", *files], cwd=tree, env={**os.environ, **variables},
                           capture_output=True, text=True, timeout=300, check=False)
+    assert not done.stderr, done.stdout + done.stderr
     if unavailable := re.search(r"^skipped: (?!lint)(.*)", done.stdout, re.M):
         pytest.skip(unavailable[1])
     return done.returncode, done.stdout
@@ -33,9 +34,9 @@ def lint(tree, *files):
 @pytest.fixture
 def tree(tmp_path):
     """A repository whose first commit is the baseline and has two faulty files."""
-    for folder in ("scripts", "tests"):
+    for folder in ("scripts", "tests", "tests/lib"):
         (tmp_path / folder).mkdir()
-    for name in ("scripts/lint", "scripts/files", "scripts/mypy.ini", ".clang-tidy", "ruff.toml", "biome.jsonc"):
+    for name in ("scripts/lint", "scripts/files", "scripts/mypy.ini", "tests/lib/installs.py", ".clang-tidy", "ruff.toml", "biome.jsonc"):
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "old.h").write_text(BAD_HEADER)
     (tmp_path / "old").write_text(BAD_SCRIPT)

@@ -8,6 +8,7 @@ import sys
 
 import pytest
 from harness import BUILD
+from installs import from_pypi
 
 REQUIREMENTS = ("schemathesis==4.32.5", "hypothesis==6.178.0")
 NAMESPACE = ("unshare", "--map-root-user", "--net")
@@ -17,13 +18,7 @@ SEED = os.environ.get("SLUICE_SEED", "1")
 @pytest.fixture
 def program():
     """Debian 12 has no Schemathesis, so it is installed from PyPI into the build folder."""
-    venv = BUILD / REQUIREMENTS[0].replace("==", "-")
-    if not (venv / "bin/st").exists():
-        subprocess.run([sys.executable, "-m", "venv", venv], check=True)
-        done = subprocess.run([venv / "bin/pip", "install", "--quiet", "--retries=1", *REQUIREMENTS], capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            pytest.skip(f"cannot install Schemathesis: {done.stderr.splitlines()[-1]}")
-    return venv.resolve() / "bin/st"
+    return from_pypi(BUILD / "schemathesis", *REQUIREMENTS) / "bin/st"
 
 
 @pytest.mark.long

@@ -3,26 +3,17 @@
 import os
 import pathlib
 import subprocess
-import sys
 
 import pytest
 from harness import BUILD, ROOT, Cluster
+from installs import from_pypi
 
 PACKAGES = ["duckdb==2.0.1", "nanoarrow==0.10.0", "numpy==2.4.6", "pandas==3.1.2", "polars==2.2.0", "pyarrow==27.0.0", "pytest==9.2.0"]
 
 
 @pytest.fixture(scope="module")
 def python():
-    folder = (BUILD / "arrow-tools").resolve()
-    program, stamp = folder / "bin/python", folder / "complete"
-    if not stamp.exists() or stamp.read_text() != str(PACKAGES):
-        subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", folder], check=True)
-        done = subprocess.run([sys.executable, "-m", "pip", "--python", program, "install", "--quiet", "--retries=1", "--no-compile", "--only-binary=:all:", *PACKAGES],
-                              capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            pytest.skip(f"cannot install the Arrow tools: {done.stderr.splitlines()[-1]}")
-        stamp.write_text(str(PACKAGES))
-    return program
+    return from_pypi(BUILD / "arrow-tools", "--only-binary=:all:", *PACKAGES) / "bin/python"
 
 
 @pytest.mark.parametrize("size", [pytest.param("not memory", id="small", marks=pytest.mark.deep), pytest.param("memory", marks=pytest.mark.long)])

@@ -7,15 +7,14 @@ import sys
 
 import av
 import pytest
-from harness import BUILD
 
 QUICK = "colors or (upright and h265) or (gradual and h264-b)"
 
 
 @pytest.fixture(scope="module")
-def environment():
-    folder = (BUILD / "pyav-newest").resolve()
-    done = subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--retries=1", "--upgrade", "--no-compile", "--only-binary=:all:",
+def environment(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("pyav-newest")
+    done = subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--retries=1", "--no-compile", "--only-binary=:all:",
                            "--target", folder, "av"], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         pytest.skip(f"cannot install PyAV: {done.stderr.splitlines()[-1]}")

@@ -3,10 +3,11 @@
 import pathlib
 import shutil
 import subprocess
+import tempfile
 
 import numpy
 import pytest
-from harness import BUILD, ROOT, Cluster
+from harness import ROOT, Cluster
 from lambda_upload import install_lambda
 from resources_kit import PATIENCE_S, devices, put, settles, status, value
 
@@ -15,9 +16,10 @@ ROWS, COLUMNS = 300, 200
 
 
 def build(name):
-    made = BUILD.resolve() / "lambdas" / "accelerators" / name
-    subprocess.run(["make", "-s", "-C", ROOT / "lambdas" / "accelerators", f"OUT={made.parent}", made], check=True)
-    return made.read_bytes()
+    with tempfile.TemporaryDirectory() as folder:
+        made = pathlib.Path(folder, name)
+        subprocess.run(["make", "-s", "-C", ROOT / "lambdas" / "accelerators", f"OUT={folder}", made], check=True)
+        return made.read_bytes()
 
 
 def transfers_loads_and_evictions(cluster):

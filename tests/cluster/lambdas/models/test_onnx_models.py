@@ -2,11 +2,11 @@
 
 import os
 import subprocess
-import sys
 
 import numpy
 import pytest
 from harness import BUILD, ROOT, Cluster
+from installs import from_pypi
 from lambda_upload import install_lambda
 from onnx_kit import message
 from resources_kit import PATIENCE_S, log_until, put, settles, status, value
@@ -45,12 +45,7 @@ def onnx_model(seed):
 @pytest.fixture(scope="module")
 def environment():
     """A virtual environment with onnxruntime and NumPy, alone in its folder."""
-    venv = BUILD.resolve() / "onnx-environments" / ONNXRUNTIME.replace("==", "-")
-    if not (venv / "complete").exists():
-        subprocess.run([sys.executable, "-m", "venv", venv], check=True)
-        subprocess.run([venv / "bin/pip", "install", "--quiet", "--no-deps", "--no-compile", ONNXRUNTIME, "numpy<3"], check=True)
-        (venv / "complete").touch()
-    return venv
+    return from_pypi(BUILD / "onnx-environments" / ONNXRUNTIME.replace("==", "-"), "--no-deps", ONNXRUNTIME, "numpy<3")
 
 
 def run_directly(environment, path, inputs):

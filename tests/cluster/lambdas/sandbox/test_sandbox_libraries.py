@@ -3,11 +3,11 @@
 import http.server
 import ssl
 import subprocess
-import sys
 import threading
 
 import pytest
 from harness import BUILD, Cluster
+from installs import from_pypi
 from sandbox_kit import Probe, direct
 
 pytestmark = pytest.mark.long
@@ -56,12 +56,7 @@ WORK = {
 
 @pytest.fixture(scope="module")
 def cluster():
-    installed = ENVIRONMENT / "installed"
-    if not installed.exists() or installed.read_text().split() != PACKAGES:
-        subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", ENVIRONMENT], check=True)
-        pip = [sys.executable, "-m", "pip", "--python", ENVIRONMENT / "bin/python", "--disable-pip-version-check"]
-        subprocess.run([*pip, "install", "--quiet", "--no-compile", "--only-binary=:all:", *PACKAGES], check=True)
-        installed.write_text(" ".join(PACKAGES))
+    from_pypi(ENVIRONMENT, "--only-binary=:all:", *PACKAGES)
     with Cluster(nodes=1, sluiced_options=("--python-environments", ENVIRONMENT.parent, "--lambda-caps", "network=yes")) as made:
         yield made
 
