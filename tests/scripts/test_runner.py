@@ -77,6 +77,13 @@ def test_each_test_runs_in_one_suite_and_one_lane_and_its_time_is_kept(run, tmp_
     assert ran == {"py-sample": ["short"], "py-sample-alone": ["timed"], "py-sample-deep": ["old"], "py-sample-long": ["campaign"]}
 
 
+def test_the_parts_of_a_step_run_each_of_its_tests_once(run, tmp_path):
+    (tmp_path / "tests/many_test.py").write_text("".join(f"def test_{name}(): pass\n" for name in "abc"))
+    run("[test]\npy-many/2 shared - $pytest\npy-m* shared - false\n", "py-many")
+    ran = {path.stem: re.findall(r"::test_(\w)", path.read_text()) for path in tmp_path.rglob("*.times")}
+    assert ran == {"py-many.1": ["a", "c"], "py-many.2": ["b"]}
+
+
 def test_a_linter_counts_only_if_it_fails(run):
     assert run("[lint]\nstyle idle - echo 9 passed, 0 failed\n", "--lint")[:2] == (0, "0 passed, 0 failed, 0 skipped")
     assert run("[lint]\nstyle idle - echo 8 passed, 1 failed\n", "--lint")[:2] == (1, "0 passed, 1 failed, 0 skipped")

@@ -110,6 +110,7 @@ def test_rsync_finds_nothing_to_do_and_then_only_the_changes(rounds, other, sour
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_git_clones_commits_and_checks(rounds, other, source):
     shell(GIT + "git init -q -b main; git add .; git commit -qm one; echo more >new; git add .; git commit -qm two", source)
     for folder in rounds:

@@ -218,6 +218,7 @@ def test_history_has_all_30_frames_while_nodes_are_killed(cluster, isolation):
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_a_range_may_be_larger_than_the_memory_of_a_run(cluster):
     """300 MiB are more than a sandboxed process is ever given at once. A history of that size is an error."""
     client, key = cluster.http(), "large/frames"
