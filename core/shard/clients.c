@@ -39,6 +39,14 @@ static bool take_time(struct host *self, void *link, const struct wire_header *h
         hlc_merge(&self->clock, time);
         return true;
     }
+    /* A node that has just started knows only its stored time, so it accepts what its wall clock allows. That clock may
+     * be wrong, so only a leader adopts the time: its writes must follow what the client has seen. */
+    if (host_steady(self)->state == STEADY_UNCONFIRMED &&
+        time <= self->env.realtime_ns(self->env.arg) + HLC_AHEAD_MAX_NS) {
+        if (host_leads(self) > 0)
+            hlc_merge(&self->clock, time);
+        return true;
+    }
     if (header->after > header->time || !clock__in_doubt(self)) {
         serve__text(self, link, header, SLUICE_INVALID,
                     "Sluice-After is in the future, more than 500 ms ahead of the store's time; pass only a "

@@ -73,11 +73,7 @@ bool clock__may_reach(struct host *self, uint64_t time)
     if (time <= self->clock.last || time <= host__turn_wall(self) + HLC_AHEAD_MAX_NS)
         return true;
     /* The process may have been halted since the round began. */
-    if (time <= clock__read(self) + HLC_AHEAD_MAX_NS)
-        return true;
-    /* A node that has just started knows only its stored time; the client and its own wall clock are two witnesses. */
-    return self->clocks.steady.state == STEADY_UNCONFIRMED &&
-           time <= self->env.realtime_ns(self->env.arg) + HLC_AHEAD_MAX_NS;
+    return time <= clock__read(self) + HLC_AHEAD_MAX_NS;
 }
 
 void host_clock_members(struct host *self, uint64_t nodes)

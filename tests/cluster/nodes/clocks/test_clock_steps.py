@@ -113,6 +113,25 @@ def test_a_node_that_starts_with_a_wrong_clock_moves_no_timestamp():
 
 
 @pytest.mark.deep
+def test_a_node_that_starts_alone_with_a_wrong_clock_takes_no_time_from_a_client():
+    with Clocked(3, {1: YEAR}) as cluster:
+        cluster.wait_for(lambda: cluster.clock_of(1)["state"] == "skewed", 20, "the node is not skewed")
+        for node in cluster.nodes.values():
+            node.kill(signal.SIGTERM)
+        cluster.nodes[1].start()
+
+        def read(**headers):
+            return cluster.http().call("GET", "/v1/objects/k?consistency=stable", Sluice_Timeout="1s", **headers).status
+
+        cluster.wait_for(lambda: read() == 404, 60, "the node serves no follower read")
+        assert read(Sluice_After=str(time.time_ns() + YEAR // 2 * 10**9)) in (503, 504)
+        for number in 2, 3:
+            cluster.nodes[number].start()
+        cluster.wait_ready(60)
+        assert -5 < cluster.lead() < 1
+
+
+@pytest.mark.deep
 def test_a_step_while_a_single_node_is_down_expires_nothing_and_reads_work_after_the_step_back():
     with Clocked(1) as cluster:
         cluster.write_history()
