@@ -15,9 +15,8 @@ static const struct {
     [REASON_NO_RESULT] = {"no_result", SLUICE_UNPROCESSABLE,
                           "the pipeline has finished without a put under the result prefix", NULL},
     [REASON_UNWATCHED] = {"no_result", SLUICE_UNPROCESSABLE, "no lambda that can write watches the key", NULL},
-    [REASON_UNKNOWN] =
-        {"unknown", SLUICE_UNPROCESSABLE,
-         "the pipeline has ended without a result, and the nodes cannot tell whether every stage has run", NULL},
+    [REASON_UNKNOWN] = {"unknown", SLUICE_UNPROCESSABLE,
+                        "there is no result, and the nodes cannot tell whether every stage has run", NULL},
     [REASON_FILTERED] = {"skipped", SLUICE_UNPROCESSABLE, "skipped", ", which does not pass its filter"},
     [REASON_SUPERSEDED] = {"skipped", SLUICE_UNPROCESSABLE, "skipped", " for a newer version (order latest)"},
     [REASON_DISABLED] = {"disabled", SLUICE_UNPROCESSABLE, "has not handled", ", because it is disabled"},

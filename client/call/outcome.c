@@ -382,7 +382,8 @@ static struct call_outcome evaluate(struct tally self, json_t *reports, const ch
     for (size_t i = 0; i < stages->count; i++) {
         const struct map_lambda *version = stages->each[i].version;
         /* A former version, with other watches, may owe reports. */
-        self.outcome.uncertain |= self.retry != NULL && version->selection_ns > self.retry->time;
+        self.outcome.uncertain |= self.retry != NULL && self.outcome.lambda == NULL &&
+                                  version->selection_ns > self.retry->time && may_contribute(&self, &stages->each[i]);
         for (size_t k = 0; k < version->watch_count; k++)
             if (map_watch_is_fan_in(version->watches[k].kind, version->watches[k].pattern))
                 follow_fan_in(&self, &stages->each[i], k);

@@ -63,6 +63,9 @@ static void notes_came(void *arg, const struct sluice_answer *answer)
     if (!call__resume(self) || answer->status != SLUICE_OK)
         return;
     struct call_outcome outcome = call_failure__outcome(self);
+    /* Complete reports know more than the trail. */
+    const bool by_trail =
+        self->trail.reason > outcome.reason && (outcome.awaited != NULL || outcome.uncertain || self->partial);
     const struct sluice_object *found = answer->object_count > 0 ? answer->objects : NULL;
     json_t *note = found == NULL ? NULL : json_loadb(found->data, found->data_size, 0, NULL);
     char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
@@ -74,11 +77,9 @@ static void notes_came(void *arg, const struct sluice_answer *answer)
         outcome.reason = REASON_FAILED;
     } else if (self->gaps && outcome.reason <= REASON_UNWATCHED) {
         outcome.reason = REASON_GONE;
-    } else if (self->trail.reason == REASON_UNKNOWN) {
-        /* Complete reports leave no doubt. */
-        if (outcome.reason < REASON_UNKNOWN && (outcome.awaited != NULL || outcome.uncertain || self->partial))
-            outcome.reason = REASON_UNKNOWN;
-    } else if (self->trail.reason > outcome.reason && self->trail.key != NULL) {
+    } else if (by_trail && (self->trail.reason == REASON_UNKNOWN || self->trail.key == NULL)) {
+        outcome = (struct call_outcome){.reason = REASON_UNKNOWN};
+    } else if (by_trail) {
         outcome = (struct call_outcome){
             .reason = self->trail.reason, .lambda = self->trail.lambda, .key = self->trail.key, .text = ""};
     }

@@ -37,10 +37,16 @@ static const json_t *cursors_of(const struct call *self, const struct call_input
     return json_object_get(json_object_get(self->trail.progress, input->lambda->name), list);
 }
 
+/* A lambda's oldest event says nothing about the shards where it is stopped, or about a background backfill. */
+static bool has_hidden_events(const struct call *self, const struct call_input *input)
+{
+    return json_array_size(cursors_of(self, input, "stopped_at")) > 0 || input->lambda->background.to_ns > self->time;
+}
+
 static bool lags(const struct call *self, const struct call_input *input)
 {
     return call_trail__oldest(self->trail.progress, input->lambda->name) <= self->trail.until ||
-           json_array_size(cursors_of(self, input, "stopped_at")) > 0 || input->lambda->background.to_ns > self->time;
+           has_hidden_events(self, input);
 }
 
 /* NULL: the list has none of that shard. */
@@ -77,9 +83,10 @@ static bool must_wait(struct call *self, const struct call_input *input, const s
     blame(trail, outcome.reason, input, write);
     if (outcome.awaited == NULL)
         return false;
-    const json_t *stops = cursors_of(self, input, "stopped_at");
+    if ((write == NULL || input->has_timers) && has_hidden_events(self, input))
+        blame(trail, REASON_UNKNOWN, input, NULL);
     if (write != NULL) {
-        const json_t *stop = cursor_of(stops, write->shard);
+        const json_t *stop = cursor_of(cursors_of(self, input, "stopped_at"), write->shard);
         const bool backfills = call_backfill_covers(input->lambda, write->time_ns) &&
                                !has_passed(cursor_of(cursors_of(self, input, "backfill_at"), write->shard), write);
         if (stop != NULL &&
@@ -87,8 +94,6 @@ static bool must_wait(struct call *self, const struct call_input *input, const s
             blame(trail, input->lambda->enabled ? REASON_UNLOADED : REASON_DISABLED, input, write);
         if (stop != NULL || backfills)
             return stop == NULL;
-    } else if (json_array_size(stops) > 0) {
-        blame(trail, REASON_UNKNOWN, input, NULL);
     }
     const uint64_t time = write == NULL || input->has_timers ? trail->until : write->time_ns;
     if (call_trail__oldest(trail->progress, outcome.awaited) > time)
@@ -110,6 +115,8 @@ static void writes_came(void *arg, const struct sluice_answer *answer)
                  (!whole && must_wait(self, &input, NULL));
     for (size_t i = answer->object_count; !stops && i > 0; i--)
         stops = must_wait(self, &input, &answer->objects[i - 1]);
+    if (answer->status != SLUICE_OK) /* the next read may show that there is nothing to wait for */
+        self->trail.awaited_time = 0;
     if (stops)
         call_search__advance(self);
     else

@@ -71,13 +71,23 @@ struct progress_job {
 
 static void ask_nodes(struct job *job);
 
+/* A node with an older map may still report the stop that an upload or an enabling has ended. */
+static bool is_current(const json_t *entry, const struct map_lambda *lambda)
+{
+    const char *state = json_string_value(json_object_get(entry, "state"));
+    return state != NULL && (strcmp(state, "disabled") == 0
+                                 ? !lambda->enabled
+                                 : (uint64_t)json_integer_value(json_object_get(entry, "version")) == lambda->version);
+}
+
 /* The nodes' lists of that name, as one. NULL: no memory. */
-static json_t *joined_lists(const struct gather *gather, const char *lambda, const char *name)
+static json_t *joined_lists(const struct gather *gather, const struct map_lambda *lambda, const char *name)
 {
     json_auto_t *all = json_array();
     for (size_t i = 0; i < gather->count; i++) {
-        json_t *list = json_object_get(lambda__entry(&gather->nodes[i], lambda), name);
-        if (json_is_array(list) && json_array_extend(all, list) != 0)
+        const json_t *entry = lambda__entry(&gather->nodes[i], lambda->name);
+        json_t *list = json_object_get(entry, name);
+        if (json_is_array(list) && is_current(entry, lambda) && json_array_extend(all, list) != 0)
             return NULL;
     }
     return json_incref(all);
@@ -95,8 +105,8 @@ static void gathered(struct gather *gather)
     }
     json_t *status = lambda__json(gather, lambda);
     const char *state = json_string_value(json_object_get(status, "state"));
-    json_auto_t *stopped_at = self->closing ? NULL : joined_lists(gather, lambda->name, "stopped_at");
-    json_auto_t *backfill_at = self->closing ? NULL : joined_lists(gather, lambda->name, "backfill_at");
+    json_auto_t *stopped_at = self->closing ? NULL : joined_lists(gather, lambda, "stopped_at");
+    json_auto_t *backfill_at = self->closing ? NULL : joined_lists(gather, lambda, "backfill_at");
     /* Without a cursor, a shard counts as lagging. */
     (void)json_array_extend(json_object_get(status, "cursors"), stopped_at);
     *self->out =

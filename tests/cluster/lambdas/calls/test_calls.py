@@ -449,11 +449,11 @@ def test_a_retry_without_reports_gets_only_a_reason_that_is_proven():
     silent = RELAY.replace("    context.put(", "    return\n    context.put(")
     with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client, ThreadPoolExecutor(8) as threads:
         def upload(name, **manifest):
-            install(client, name, silent, config={"from": f"{name}/in/"}, retry_ms=600_000,
+            install(client, name, silent, config={"from": f"{name}/in/"}, retry_ms=600_000, load_timeout_ms=60_000,
                     permissions={"read": [f"{name}/"], "write": [f"{name}/out/"]}, **manifest)
 
         def reason(name):
-            return failure(client, f"{name}/in/k", b"fail" * (name == "latest"), result=f"{name}/out/", idempotency_key=name, timeout=20).reason
+            return failure(client, f"{name}/in/k", b"fail" * (name == "latest"), result=f"{name}/out/", idempotency_key=name).reason
 
         def wait_for_cursor(name):
             last = own.http().put(f"{name}/in/k", b"", **{"Sluice-Labels": "wanted=1"}).json
@@ -480,13 +480,14 @@ def test_a_retry_without_reports_gets_only_a_reason_that_is_proven():
         own.nodes[1].kill(signal.SIGTERM)
         own.nodes[1].start()
         own.wait_ready(60)
+        wait_for(lambda: {client.get_lambda(name)["state"] for name in first} == {"active", "disabled"}, 60, "the lambdas have not loaded")
         assert [*threads.map(reason, first)] == ["unknown", "unknown", "unknown", "skipped", "no_result", "unknown"]
 
 
 @pytest.mark.long
 def test_a_call_hears_that_its_lambda_has_failed_to_load():
     with Empty(nodes=1) as own, sluice.Client(own.url, timeout=60) as client:
-        expiry = time.time() + 20
+        expiry = time.time() + 40
         install(client, "expiring", f"{RELAY}\nassert time.time() < {expiry}", config={"from": "in/", "to": "out/"})
         own.nodes[1].kill(signal.SIGTERM)
         time.sleep(max(0, expiry - time.time()))
