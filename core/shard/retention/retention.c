@@ -555,10 +555,12 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
         return 0;
     if (!passes(state, all, 1) && (limits.count == 0 || !passes(state, limit, limits.count)))
         return 0;
-    const uint64_t lambdas = time_of_feeds(self, now), mirrors = time_of_mirrors(self);
+    /* Each lambda that is asked commits its cursor, which is of no use while a backup holds all history. */
+    const uint64_t backups = time_of_backups(self), mirrors = time_of_mirrors(self);
+    const uint64_t lambdas = backups == 0 && !disk__shortage(self).disks ? now : time_of_feeds(self, now);
     const uint64_t wanted = limits.count > 0 ? higher(all, limit) : all;
     const uint64_t imports = restate__cutoff(&retain->restate, self, wanted, memory != 0);
-    const uint64_t feeds = lower(lower(lambdas, mirrors), lower(imports, time_of_backups(self)));
+    const uint64_t feeds = lower(lower(lambdas, mirrors), lower(imports, backups));
     retain->held_at = feeds;
     if (feeds < wanted)
         retain->held_by = feeds == lambdas && retain->held_by_parked ? "parked events to be replayed or skipped"

@@ -3,6 +3,7 @@
 import base64
 import json
 import random
+import time
 
 import pytest
 from history_kit import KEPT, fill, hasty, history, pool, restart, retained, stalled_backup, wait_until_forgotten, wait_until_trimmed
@@ -102,6 +103,29 @@ def test_running_backups_keep_what_they_need_and_a_killed_one_releases_it():
             target.cli("restore", "-", input=stream)
             assert history(target, "models/cow") == before
         wait_for(lambda: source.ask("GET", "objects/models/cow?version=2").status == 410, what="the killed backup's pin stays")
+
+
+@pytest.mark.long
+def test_idle_lambdas_commit_nothing_while_a_backup_holds_retention(tmp_path):
+    (tmp_path / "idle.py").write_text("from sluice_lambda import on_prefix\non_prefix('other/')(lambda event, context: None)\n")
+    with hasty() as source:
+        def cursors():
+            return {each["shard"]: each["revision"] for each in source.ok("GET", "lambdas/idle")["cursors"]}
+
+        for number in range(30):
+            source.put(f"archive/{number}", FRAME)
+        pool(source, "models", shards=1, retention={"count": 2})
+        source.cli("lambda", "put", tmp_path / "idle.py")
+        with stalled_backup(source, "--history") as backup:
+            for _ in range(4):
+                shard = source.http().put("models/cow", b"x").json["shard"]
+            seen = set()
+            for _ in range(20):
+                seen.add(cursors()[shard])
+                time.sleep(0.2)
+            assert len(seen) <= 2  # one commit may have been under way
+            backup.stdout.read()
+        wait_until_trimmed(source, {"models/cow": 2})
 
 
 @pytest.mark.deep
