@@ -30,7 +30,7 @@ def _parse(step: str) -> tuple[int, str]:
     return int(whole + decimals or 1) * (UNITS.get(unit) or MONTHS[unit] * 30 * DAY) // int(10 ** len(decimals)), unit
 
 
-def _zone(name: str) -> tzinfo:
+def find_zone(name: str) -> tzinfo:
     if name == "UTC":
         return timezone.utc
     if match := re.fullmatch(r"(?a)([+-])([01]\d|2[0-3]):?([0-5]\d)?", name):
@@ -53,7 +53,7 @@ class Steps:
         self._months = self.ns // (30 * DAY) if unit in MONTHS else 0
         if isinstance(time_zone, timezone):
             time_zone = str(timezone(time_zone.utcoffset(None))).removeprefix("UTC") or "UTC"
-        self._zone = _zone("UTC" if time_zone is None else str(time_zone))
+        self._zone = find_zone("UTC" if time_zone is None else str(time_zone))
         self.time_zone = str(self._zone).removeprefix("UTC") or "UTC"
         self.origin_ns = 0 if origin is None else _time.time_ns(origin, "event")
         usual_offset = _time.duration_ns(self._zone.utcoffset(None) or timedelta(), "offset") % OFFSET_UNIT == 0

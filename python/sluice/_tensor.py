@@ -11,7 +11,7 @@ from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, overload
 
 from . import _columns, _time
-from ._calendar import Steps
+from ._calendar import Steps, find_zone
 from ._columns import ABSENT, Member, Table
 from ._errors import NotFound, add_note
 from ._frames import Frames, Identity, identity, numeric, own_copy
@@ -289,7 +289,10 @@ class Tensor(Portable):
     def pandas(self) -> Any:
         """Indexed by time. JSON objects and vectors give a DataFrame, and other frames a Series."""
         result = self._pandas()
-        return result if self._time_zone == "UTC" else result.tz_convert(self._time_zone)
+        try:
+            return result if self._time_zone == "UTC" else result.tz_convert(self._time_zone)
+        except KeyError:  # pandas looks names up in pytz, which can lack some of the system's zones
+            return result.tz_convert(find_zone(self._time_zone))
 
     def _pandas(self) -> Any:
         with contextlib.suppress(Unsuited):

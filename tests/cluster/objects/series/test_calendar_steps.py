@@ -171,6 +171,6 @@ def test_only_an_import_in_one_step_points_to_the_event_clock(cluster, client, m
 
 @pytest.mark.long
 def test_the_gateway_and_python_agree_in_random_zones(client, meter):
-    for zone in random.Random(SEED).sample(sorted(zoneinfo.available_timezones() - {"localtime"}), 40):
+    for zone in "Factory", *random.Random(SEED).sample(sorted(zoneinfo.available_timezones() - {"localtime"}), 40):  # pytz lacks the first
         for step in "8h", "1d":
             assert_python_agrees(client, "meters/a", rest_steps(client, "meters/a", step=step, time_zone=zone, increase=True), step, time_zone=zone)
