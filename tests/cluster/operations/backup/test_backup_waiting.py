@@ -30,7 +30,7 @@ def copy(event, context):
 def install(store, folder, name, *options, source="in", target="out", extra="pass"):
     path = folder / f"{name}.py"
     path.write_text(COPY.format(source=source, target=target, extra=extra))
-    store.cli("lambda", "put", path, "--load-timeout-ms", "60000", *options)
+    store.cli("lambda", "put", path, *options)
 
 
 def status(store, name):
