@@ -46,7 +46,7 @@ struct range {
     uint64_t held_until; /* a backup leaves out the versions up to this time that only other holds keep */
     bool internal, values, restored, unordered;
     bool untagged;              /* see CUT_NEEDS_TAGS */
-    bool prepared;              /* the index walk has advanced, though the position has not */
+    bool prepared;              /* the index walk has done work that the next page need not repeat */
     bool full, end;             /* the page; the run, within the times that were asked for */
     uint64_t corrupt;           /* the revision whose repair it waits for */
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
@@ -374,9 +374,11 @@ static enum sluice_status begin(struct range *self, uint64_t *last)
 static enum sluice_status step_in_index(struct range *self, uint64_t last)
 {
     struct walk_place at = {self->next, self->skip, self->query->time_from};
-    struct version version;
+    struct version version = {0};
     enum sluice_status status = index_walk_next(self->walk->index, &at, &version);
-    self->prepared |= status == SLUICE_BUSY && at.revision == self->next && at.operation == self->skip;
+    const bool moved = at.revision != self->next || at.operation != self->skip;
+    const bool passed_removed = moved && version.key != NULL;
+    self->prepared |= status == SLUICE_BUSY && !passed_removed;
     self->next = at.revision;
     self->skip = at.operation;
     /* The pages of other shards go on, and ask this one again with later times. */
@@ -416,10 +418,12 @@ static enum sluice_status step_in_log(struct range *self, uint64_t last, uint64_
     return take_entry(self);
 }
 
-/* After an empty page, a client starts at the entry's first operation. */
+/* After an empty page, a client starts at the entry's first operation. A page that has only passed some operations of
+ * its first entry would thus be requested for ever. */
 static bool may_stop(const struct range *self)
 {
-    return self->query->operation == 0 || self->next > self->query->from || self->body.size > self->head;
+    return self->next > self->query->from || self->body.size > self->head ||
+           (self->prepared && self->query->operation == 0);
 }
 
 /* Reads on from self->next. CORRUPT: the entry there is damaged. */

@@ -51,7 +51,9 @@ static uint64_t guess(const struct bounds *self, uint64_t time, uint32_t step)
     } else if (step % GUESSES_PER_HALVING != 0 && self->beyond_time > self->above_time) {
         uint64_t back =
             part_of(self->beyond - self->above, self->above_time - time, self->beyond_time - self->above_time);
-        wanted = back < self->above ? self->above - back : 0;
+        /* A guess among the removed versions would only advance by one. */
+        if (self->low == 0 || back < self->above - self->low)
+            wanted = back < self->above ? self->above - back : 0;
     }
     return wanted <= self->low ? self->low + 1 : wanted >= self->above ? self->above - 1 : wanted;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "protocol/retained.h"
 #include "protocol/series/series.h"
 #include "tests/unit/shard/small.h"
 
@@ -142,6 +143,46 @@ Test(scans, a_page_of_a_range_ends_within_a_slow_batch)
     cr_assert(small_until(answered, 1000 * SMALL_MS));
     cr_assert_eq(link.header.status, SLUICE_OK);
     cr_assert((link.header.flags & WIRE_FLAG_MORE) && link.size > 0 && link.size < 2000);
+}
+
+/* Reads a range as a client does, and returns the sum of its version numbers. */
+static uint64_t read_range(struct wire_query query)
+{
+    uint64_t sum = 0;
+    for (unsigned pages = 0; pages == 0 || (link.header.flags & WIRE_FLAG_MORE); pages++) {
+        struct wire_record_view view;
+        cr_assert_lt(pages, 20 * KEYS, "the range stays at revision %llu", (unsigned long long)query.from);
+        send_query(WIRE_HISTORY, query, "", 0);
+        cr_assert(small_until(answered, 1000 * SMALL_MS));
+        cr_assert_eq(link.header.status, SLUICE_OK);
+        query.from = link.header.after;
+        query.operation = 0;
+        for (size_t offset = 0; wire_record_next(link.body, link.size, &offset, &view) == 1;) {
+            sum += view.record->version;
+            query.operation = view.record->revision == query.from ? (uint16_t)(view.record->operation + 1) : 0;
+        }
+    }
+    return sum;
+}
+
+Test(scans, a_range_passes_removed_versions_when_each_step_takes_a_whole_page_of_time)
+{
+    struct host *host = small.nodes[1].host;
+    const uint64_t hold = host_time(host);
+    small_run(10 * SMALL_MS);
+    for (unsigned version = 2; version <= 4; version++)
+        write_all(WIRE_PUT);
+    host->options.retain_kept_ns = 100 * SMALL_MS;
+    host_group_retain(host, 1, &(struct host_retention){.count = 1, .map_epoch = 1, .holds = &hold, .hold_count = 1});
+    small_run(3000 * SMALL_MS);
+    host->options.scan_keys_max = 1; /* so that even this short log gets an index walk */
+    const struct wire_query query = {.flags = WIRE_QUERY_RANGE | WIRE_QUERY_RETAINED | WIRE_QUERY_AT,
+                                     .limit = 16,
+                                     .at = host_time(host),
+                                     .time_to = host_time(host)};
+    cr_assert_eq(read_range(query), KEYS * (1 + 4), "the held versions and the latest ones");
+    small.reading_ns = HOST__PAGE_NS;
+    cr_assert_eq(read_range(query), KEYS * (1 + 4));
 }
 
 Test(scans, closing_a_prefix_with_many_versions_is_refused_without_an_entry)

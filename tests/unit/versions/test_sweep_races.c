@@ -16,7 +16,7 @@
 
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER; /* the test holds it to stop writes */
 static _Thread_local struct twin *held_back;
-static _Thread_local unsigned looks_left;
+static _Thread_local unsigned looks_left, looks;
 static _Atomic unsigned errors_logged;
 
 static void let_go(void)
@@ -29,6 +29,7 @@ static void let_go(void)
 
 static void before_look(void)
 {
+    looks++;
     if (held_back != NULL && looks_left-- == 0)
         let_go();
 }
@@ -328,4 +329,21 @@ static enum sluice_status read_history(struct versions *versions, uint64_t argum
 Test(sweep_races, a_history_is_read_with_its_values)
 {
     race(read_history, 6);
+}
+
+Test(sweep_races, a_search_by_time_bisects_the_swept_versions)
+{
+    struct twin twin;
+    struct version version;
+    twin_open_at(&twin, TWIN_EVICTED, COLD_FORMAT);
+    for (uint64_t number = 1; number <= 1024; number++) {
+        (void)twin_put(&twin, "sensor", number, "reading");
+        twin_drain(&twin);
+    }
+    twin_keep_newest(&twin, 600);
+    twin_settle(&twin);
+    looks = 0;
+    cr_assert_eq(versions__by_time(twin.versions, (struct slice){"sensor", 6}, 1, false, &version), SLUICE_NOT_FOUND);
+    cr_assert(looks > 0 && looks <= 16, "%u looks", looks);
+    twin_close(&twin);
 }
