@@ -53,6 +53,11 @@ bool local__has_time(struct local_store *self)
            local__fail(self, SLUICE_DEADLINE, "the request did not finish within its timeout");
 }
 
+void local__begin_step(struct local_store *self)
+{
+    self->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S;
+}
+
 struct sluice_call local__call(const struct local_store *self)
 {
     uint64_t now = clock_monotonic_ns();

@@ -10,7 +10,8 @@
 #include "core/base/clock.h"
 #include "gateway/mirror/mirror.h"
 
-#define LOCAL_BATCH 512u /* calls in flight */
+#define LOCAL_BATCH    512u /* calls in flight */
+#define STEP_TIMEOUT_S 30u  /* for one step of reading or storing a page */
 
 /* Belongs to one thread. */
 struct local_store {
@@ -33,6 +34,8 @@ void local__set_error(struct local_store *self, enum sluice_status status, const
 bool local__connect(struct local_store *self);
 void local__close(struct local_store *self);
 bool local__has_time(struct local_store *self);
+/* Sets the deadline anew. Work that a retry would repeat from its start calls this whenever it has advanced. */
+void local__begin_step(struct local_store *self);
 struct sluice_call local__call(const struct local_store *self);
 /* The last arguments of a libsluice call whose answer goes to `answer`, which is NULL before. */
 #define LOCAL_KEEP(answer) sluice_keep_answer, (void *)&(answer)

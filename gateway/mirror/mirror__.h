@@ -8,7 +8,6 @@
 #include "gateway/mirror/page.h"
 #include "protocol/corrections.h"
 
-#define STEP_TIMEOUT_S     30u /* for reading or storing one page */
 #define HOLD_NS_DEFAULT    (NS_PER_S * 86400 * 7)
 #define HOLD_BYTES_DEFAULT (UINT64_C(10) << 30)
 #define GAPS_MAX           16u

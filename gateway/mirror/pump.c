@@ -57,6 +57,7 @@ struct pump {
     bool commits_slowly;     /* the last acknowledgement of a push took SLOW_STORE_NS */
     struct sluice_watch *watch;
     uint64_t started_ns, allowed_ns, acknowledged_ns, retry_ns;
+    uint64_t extra_wait_s;  /* for responses, since a page has timed out */
     uint64_t stores_ns;     /* the sum of the long waits for either cluster's store */
     uint64_t round_trip_ns; /* the shortest TCP handshake of this session */
 };
@@ -180,7 +181,7 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
     struct emit records = {0};
     self->settings.hides_restated = member_flag(self->state, "hides_restated");
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
-    self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S; /* the read may have used it up */
+    local__begin_step(self->store);
     bool due = records.out.size > 0 || page.more || self->sent.shard != 0 || heartbeat_due(self);
     self->sender.respite_ns = page.to.offset != 0 ? respite_ns(self) : 0;
     good = good && (!due || sender__stamp(&self->sender, self->store, self->end, self->state, &page.to));
@@ -224,6 +225,7 @@ static bool start_page(struct pump *self)
         return true;
     self->count++;
     self->started_ns = transfer->started_ns;
+    exchange->extra_wait_s = self->extra_wait_s;
     if (!remote__open(self->store, self->end, "page", exchange))
         return false;
     /* Pages are paced as a whole; this spreads out a single value that is larger than a page. */
@@ -289,9 +291,20 @@ static bool shrink_pages(struct pump *self, const struct transfer *transfer)
     return follow(self, json_incref(self->state), NULL);
 }
 
+/* The other cluster may need longer than any fixed timeout for a page, so each attempt waits twice as long. */
+static void adapt_wait(struct pump *self, const struct transfer *transfer)
+{
+    const uint64_t took_s = (clock_monotonic_ns() - transfer->started_ns) / NS_PER_S;
+    if (transfer->result == CURLE_OPERATION_TIMEDOUT && took_s >= SILENCE_S + self->extra_wait_s)
+        self->extra_wait_s += SILENCE_S + self->extra_wait_s;
+    else if (transfer->result == CURLE_OK && took_s < STEP_TIMEOUT_S)
+        self->extra_wait_s = 0;
+}
+
 static bool finish_page(struct pump *self)
 {
     struct transfer *transfer = transfer_at(self, 0);
+    adapt_wait(self, transfer);
     if (!remote__succeeded(self->store, &transfer->exchange, transfer->result))
         return self->store->status == SLUICE_TOO_LARGE && shrink_pages(self, transfer);
     if (!transfer->known)
@@ -400,7 +413,7 @@ static void wait_for_work(struct pump *self)
 
 static bool turn(struct pump *self)
 {
-    self->store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S;
+    local__begin_step(self->store);
     if (self->count > 0)
         perform(self);
     if (!self->end->target && acknowledgement_due(self))
@@ -418,7 +431,7 @@ static bool turn(struct pump *self)
 static void run_session(struct pump *self)
 {
     struct local_store *store = self->store;
-    store->deadline_ns = clock_monotonic_ns() + STEP_TIMEOUT_S * NS_PER_S;
+    local__begin_step(store);
     if (!local__connect(store) ||
         !settings__read(store, json_object_get(self->end->document, "options"), &self->settings))
         return;

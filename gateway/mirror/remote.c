@@ -197,7 +197,7 @@ bool remote__open(struct local_store *store, const struct map_mirror *end, const
     curl_easy_setopt(curl, CURLOPT_TCP_KEEPIDLE, KEEPALIVE_S);
     curl_easy_setopt(curl, CURLOPT_TCP_KEEPINTVL, KEEPALIVE_S / 2);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, 2L * STEP_TIMEOUT_S);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)(SILENCE_S + self->extra_wait_s));
     return true;
 }
 

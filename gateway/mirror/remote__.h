@@ -6,10 +6,13 @@
 
 #include "gateway/mirror/mirror__.h"
 
+#define SILENCE_S (UINT64_C(2) * STEP_TIMEOUT_S) /* a request fails after so long without a byte */
+
 /* Zero-initialize it, and fill `request`. It must not move once it is open. */
 struct exchange {
     struct emit request, response;
-    bool held; /* the request's last byte waits until remote__release */
+    bool held;             /* the request's last byte waits until remote__release */
+    uint64_t extra_wait_s; /* beyond SILENCE_S */
     CURL *curl;
     /* Private. */
     size_t sent;

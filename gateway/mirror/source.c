@@ -19,6 +19,7 @@
 #define SPAN_FIRST_NS   (4 * NS_PER_S) /* of history in one scan */
 #define SPAN_FACTOR     8u
 #define SPAN_MAX_NS     (256 * NS_PER_S) /* beyond it, a scan has no bound */
+#define LONG_LISTING_MS 60000u           /* the most that libsluice allows */
 #define RECORD_OVERHEAD 96u
 
 struct reader {
@@ -28,7 +29,8 @@ struct reader {
     struct page *page;
     struct position *at;
     struct emit *records;
-    uint64_t now, until; /* the source's present, and the time at which the page ends at the latest */
+    uint64_t now, until;  /* the source's present, and the time at which the page ends at the latest */
+    uint64_t deadline_ns; /* for all but the first scans */
     uint64_t budget, used, scanned, count;
     uint64_t span_ns;                           /* grows whenever a scan exhausts it */
     struct withdrawn_range ranges[LOCAL_BATCH]; /* of the last scan's choices */
@@ -37,13 +39,30 @@ struct reader {
     bool vanished; /* a version that the last scan found was removed before its value was read */
 };
 
+/* A page cannot end before its first version, so the search for it must not use up the time of the step. */
+static bool await_scan(struct reader *self, struct sluice_answer **answer)
+{
+    const bool good = local__await(self->store, answer);
+    if (self->scanned == 0)
+        local__begin_step(self->store);
+    return good;
+}
+
+static bool read_list(struct reader *self, struct sluice_list list, struct sluice_answer **answer)
+{
+    sluice_answer_free(*answer);
+    *answer = NULL;
+    sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
+    return await_scan(self, answer);
+}
+
 static bool read_range(struct reader *self, struct sluice_range range, struct sluice_answer **answer)
 {
     range.call = local__call(self->store);
     range.prefix = self->end->prefix;
     range.prefix_size = strlen(range.prefix);
     sluice__mirror_range(self->store->client, &range, LOCAL_KEEP(*answer));
-    return local__await(self->store, answer);
+    return await_scan(self, answer);
 }
 
 /* Finds the present and, if `whole` is not NULL, the time after which the history is complete. */
@@ -79,31 +98,37 @@ static uint64_t scan_end(const struct reader *self)
     return bounded ? MIN(MAX(at->time + self->span_ns, large_by), self->now) : self->now;
 }
 
+static bool scan_keys(struct reader *self, uint32_t limit, struct sluice_answer **answer)
+{
+    const struct position *at = self->at;
+    char after[PREFIX_BYTES + sizeof(at->key)];
+    struct sluice_list list = {.call = local__call(self->store),
+                               .prefix = self->end->prefix,
+                               .prefix_size = strlen(self->end->prefix),
+                               .limit = limit,
+                               .at_ns = at->cut,
+                               .deleted = true,
+                               .start_after = after,
+                               .start_after_size =
+                                   (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
+    bool good = read_list(self, list, answer);
+    /* A node passes all keys that are newer than the cut within one request. */
+    if ((*answer)->status == SLUICE_DEADLINE && self->scanned == 0 && local__has_time(self->store)) {
+        list.call.timeout_ms = LONG_LISTING_MS;
+        good = read_list(self, list, answer);
+    }
+    if (!is_removed((*answer)->status) || !sluice__retains(self->store->client))
+        return good;
+    /* The present also tells which keys exist, and the history after the cut brings their later versions. */
+    list.at_ns = 0;
+    return read_list(self, list, answer);
+}
+
 static bool scan(struct reader *self, uint32_t limit, struct sluice_answer **answer)
 {
     const struct position *at = self->at;
-    if (at->cut != 0) {
-        char after[PREFIX_BYTES + sizeof(at->key)];
-        struct sluice_list list = {.call = local__call(self->store),
-                                   .prefix = self->end->prefix,
-                                   .prefix_size = strlen(self->end->prefix),
-                                   .limit = limit,
-                                   .at_ns = at->cut,
-                                   .deleted = true,
-                                   .start_after = after,
-                                   .start_after_size =
-                                       (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
-        sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
-        if (local__await(self->store, answer) || !is_removed((*answer)->status) ||
-            !sluice__retains(self->store->client))
-            return (*answer)->status == SLUICE_OK;
-        /* The present also tells which keys exist, and the history after the cut brings their later versions. */
-        sluice_answer_free(*answer);
-        *answer = NULL;
-        list.at_ns = 0;
-        sluice_backup_list(self->store->client, &list, LOCAL_KEEP(*answer));
-        return local__await(self->store, answer);
-    }
+    if (at->cut != 0)
+        return scan_keys(self, limit, answer);
     const uint64_t end = scan_end(self);
     struct sluice_range range = {.time_from_ns = at->time + 1, .time_to_ns = end, .limit = limit, .gaps = true};
     char cursor[SLUICE_RANGE_CURSOR_BYTES];
@@ -552,7 +577,8 @@ static bool fill(struct reader *self, uint64_t began_ns)
     while (good && !self->full && self->scanned == 0)
         good = local__has_time(self->store) && scan_and_take(self, SCAN_FIRST);
     const uint64_t first_ns = clock_monotonic_ns() - began_ns;
-    const uint64_t end_ns = MIN(began_ns + MAX(SCAN_NS, SCAN_FACTOR * first_ns), self->store->deadline_ns);
+    self->store->deadline_ns = self->deadline_ns;
+    const uint64_t end_ns = MIN(began_ns + MAX(SCAN_NS, SCAN_FACTOR * first_ns), self->deadline_ns);
     while (good && !self->full && clock_monotonic_ns() < end_ns && local__has_time(self->store))
         good = extend(self);
     return good;
@@ -568,6 +594,7 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
                           .page = page,
                           .at = at,
                           .records = records,
+                          .deadline_ns = store->deadline_ns,
                           .span_ns = SPAN_FIRST_NS,
                           .budget = MIN(budget, PAGE_BYTES_MAX)};
     const uint64_t began_ns = clock_monotonic_ns();

@@ -101,6 +101,7 @@ static bool sweep(struct local_store *store, const struct map_mirror *end, const
         sluice_list(store->client, &list, LOCAL_KEEP(answer));
         good = local__await(store, &answer) && delete_unlisted(store, &self, answer);
         sluice_answer_free(answer);
+        local__begin_step(store);
     }
     settings__free(&self.settings);
     return good;

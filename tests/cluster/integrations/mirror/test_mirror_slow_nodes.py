@@ -60,6 +60,22 @@ class CountingRelay(Relay):
         return super().request(data)
 
 
+class SearchRelay(Relay):
+    """Delays each request that names the prefix `sparse/` by `seconds`."""
+
+    header, seconds, count = b"", 0, 0
+
+    def request(self, data):
+        if self.seconds and self.header in data and b"sparse/" in data:
+            self.count += 1
+            time.sleep(self.seconds)
+        return super().request(data)
+
+
+class ListingRelay(SearchRelay):
+    header = b"SW\x01\x03"  # of WIRE_LIST
+
+
 class RelayedSite(Site):
     """Its gateway reaches the node through `relay`."""
 
@@ -158,3 +174,53 @@ def test_a_pause_in_the_backlog_loses_no_version(direction):
             time.sleep(pause)
         mirror.add()
         mirror.check()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("direction", "requests"), [("to", 35), ("from", 65)], ids=["beyond-a-step", "beyond-the-wait-for-a-response"])
+def test_a_long_search_for_the_first_version_ends(direction, requests):
+    source = RelayedSite(SearchRelay)
+    source.nodes[1].command += ["--root-shards", "1"]
+    with source.relay, source, Site() as target, Mirror("sparse", source, target, direction) as mirror:
+        mirror.add()
+        mirror.catch_up()
+        with mirror.disconnected():
+            for _ in range(requests):
+                source.put("other", bytes(1 << 20))  # as much as one request looks at
+            mirror.put("found")
+            source.relay.seconds = 1
+        wait_for(lambda: mirror.status()["versions"] == 1, 400, "nothing arrives", interval=1)
+        source.relay.seconds = 0
+        assert source.relay.count >= requests
+        mirror.check()
+
+
+@pytest.mark.long
+def test_a_listing_that_outlasts_a_call_gets_more_time():
+    source = RelayedSite(ListingRelay)
+    source.nodes[1].command += ["--root-shards", "1"]
+    with source.relay, source, Site() as target, Mirror("sparse", source, target, "to") as mirror:
+        mirror.put("found")
+        source.relay.seconds = 11
+        mirror.add(history=False)
+        wait_for(lambda: mirror.status()["versions"] == 1, 90, "nothing arrives", interval=1)
+        assert source.relay.count >= 2
+
+
+@pytest.mark.long
+def test_a_long_search_for_the_keys_to_delete_ends():
+    target = RelayedSite(ListingRelay)
+    target.nodes[1].command += ["--root-shards", "1"]
+    with target.relay, target, Site() as source, Mirror("sparse", source, target, "to") as mirror:
+        source.ok("PUT", "pools/sparse/cache", {"shards": 1, "kind": "volatile"})
+        keys = [f"cache/{number:05}" for number in range(8000)]  # 16 listings
+        http = source.http()
+        assert all(http.put(mirror.prefix + key, b"x").status == 201 for key in keys)
+        mirror.add()
+        mirror.catch_up()
+        target.relay.seconds = 2.2
+        source.ok("DELETE", "pools/sparse/cache?force=true")
+        wait_for(lambda: target.http().get(mirror.into + keys[-1]).status != 200, 240, "the last key stays", interval=1)
+        target.relay.seconds = 0
+        mirror.catch_up()
+        assert target.relay.count >= 16 and target.values(mirror.into) == {}
