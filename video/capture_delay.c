@@ -7,8 +7,10 @@
 #define MS           INT64_C(1000000)
 #define PREVIEW      (400 * MS)
 #define WAIT         (3000 * MS)
+#define WAIT_BURST   (10000 * MS) /* for the end of a first burst that fills the link */
 #define WAIT_MAX     (20000 * MS) /* while the link looks congested */
 #define WAIT_FRAMES  3
+#define LOSS_STEPS   3
 #define DISTRUST     (10000 * MS)
 #define STALL        (500 * MS)
 #define INTERVAL_MAX (2000 * MS)
@@ -16,8 +18,17 @@
 /* The second half of the time that the frames have waited. */
 struct tail {
     int64_t interval, longest_pause;
+    double rate; /* seconds in a second of the timestamps, at most 1; unlike the interval, a loss does not change it */
     bool saturated; /* packets came most of the time */
 };
+
+static int64_t highest_pts(const struct capture_sample *samples, int count)
+{
+    int64_t highest = samples[0].pts;
+    for (int i = 1; i < count; i++)
+        highest = MAX(highest, samples[i].pts);
+    return highest;
+}
 
 static struct tail measure_tail(const struct capture_sample *samples, int count)
 {
@@ -29,25 +40,35 @@ static struct tail measure_tail(const struct capture_sample *samples, int count)
         tail.longest_pause = MAX(tail.longest_pause, samples[first].arrival - samples[first - 1].arrival);
         busy += samples[first - 1].transfer;
     }
-    tail.interval = (end - samples[first].arrival) / MAX(count - 1 - first, 1);
-    tail.saturated = busy > (end - samples[first].arrival) / 2;
+    const int64_t elapsed = end - samples[first].arrival;
+    const int64_t stamped = highest_pts(samples, count) - highest_pts(samples, first + 1);
+    tail.interval = elapsed / MAX(count - 1 - first, 1);
+    tail.rate = elapsed > 0 && stamped > elapsed ? (double)elapsed / (double)stamped : 1;
+    tail.saturated = busy > elapsed / 2;
     return tail;
 }
 
 /* The mean step of the timestamps, or 0 if they go back. The highest is left out, because its B-frames are still to
- * come. */
+ * come. So is a single long step, which is a loss. */
 static int64_t stamped_interval(const struct capture_sample *samples, int count)
 {
-    int64_t highest = samples[0].pts, interval = 0;
+    int64_t step = 0, sum = 0, longest = 0;
+    int highest = 0, longest_frames = 0;
     for (int i = 1; i < count; i++) {
-        if (samples[i].pts < highest && !samples[i].reorders)
+        if (samples[i].pts < samples[highest].pts && !samples[i].reorders)
             return 0;
-        if (samples[i].pts <= highest)
+        if (samples[i].pts <= samples[highest].pts)
             continue;
-        interval = i > 1 ? (highest - samples[0].pts) / (i - 1) : samples[i].pts - highest;
-        highest = samples[i].pts;
+        longest_frames = step > longest ? i - highest : longest_frames;
+        longest = MAX(longest, step);
+        sum += step;
+        step = samples[i].pts - samples[highest].pts;
+        highest = i;
     }
-    return MIN(interval, INTERVAL_MAX);
+    const int frames = highest - 1;
+    const int64_t others = (sum - longest) / MAX(frames - longest_frames, 1);
+    const bool lost = others > 0 && longest / MAX(longest_frames, 1) / LOSS_STEPS > others;
+    return MIN(lost ? others : frames > 0 ? sum / frames : step, INTERVAL_MAX);
 }
 
 /* Moves the frames before the quickest one onto its line, as far as jitter and B-frames explain. Returns its index. */
@@ -68,15 +89,39 @@ static int align_with_quickest(struct capture_sample *samples, int count, int64_
     return quickest;
 }
 
+static bool runs_fast(const struct capture_sample *samples, int count)
+{
+    const int64_t stamped = stamped_interval(samples, count);
+    const struct tail tail = measure_tail(samples, count);
+    return tail.interval < stamped * 4 / 5 || (stamped > 0 && tail.rate < 0.8);
+}
+
+static int count_within(const struct capture_sample *samples, int count, int64_t span)
+{
+    while (count > 1 && samples[count - 1].arrival - samples[0].arrival > span)
+        count--;
+    return count;
+}
+
+/* How long the first frames wait. */
+static int64_t first_wait(const struct capture_sample *samples, int count, int64_t waited, bool fast)
+{
+    /* B-frames lag behind a lost frame that they refer to, so the latest arrivals alone must not end the wait. */
+    if (!fast && !(samples[0].reorders && runs_fast(samples, count_within(samples, count, waited / 4 * 3))))
+        return PREVIEW;
+    return measure_tail(samples, count_within(samples, count, WAIT / 2)).saturated ? WAIT_BURST : WAIT;
+}
+
 /* A camera may start with a burst of old frames. If that seems not to end, its timestamps run fast instead. */
 static int release_first(struct capture_clock *self, struct capture_sample *samples, int count, bool force)
 {
     const int64_t waited = llabs(samples[count - 1].arrival - samples[0].arrival);
-    const int64_t stamped = stamped_interval(samples, count), measured = measure_tail(samples, count).interval;
-    const bool fast = waited >= PREVIEW && measured < stamped * 4 / 5;
-    if (!force && waited < (fast ? WAIT : PREVIEW))
+    const int64_t stamped = stamped_interval(samples, count);
+    const struct tail tail = measure_tail(samples, count);
+    const bool fast = waited >= PREVIEW && runs_fast(samples, count);
+    if (!force && waited < first_wait(samples, count, waited, fast))
         return 0;
-    const int64_t interval = fast ? measured : stamped;
+    const int64_t interval = fast ? MIN(tail.interval, (int64_t)((double)stamped * tail.rate)) : stamped;
     int64_t gain = CAPTURE_JITTER / 2, ahead = 0;
     int last = 0;
     for (int i = 1; i < count; i++) {

@@ -230,6 +230,69 @@ Test(capture_clock, a_first_burst_of_old_frames_lies_in_the_past)
                   world.time == START - (49 - i) * INTERVAL);
 }
 
+Test(capture_clock, a_first_burst_may_take_seconds_on_a_slow_link)
+{
+    for (int seconds = 1; seconds <= 8; seconds++) {
+        struct world world = make_world();
+        world.arrival = START + seconds * SECOND;
+        world.transfer = INTERVAL / 3;
+        run(&world, 30, LATENCY);
+        cr_assert(world.worst_error < PROMISE, "%ld ms after %d s", world.worst_error / MS, seconds);
+    }
+}
+
+struct lossy_start {
+    int64_t early, late; /* the intervals before and after frame 46 */
+    int64_t percent;     /* the speed of the timestamps */
+    bool reorders;
+    int from, lost; /* frames, in decode order */
+};
+
+static int64_t captured_at(const struct lossy_start *plan, int64_t shown)
+{
+    return shown * plan->early + larger(shown - 46, 0) * (plan->late - plan->early);
+}
+
+/* The worst error among the frames before the loss. */
+static int64_t error_before_loss(const struct lossy_start *plan)
+{
+    struct capture_clock clock;
+    struct capture_sample samples[256];
+    int64_t worst = 0, time;
+    int count = 0, done = 0;
+    capture_clock_init(&clock, 0);
+    for (int i = 0; done < plan->from; i += i + 1 == plan->from ? plan->lost + 1 : 1) {
+        const int shown = i == 0 || !plan->reorders ? i : i + (int[]){-1, 3, 0, -2}[i % 4];
+        const int latest = plan->reorders ? (i + 3) / 4 * 4 : i;
+        cr_assert(count < 256);
+        samples[count++] =
+            (struct capture_sample){captured_at(plan, shown) * plan->percent / 100, START + captured_at(plan, latest),
+                                    CAPTURE_UNKNOWN, plan->reorders, .key = i == 0};
+        for (int ready;
+             done < plan->from && (ready = capture_clock_release(&clock, samples + done, count - done, false)) > 0;)
+            for (; ready > 0 && done < plan->from; ready--, done++) {
+                (void)capture_clock_next(&clock, &samples[done], &time);
+                worst = larger(worst, llabs(time - START - samples[done].pts * 100 / plan->percent));
+            }
+    }
+    return worst;
+}
+
+Test(capture_clock, a_loss_in_the_first_seconds_does_not_make_earlier_frames_a_burst)
+{
+    const int64_t intervals[][2] = {{20, 20}, {20, 40}, {40, 40}, {33, 66}, {66, 33}};
+    const int64_t percents[] = {100, 150, 300, 1000};
+    for (int i = 0; i < 5 * 4 * 2; i++) {
+        struct lossy_start plan = {intervals[i / 8][0] * MS, intervals[i / 8][1] * MS, percents[i / 2 % 4],
+                                   .reorders = i % 2};
+        for (plan.lost = 1; plan.lost <= 64; plan.lost *= 4)
+            for (plan.from = 1; plan.from < 100; plan.from++) {
+                const int64_t error = error_before_loss(&plan);
+                cr_assert(error < PROMISE, "camera %d, %d lost from %d: %ld ms", i, plan.lost, plan.from, error / MS);
+            }
+    }
+}
+
 Test(capture_clock, the_first_b_frames_keep_their_spacing)
 {
     struct world world = make_world();
