@@ -30,12 +30,14 @@ uint64_t lambda__join_delay(const struct lambda__event *event)
 }
 
 /* How long it is until `extra_ns` after the join cut. Cluster time can be far ahead of this node's clock, but it had
- * reached the event's timestamp when the event was queued. */
+ * reached the event's timestamp when the event was queued. A small lead, as after a pause of the reactor, can vanish
+ * during the wait, so it does not count. */
 static uint64_t time_left(const struct lambda__event *event, uint64_t extra_ns)
 {
     const uint64_t delay = lambda__join_delay(event), now = clock_realtime_ns();
     const uint64_t queued = clock_monotonic_ns() - event->entered_ns, age = now > event->time ? now - event->time : 0;
-    const uint64_t waited = MAX(queued, age);
+    const bool far_ahead = event->time + queued > now + HLC_AHEAD_MAX_NS;
+    const uint64_t waited = far_ahead || age >= delay ? MAX(queued, age) : age;
     return delay == 0 || waited >= delay + extra_ns ? 0 : delay + extra_ns - waited;
 }
 

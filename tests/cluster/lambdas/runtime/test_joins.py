@@ -159,8 +159,16 @@ def test_a_busy_camera_neither_starves_nor_runs_early(store, options):
     with Feeder(store, [site.camera], 0.02):
         status = wait_status(store, name, lambda now: now["effects"] >= 5 and (now["superseded"] > 0 or "order" not in options))
         assert {size for size, _ in names(store, f"{site.name}/out/")} == {"1" if "order" in options else "4"}
-    assert status["failures"] == 0
+    assert status["failures"] == 0, status["last_error"]
     store.cli("lambda", "rm", name)
+
+
+def test_a_timestamp_slightly_ahead_of_the_clock_does_not_shorten_the_wait(store):
+    site = Site(store, "500ms")
+    name = site.install(source=SLOW)
+    assert site.client.put(site.camera, b"frame", Sluice_After=str(time.time_ns() + S // 5)).status == 201
+    status = wait_status(store, name, lambda now: now["effects"] + now["failures"] > 0)
+    assert status["failures"] == 0, status["last_error"]
 
 
 @pytest.mark.parametrize(("prefixes", "status", "message"), [
