@@ -116,11 +116,11 @@ static int64_t first_wait(const struct capture_sample *samples, int count, int64
 static int release_first(struct capture_clock *self, struct capture_sample *samples, int count, bool force)
 {
     const int64_t waited = llabs(samples[count - 1].arrival - samples[0].arrival);
-    const int64_t stamped = stamped_interval(samples, count);
-    const struct tail tail = measure_tail(samples, count);
     const bool fast = waited >= PREVIEW && runs_fast(samples, count);
     if (!force && waited < first_wait(samples, count, waited, fast))
         return 0;
+    const int64_t stamped = stamped_interval(samples, count);
+    const struct tail tail = measure_tail(samples, count);
     const int64_t interval = fast ? MIN(tail.interval, (int64_t)((double)stamped * tail.rate)) : stamped;
     int64_t gain = CAPTURE_JITTER / 2, ahead = 0;
     int last = 0;
