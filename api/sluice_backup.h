@@ -12,7 +12,7 @@ extern "C" {
 #endif
 
 /* As sluice_list, but a key whose version at that time was purged is left out, instead of making the page GONE, and
- * a version whose value is corrupt on all replicas comes as `lost`. */
+ * a version whose value is corrupt on all replicas comes as `lost`. The timeout is for each step, as in a range. */
 void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
 /* As sluice_range, but versions that were purged by the end of the range are left out. An incremental backup must
  * notice purges, and uses sluice_range: with `values` and no prefix or filter, that too has every stored version. */

@@ -406,7 +406,8 @@ static void list_begin(struct list_job *self, const struct sluice_list *request)
     self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
     self->scan.values = request->values;
     self->job.whole_values = request->values && !request->truncate;
-    if (request->values)
+    /* Backups and mirrors would repeat a listing that timed out, so theirs continue while they advance. */
+    if (request->values || request->call.admin || self->job.skips_purged)
         self->scan.step_ns = job__left_ns(&self->job);
     self->scan.tombstones = request->deleted;
     self->limit = request->limit == 0 ? LIMIT_DEFAULT : request->limit > LIMIT_MAX ? LIMIT_MAX : request->limit;

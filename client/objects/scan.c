@@ -4,6 +4,9 @@
 #include <string.h>
 
 #include "client/objects/objects__.h"
+#include "protocol/list_progress.h"
+
+#define SKIP_ROUNDS 4u /* after which a node reports its progress, if that extends the deadline */
 
 static void page_drop(struct scan_shard *shard)
 {
@@ -61,6 +64,16 @@ static bool pass_shared_loss(struct scan_shard *shard, const struct reply *reply
     return true;
 }
 
+static void fetch(struct scan_shard *shard, const char *after, size_t after_size)
+{
+    shard->has = false;
+    shard->fetching = true;
+    if (shard->scan->step_ns != 0)
+        shard->ask.deadline_ns = clock_monotonic_ns() + shard->scan->step_ns;
+    shard->ask.body_size = query__set_after(shard->query, after, after_size);
+    ask__start(&shard->ask);
+}
+
 static void page_came(struct ask *ask, const struct reply *reply)
 {
     struct scan_shard *shard = ask->owner;
@@ -102,18 +115,10 @@ static void page_came(struct ask *ask, const struct reply *reply)
     self->changing = self->changing || (reply->flags & WIRE_FLAG_CLOSED) == 0;
     for (size_t i = 0; i < self->count && self->step_ns != 0; i++)
         ask__allow(&self->shards[i].ask, clock_monotonic_ns() + self->step_ns);
-    if (scan__is_ready(self))
+    if (shard->has && wire_record_is_progress(shard->view.record))
+        fetch(shard, shard->view.key, shard->view.record->key_size);
+    else if (scan__is_ready(self))
         self->ready(self);
-}
-
-static void fetch(struct scan_shard *shard, const char *after, size_t after_size)
-{
-    shard->has = false;
-    shard->fetching = true;
-    if (shard->scan->step_ns != 0)
-        shard->ask.deadline_ns = clock_monotonic_ns() + shard->scan->step_ns;
-    shard->ask.body_size = query__set_after(shard->query, after, after_size);
-    ask__start(&shard->ask);
 }
 
 void scan__next(struct scan_shard *shard)
@@ -197,6 +202,7 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
             shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
             shard->query->to = self->known;
         }
+        shard->query->offset = self->step_ns != 0 ? SKIP_ROUNDS : 0;
         shard->query->limit = self->page_limit;
         job__ask(job, &shard->ask, WIRE_LIST, page_came);
         shard->ask.owner = shard;

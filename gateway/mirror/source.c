@@ -19,7 +19,6 @@
 #define SPAN_FIRST_NS   (4 * NS_PER_S) /* of history in one scan */
 #define SPAN_FACTOR     8u
 #define SPAN_MAX_NS     (256 * NS_PER_S) /* beyond it, a scan has no bound */
-#define LONG_LISTING_MS 60000u           /* the most that libsluice allows */
 #define RECORD_OVERHEAD 96u
 
 struct reader {
@@ -111,12 +110,7 @@ static bool scan_keys(struct reader *self, uint32_t limit, struct sluice_answer 
                                .start_after = after,
                                .start_after_size =
                                    (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
-    bool good = read_list(self, list, answer);
-    /* A node passes all keys that are newer than the cut within one request. */
-    if ((*answer)->status == SLUICE_DEADLINE && self->scanned == 0 && local__has_time(self->store)) {
-        list.call.timeout_ms = LONG_LISTING_MS;
-        good = read_list(self, list, answer);
-    }
+    const bool good = read_list(self, list, answer);
     if (!is_removed((*answer)->status) || !sluice__retains(self->store->client))
         return good;
     /* The present also tells which keys exist, and the history after the cut brings their later versions. */

@@ -50,6 +50,8 @@ static void page_rest(struct page *page, struct slice key)
     memcpy(page->rest, page->query, head);
     memcpy((char *)page->rest + head, key.data, key.size);
     page->rest->after_size = (uint16_t)key.size;
+    if (page->rest->offset > 1) /* rounds until it reports its progress */
+        page->rest->offset--;
 }
 
 static bool page_omits(const struct page *page, const struct version *version)
@@ -240,8 +242,8 @@ static bool reading_visit(void *arg, const struct version *version)
     return page->visit(page, &marked);
 }
 
-/* A page with records ends early, as it does when it is full. An empty one cannot, since a client goes on from the last
- * record: the listing then yields, and resumes in the next round. All such listings share a round's time. */
+/* A page with records ends early, as it does when it is full. An empty one yields and resumes in the next round, or
+ * reports its progress (protocol/list_progress.h). All such listings share a round's time. */
 static bool page_skipped(void *arg, struct slice key)
 {
     struct page *page = arg;
@@ -254,11 +256,12 @@ static bool page_skipped(void *arg, struct slice key)
         (page->skipped % READ__SKIPS_MIN != 0 ||
          host__now(host) < (page->body.size > 0 ? page->until_ns : host__turn(host) + HOST__PAGE_NS)))
         return true;
-    if (page->body.size > 0) {
+    if (page->body.size > 0)
         page->more = true;
-        return false;
-    }
-    page_rest(page, key);
+    else if (page->query->offset == 1)
+        page_end_hidden(page, &(struct version){.key = key.data, .key_size = (uint16_t)key.size, .content_type = ""});
+    else
+        page_rest(page, key);
     return false;
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "protocol/list_progress.h"
 #include "protocol/retained.h"
 #include "protocol/series/series.h"
 #include "tests/unit/shard/small.h"
@@ -123,6 +124,24 @@ Test(scans, a_listing_that_yields_ends_at_its_deadline)
     send_query(WIRE_LIST, (struct wire_query){0}, "", 20);
     cr_assert(small_until(answered, 30 * SMALL_MS));
     cr_assert_eq(link.header.status, SLUICE_DEADLINE);
+}
+
+Test(scans, a_listing_reports_its_progress_after_the_rounds_that_it_was_given)
+{
+    write_all(WIRE_DELETE);
+    small_put("m/z", "last", 4);
+    small.nodes[1].host->options.scan_keys_max = 100;
+    const char *const keys[] = {"", "m/00399", "m/00799", "m/z"};
+    for (unsigned i = 1; i <= 3; i++) {
+        struct wire_record_view view;
+        size_t offset = 0;
+        send_query(WIRE_LIST, (struct wire_query){.offset = 4}, keys[i - 1], 0);
+        cr_assert(small_until(answered, 1000 * SMALL_MS));
+        expect_only(keys[i]);
+        cr_assert_eq(wire_record_next(link.body, link.size, &offset, &view), 1);
+        cr_assert_eq(wire_record_is_progress(view.record), i < 3);
+        cr_assert_eq((link.header.flags & WIRE_FLAG_MORE) != 0, i < 3);
+    }
 }
 
 Test(scans, a_watch_takes_a_slow_batch_in_several_rounds)

@@ -76,6 +76,21 @@ class ListingRelay(SearchRelay):
     header = b"SW\x01\x03"  # of WIRE_LIST
 
 
+class PassingRelay(Relay):
+    """Lets the listings after a key in `first/` time out until `released` is set. Passing `new/` then takes longer than a call may."""
+
+    count = 0
+
+    def request(self, data):
+        if ListingRelay.header in data and b"sparse/first/" in data:
+            self.released.wait(11)
+            self.count = 0
+        elif ListingRelay.header in data and b"sparse/new/" in data and self.count < 3:
+            self.count += 1
+            time.sleep(4)
+        return super().request(data)
+
+
 class RelayedSite(Site):
     """Its gateway reaches the node through `relay`."""
 
@@ -196,15 +211,21 @@ def test_a_long_search_for_the_first_version_ends(direction, requests):
 
 
 @pytest.mark.long
-def test_a_listing_that_outlasts_a_call_gets_more_time():
-    source = RelayedSite(ListingRelay)
+def test_a_listing_passes_the_keys_after_its_cut_in_several_requests():
+    source = RelayedSite(PassingRelay)
     source.nodes[1].command += ["--root-shards", "1"]
     with source.relay, source, Site() as target, Mirror("sparse", source, target, "to") as mirror:
-        mirror.put("found")
-        source.relay.seconds = 11
-        mirror.add(history=False)
-        wait_for(lambda: mirror.status()["versions"] == 1, 90, "nothing arrives", interval=1)
-        assert source.relay.count >= 2
+        for key in [*(f"first/{number}" for number in range(20)), "zulu"]:
+            mirror.put(key)
+        try:
+            mirror.add(history=False)
+            wait_for(lambda: mirror.status()["versions"] > 0, 60, "the first page does not arrive")
+            for batch in range(200):  # a request passes at most 65,536 keys
+                source.ok("POST", "batch", {"operations": [{"op": "put", "key": f"sparse/new/{batch}/{i}", "data": "eA=="} for i in range(1000)]})
+        finally:
+            source.relay.released.set()
+        wait_for(lambda: target.http().get(mirror.into + "zulu").status == 200, 120, "the last key does not arrive", interval=1)
+        assert source.relay.count >= 3
 
 
 @pytest.mark.long
