@@ -244,7 +244,8 @@ static void check_readable(const struct sim_node *node, uint32_t number)
 }
 
 /* A queued or retried write can commit long after the users have stopped. Its response and its watch events get this
- * long to arrive. The wait does not depend on what the watches have seen, so one that stalls still fails. */
+ * long to arrive. The wait does not depend on what the watches have seen, so one that stalls still fails.
+ * The map gets as long to record the end of a move. */
 #define DELIVERY_NS (500 * NS_PER_MS)
 
 bool sim_at_rest(void)
@@ -258,6 +259,9 @@ bool sim_at_rest(void)
                 (replica == NULL || versions_applied(replica->versions, NULL) != sim.logs[group].count))
                 return false;
         }
+    for (uint32_t group = 0; group <= sim.group_count; group++)
+        if (sim.now < sim.placement[group].changed_at + DELIVERY_NS)
+            return false;
     return sim.now >= sim_model_changed_at() + DELIVERY_NS;
 }
 

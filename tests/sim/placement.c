@@ -33,6 +33,8 @@ void sim_members_chosen(uint32_t group, uint64_t members)
     sim_say("group %u: members %llx become %llx at revision %zu", group, (unsigned long long)placement->members,
             (unsigned long long)members, sim.logs[group].count);
     placement->members = members;
+    if (changed != 0)
+        placement->changed_at = sim.now;
 }
 
 /* ---- What an operator does ---- */

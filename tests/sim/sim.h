@@ -160,6 +160,7 @@ struct sim_node {
 
 /* Where a group's replicas are: masks of nodes. */
 struct sim_placement {
+    uint64_t changed_at; /* sim.now at the last change of members */
     uint64_t founders;
     uint64_t members; /* as the log chose them last */
 };
