@@ -1,7 +1,7 @@
 /* An event waits for its key's lane, even beside a free one. A key moves in three cases:
  *
  * 1. Its event has waited too long, either behind a single run or beside a lane without work. Or it waits for a
- *    busy lane while another has stopped getting work.
+ *    busy lane while another has stopped getting work, or as the third key of a lane while another has only one.
  * 2. Another lane was clearly less busy than its own for two periods, or for one if its own was saturated.
  * 3. The lanes are overloaded, and the keys do not divide evenly among them. The keys then take turns in the fuller
  *    lanes. The turns get longer while the overload lasts, so that shares stay fair with ever fewer moves.
@@ -82,10 +82,35 @@ int lanes_choose(const struct lanes *self, const struct key_record *key, uint64_
     return blocked_ns > patience_ns(self, key, PATIENCE_RUNS) ? any_free(self) : LANE_NONE;
 }
 
+static bool is_shared(const struct lane *lane)
+{
+    return lane->key != lane->previous;
+}
+
+/* A new key takes the first free lane, even as its third. Periods would need up to two seconds to correct that. */
+static int lane_for_third(const struct lanes *self, const struct key_record *key, uint64_t waited_ns, uint64_t now)
+{
+    const struct lane *own = &self->each[key->lane];
+    const bool behind_two =
+        is_shared(own) && own->key != key && own->previous != key && waited_ns > since(own->began_ns, now);
+    if (!behind_two || key->background || since(own->changed_ns, now) >= period_ns(self))
+        return LANE_NONE;
+    for (uint64_t rest = self->open & ~self->busy; rest != 0; rest &= rest - 1) {
+        const struct lane *other = &self->each[__builtin_ctzll(rest)];
+        /* Behind a key with longer runs, it would wait even longer. */
+        if (!is_shared(other) && since(other->began_ns, now) < 2 * waited_ns)
+            return __builtin_ctzll(rest);
+    }
+    return LANE_NONE;
+}
+
 int lanes_steal(const struct lanes *self, const struct key_record *key, uint64_t waited_ns, uint64_t now)
 {
     if (key == NULL || waited_ns > patience_ns(self, key, 2 * PATIENCE_RUNS))
         return any_free(self);
+    const int lane = lane_for_third(self, key, waited_ns, now);
+    if (lane != LANE_NONE)
+        return lane;
     const bool overdue = waited_ns > UNUSED_LANE_NS, crowded = self->each[key->lane].load >= BUSY;
     if (!overdue && !crowded)
         return LANE_NONE;
@@ -122,7 +147,7 @@ void lanes_begin(struct lanes *self, int lane, struct key_record *key, uint64_t 
     self->busy |= LANE_BIT(lane);
     self->each[lane].began_ns = key->began_ns = now;
     self->each[lane].background = key->background;
-    self->each[lane].shared = self->each[lane].key != key;
+    self->each[lane].previous = self->each[lane].key;
     self->each[lane].key = key;
     place(self, key, lane, now);
     add_us(&key->wait_us, waited_ns);
@@ -278,7 +303,7 @@ static bool take_turn(struct period *self, int from, int to)
          since(history->rotated_ns, self->end_ns) < MIN(history->turn_ns, turn_ns)))
         return false;
     /* A second key that has just arrived hardly shows in this period's means. The turn would add a third. */
-    if (lanes->each[to].shared && pressure(self, to) <= 1 && history->postponed_ns != lanes->period_start_ns) {
+    if (is_shared(&lanes->each[to]) && pressure(self, to) <= 1 && history->postponed_ns != lanes->period_start_ns) {
         history->postponed_ns = self->end_ns;
         return false;
     }

@@ -16,9 +16,8 @@ struct lane {
     uint64_t live_ns;    /* the same, without background runs */
     double load;         /* the share of the last period in which it was busy with live events */
     bool background;     /* its latest run */
-    bool shared;         /* its latest two runs were of different keys */
 
-    const struct key_record *key; /* of its latest run; only for comparison */
+    const struct key_record *key, *previous; /* of its latest two runs; only for comparison */
 };
 
 /* What balancing remembers between periods. */

@@ -156,6 +156,30 @@ Test(lanes, keys_stay_while_the_lanes_keep_up)
     }
 }
 
+/* Three keys have just come to lane 0. The first waits behind the others when the only key of lane 1 ends a run. */
+static int lane_of_third(uint64_t lone_run_ms)
+{
+    const uint64_t start = 100 * NS_PER_S, run = 100 * NS_PER_MS, now = start + 250 * NS_PER_MS;
+    struct lanes lanes = {.limit = 2};
+    struct key_record keys[3] = {0}, lone = {0};
+    for (uint64_t left = 2; left > 0; left--) {
+        lanes_begin(&lanes, 1, &lone, 0, now - left * lone_run_ms * NS_PER_MS);
+        lanes_end(&lanes, 1, &lone, lone_run_ms * NS_PER_MS, now - (left - 1) * lone_run_ms * NS_PER_MS);
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        lanes_begin(&lanes, 0, &keys[i], 0, start + i * run);
+        lanes_end(&lanes, 0, &keys[i], run, start + (i + 1) * run);
+    }
+    lanes_begin(&lanes, 0, &keys[2], 0, start + 2 * run);
+    return lanes_steal(&lanes, &keys[0], 150 * NS_PER_MS, now);
+}
+
+Test(lanes, a_third_key_joins_a_lone_key_at_once_unless_that_has_longer_runs)
+{
+    cr_expect_eq(lane_of_third(100), 1);
+    cr_expect_eq(lane_of_third(500), LANE_NONE);
+}
+
 Test(lanes, a_run_that_hangs_does_not_hold_up_the_other_keys_of_its_lane)
 {
     struct site *site = site_create(6, 2, 10, 20);
