@@ -1,6 +1,7 @@
 /* Preloaded by tests: a model of the kernel's cache for the storage engine's files, controlled by files in the folder
  * SLOW_DISK. While `reads` exists, a page is cached only after a read has waited for it, and each such read appends its
  * thread's name and the file's suffix there. It waits while `blocked` exists. With `forgetful`, nothing is cached.
+ * With `slow`, each such read takes SLOW_READ_US.
  *
  * Only the fetch threads fill the cache. Otherwise a background scan, such as the one after a start, would decide by
  * its timing whether a test finds any cold page. */
@@ -23,6 +24,8 @@
 
 #define PAGE_BYTES 4096u
 #define SLOT_BITS  22u
+
+#define SLOW_READ_US 50000u
 
 static atomic_bool cached[1u << SLOT_BITS];
 static struct timespec started;
@@ -77,6 +80,8 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
         (void)close(log);
         while (exists("blocked", path))
             (void)usleep(10000);
+        if (exists("slow", path))
+            (void)usleep(SLOW_READ_US);
         if (strcmp(thread, "fetch") == 0)
             (void)is_cached(fd, offset, nbytes, true);
     }
