@@ -17,6 +17,8 @@ from installs import Unavailable
 from mixed import RELEASES
 
 gc.freeze()  # or each of the many pytest processes scans its modules again and again
+# A child would hang if it collected a video decoder of an earlier test: that waits for threads which only the parent has.
+os.register_at_fork(after_in_child=gc.freeze)
 
 # A new node fills a WAL segment with zeros, which at the default size is a quarter of the cost of its start.
 Cluster.default_options = ("--segment-bytes", 16 << 20)

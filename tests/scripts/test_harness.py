@@ -1,6 +1,8 @@
 """The cluster harness keeps tests that run at the same time apart."""
 
+import gc
 import multiprocessing
+import os
 
 import pytest
 from harness import Cluster, free_ports
@@ -27,3 +29,23 @@ def test_a_cluster_that_does_not_start_shows_its_logs_and_leaves_nothing(capsys)
     assert "no-such-option" in capsys.readouterr().err
     assert not cluster.nodes[1].running()
     assert not cluster.directory.exists()
+
+
+def test_a_forked_process_leaves_the_garbage_of_its_parent_alone():
+    class Cycle:
+        def __init__(self):
+            self.itself, self.pid = self, os.getpid()
+
+        def __del__(self):
+            if os.getpid() != self.pid:
+                os._exit(1)
+
+    child = multiprocessing.get_context("fork").Process(target=gc.collect)
+    gc.disable()
+    try:
+        Cycle()
+        child.start()
+    finally:
+        gc.enable()
+    child.join()
+    assert child.exitcode == 0
