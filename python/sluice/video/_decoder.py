@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import os
 import threading
+import weakref
 from collections.abc import Callable, Hashable
 from fractions import Fraction
 from typing import Any, NamedTuple
@@ -17,6 +18,19 @@ from . import _groups, _hevc, _orientation
 H264_END_OF_SEQUENCE = b"\0\0\0\1\x0a\x80"
 CONVERTERS_MAX = 8
 COLOR_PROPERTIES = ("colorspace", "color_range", "color_primaries", "color_trc")
+
+_thread_owners: weakref.WeakSet[object] = weakref.WeakSet()
+
+
+def _keep_inherited() -> None:
+    """FFmpeg waits for an object's threads when it frees it. A forked process lacks them, so it must not, even at exit."""
+    for owner in _thread_owners:
+        ctypes = need("ctypes")
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(owner))
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_keep_inherited)
 
 
 class Picture(NamedTuple):
@@ -42,6 +56,7 @@ class Decoder:
     def __init__(self, source: Source, content_type: str) -> None:
         self._av, self._name = library(source), _groups.CODECS[content_type]
         self._codec = self._av.CodecContext.create(self._name, "r")
+        _thread_owners.add(self)
         self._codec.thread_type = "SLICE"
         self._codec.thread_count = 0 if source.remote else 1
         # The labels tell which frames are complete. FFmpeg's own guess relies on display order.
@@ -81,6 +96,7 @@ class _Converter:
     def __init__(self, width: int, height: int, pixel_format: str, _colors: Hashable) -> None:
         self._lock = threading.Lock()
         graph = self._graph = need("av.filter").Graph()
+        _thread_owners.add(self)
         self._input = self._output = graph.add_buffer(width=width, height=height, format=pixel_format, time_base=Fraction(1))
         for name, arguments in ("scale", "flags=bicubic:threads=1"), ("format", "rgb24"), ("buffersink", None):
             previous, self._output = self._output, graph.add(name, arguments)
@@ -95,7 +111,7 @@ class _Converter:
 
 @functools.cache
 def _converters(process: int) -> Callable[[int, int, str, Hashable], _Converter]:
-    """A forked process must neither use nor free its parent's graphs, because it lacks their threads."""
+    """A forked process must not use its parent's graphs, because it lacks their threads."""
     return functools.lru_cache(CONVERTERS_MAX)(_Converter)
 
 
