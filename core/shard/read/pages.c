@@ -32,8 +32,9 @@ struct page {
     const struct wire_query *query;
     struct corrections *corrections; /* of a history's key */
     versions_visit visit;            /* behind current_visit or reading_visit */
-    char *passed;                    /* by object time: the last key that was skipped */
+    char *passed;                    /* not NULL: the last key that a listing has skipped */
     size_t passed_size;
+    struct bytes hidden;        /* the last hidden record of an empty page, which ends it if a read has to wait */
     bool waited;                /* for a repair already */
     char lost[LOST_TEXT_BYTES]; /* the error message, if it stopped at a lost value */
 };
@@ -80,13 +81,19 @@ static bool page_visit(void *arg, const struct version *version)
     return page->status == SLUICE_OK;
 }
 
+static enum sluice_status append_hidden(struct bytes *out, struct replica *replica, const struct version *version)
+{
+    const size_t at = out->size;
+    const enum sluice_status status = serve__append(out, replica, version, 0, false);
+    if (status == SLUICE_OK)
+        ((struct wire_record *)(void *)(out->data + at))->flags |= WIRE_RECORD_HIDDEN;
+    return status;
+}
+
 /* Ends the page with a version that the query hides, so that the client continues behind it. */
 static void page_end_hidden(struct page *page, const struct version *version)
 {
-    size_t at = page->body.size;
-    page->status = serve__append(&page->body, page->replica, version, 0, false);
-    if (page->status == SLUICE_OK)
-        ((struct wire_record *)(void *)(page->body.data + at))->flags |= WIRE_RECORD_HIDDEN;
+    page->status = append_hidden(&page->body, page->replica, version);
     page->more = true;
 }
 
@@ -94,10 +101,26 @@ static void page_end_hidden(struct page *page, const struct version *version)
 static bool page_hide(struct page *page, const struct version *version)
 {
     const struct host *host = page->replica->host;
-    if (++page->skipped < host->options.scan_keys_max && host__now(host) < page->until_ns)
-        return true;
-    page_end_hidden(page, version);
-    return false;
+    if (++page->skipped >= host->options.scan_keys_max || host__now(host) >= page->until_ns) {
+        page_end_hidden(page, version);
+        return false;
+    }
+    page->hidden.size = 0;
+    if (page->body.size == 0)
+        page->status = append_hidden(&page->hidden, page->replica, version);
+    return page->status == SLUICE_OK;
+}
+
+/* A page that waits for the disk starts again with a new time limit, so it could wait for hundreds of reads without a
+ * response. It ends with its last hidden version instead. */
+static void page_end_walk(struct page *page, enum sluice_status status)
+{
+    if (status == SLUICE_AGAIN && page->body.size == 0) {
+        bytes_free(&page->body);
+        page->body = page->hidden;
+        page->hidden = (struct bytes){0};
+    }
+    bytes_free(&page->hidden);
 }
 
 /* The version's value is corrupt. The page reports it as lost, ends before it, or fails. */
@@ -243,7 +266,18 @@ static bool reading_visit(void *arg, const struct version *version)
 }
 
 /* A page with records ends early, as it does when it is full. An empty one yields and resumes in the next round, or
- * reports its progress (protocol/list_progress.h). All such listings share a round's time. */
+ * reports its progress (protocol/list_progress.h). */
+static void page_end_round(struct page *page, struct slice key)
+{
+    if (page->body.size > 0)
+        page->more = true;
+    else if (page->query->offset == 1)
+        page_end_hidden(page, &(struct version){.key = key.data, .key_size = (uint16_t)key.size, .content_type = ""});
+    else
+        page_rest(page, key);
+}
+
+/* All listings with an empty page share a round's time. */
 static bool page_skipped(void *arg, struct slice key)
 {
     struct page *page = arg;
@@ -256,12 +290,7 @@ static bool page_skipped(void *arg, struct slice key)
         (page->skipped % READ__SKIPS_MIN != 0 ||
          host__now(host) < (page->body.size > 0 ? page->until_ns : host__turn(host) + HOST__PAGE_NS)))
         return true;
-    if (page->body.size > 0)
-        page->more = true;
-    else if (page->query->offset == 1)
-        page_end_hidden(page, &(struct version){.key = key.data, .key_size = (uint16_t)key.size, .content_type = ""});
-    else
-        page_rest(page, key);
+    page_end_round(page, key);
     return false;
 }
 
@@ -272,6 +301,7 @@ static void page_restart(struct page *page)
     page->left = page->query->limit == 0 ? UINT32_MAX : page->query->limit;
     page->until_ns = host__now(page->replica->host) + HOST__PAGE_NS;
     page->passed_size = 0;
+    page->hidden.size = 0;
 }
 
 static void reply_page(struct page *page, void *link, const struct wire_header *header, const struct wire_query *query,
@@ -315,7 +345,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
     struct entry_reader log = {.replica = self};
     struct page page = {.replica = self,
                         .query = query,
-                        .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ? passed : NULL,
+                        .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 || query->offset != 0 ? passed : NULL,
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
                         .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
@@ -356,9 +386,11 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
     page.status = SLUICE_OK;
     versions_read_as(self->versions, NULL);
     versions_search_with(self->versions, NULL);
-    /* A search holds the progress of one key, so the keys before that one must not be searched again. */
+    page_end_walk(&page, status);
+    /* A wait for the disk counts as a round. Also, a search holds the progress of one key, so the keys before that one
+     * must not be searched again. */
     if (status == SLUICE_AGAIN && page.body.size == 0 && page.passed_size > 0)
-        page_rest(&page, (struct slice){passed, page.passed_size});
+        page_end_round(&page, (struct slice){passed, page.passed_size});
     if ((status == SLUICE_OK || status == SLUICE_AGAIN) && page.rest != NULL) {
         bytes_free(&page.body);
         read__yield(self, link, header, page.rest, status, tries);
@@ -417,6 +449,7 @@ void pages__serve_history(struct replica *self, void *link, const struct wire_he
     if (status == SLUICE_OK)
         status = page.status;
     page.status = SLUICE_OK;
+    page_end_walk(&page, status);
     if (status == SLUICE_OK && page.body.size == 0) {
         struct version latest;
         status = versions_latest(self->versions, key, false, &latest);
