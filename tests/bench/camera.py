@@ -22,7 +22,8 @@ addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import Busy, Cluster
 from lambda_upload import install_lambda
-from stream_kit import HAND_ON, MIB, children_of, figures, lambda_status, make_pool
+from procfs import children_of
+from stream_kit import HAND_ON, MIB, figures, lambda_status, make_pool
 
 STAGES = ("first", "second", "third")
 RATE_MIN = 0.98

@@ -30,6 +30,7 @@ addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
 from frame import FPS, camera
 from harness import BUILD, ROOT, Cluster, Http, Process, free_ports
+from procfs import children_of
 from sluice_cli import run_cli
 
 SIZES = {"100K": 100_000, "1M": 1_000_000, "6.2M": 1920 * 1080 * 3}
@@ -92,7 +93,7 @@ def stage_file(language, folder):
 
 def memory_mib(pids):
     """The proportional set size of these processes and their children."""
-    children = [child for pid in pids for task in pathlib.Path(f"/proc/{pid}/task").iterdir() for child in (task / "children").read_text().split()]
+    children = [child for pid in pids for child in children_of(pid)]
     total = 0
     for pid in [*pids, *children]:
         with contextlib.suppress(OSError):

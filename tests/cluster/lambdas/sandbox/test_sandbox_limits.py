@@ -16,6 +16,7 @@ import tempfile
 
 import pytest
 from harness import BUILD, Cluster
+from procfs import state_of
 from sandbox_kit import PATIENCE_S, PROBE, WITHOUT_LANDLOCK, Probe
 
 CAPS = "--lambda-caps", "memory_mib=2048, network=yes", "--lambda-caps", "subprocesses=4", "--lambda-env", "MODEL_NAME"
@@ -191,10 +192,10 @@ def test_subprocesses_share_the_sandbox(cluster, tmp_path):
     with subprocess.Popen(["sleep", "60"]) as outsider:
         assert probe(f"os.kill({outsider.pid}, 0)") == "EPERM"
         outsider.kill()
-    child = pathlib.Path("/proc", str(probe("subprocess.Popen(['sleep', '60'], start_new_session=True).pid")), "stat")
-    cluster.wait_for(lambda: child.read_text().split()[2] == "T", PATIENCE_S, "the subprocess is not suspended")
+    child = probe("subprocess.Popen(['sleep', '60'], start_new_session=True).pid")
+    cluster.wait_for(lambda: state_of(child) == "T", PATIENCE_S, "the subprocess is not suspended")
     probe.fails("[subprocess.Popen(['sleep', '60']) for _ in range(2)]; time.sleep(20)", "its limit of 2 subprocesses")
-    cluster.wait_for(lambda: not child.exists() or child.read_text().split()[2] == "Z", PATIENCE_S, "the subprocess lives on")
+    cluster.wait_for(lambda: state_of(child) in "ZX", PATIENCE_S, "the subprocess lives on")
 
 
 def post_lambda(cluster, manifest):

@@ -3,11 +3,11 @@
 import contextlib
 import json
 import os
-import pathlib
 import random
 import signal
 import time
 
+from procfs import thread_files
 from waiting import wait_for
 
 SEED = os.environ.get("SLUICE_SEED", "1")
@@ -36,9 +36,8 @@ def io_bytes(cluster, counter):
     """Of the nodes' threads. A process's own figure includes its children, which load libraries."""
     total = 0
     for node in cluster.nodes.values():
-        for thread in pathlib.Path(f"/proc/{node.child.pid}/task").iterdir():
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                total += int((thread / "io").read_text().split(f"{counter}:")[1].split()[0])
+        for counters in thread_files(node.child.pid, "io").values():
+            total += int(counters.split(f"{counter}:")[1].split()[0])
     return total
 
 

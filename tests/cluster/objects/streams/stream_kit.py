@@ -1,7 +1,6 @@
 """What the tests and benchmarks of streams share: pools, Python lambdas, and the figures of a cluster."""
 
 import json
-import pathlib
 import time
 from typing import Any
 
@@ -42,18 +41,3 @@ def leaders_stay(cluster: Cluster, seconds: float) -> bool:
     before = ballots(cluster)
     time.sleep(seconds)
     return None not in before.values() and ballots(cluster) == before
-
-
-def threads_of(pid: int) -> list[pathlib.Path]:
-    return list(pathlib.Path(f"/proc/{pid}/task").iterdir())
-
-
-def children_of(pid: int) -> list[int]:
-    found = []
-    for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
-        try:
-            if int(stat.read_text().rsplit(")", 1)[1].split()[1]) == pid:
-                found.append(int(stat.parent.name))
-        except OSError:  # the process has exited
-            continue
-    return found

@@ -9,7 +9,8 @@ import pytest
 from harness import BUILD, Busy, Cluster, Writers
 from lambda_upload import install_lambda
 from mixed import LEVEL, Mixed
-from stream_kit import PATIENCE_S, ballots, children_of, figures, leaders_stay, threads_of
+from procfs import children_of, thread_files
+from stream_kit import PATIENCE_S, ballots, figures, leaders_stay
 
 NICE = """
 import threading
@@ -38,7 +39,7 @@ def test_user_code_runs_at_a_lower_priority_than_the_reactor(isolation, options,
         thread = int(cluster.http().get("thread").body)
         assert (thread in children_of(node)) == (isolation == "process")
         assert nice_of(thread) == own + increment
-        named = {(each / "comm").read_text().strip(): each.name for each in threads_of(node)}
+        named = {name.strip(): each for each, name in thread_files(node, "comm").items()}
         assert [nice_of(named["reactor"]), nice_of(named["inner-client"])] == [own, own]
 
 
