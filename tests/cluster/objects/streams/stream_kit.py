@@ -27,14 +27,24 @@ def lambda_status(cluster: Cluster, name: str) -> dict[str, Any]:
     return dict(cluster.http().call("GET", f"/v1/lambdas/{name}").json)
 
 
+def complete_status(cluster: Cluster) -> dict[str, Any]:
+    """Asks until every node responds. The gateway waits about 200 ms for a slow node, and then omits its figures and ballots."""
+
+    def attempt() -> object:
+        status = cluster.status()
+        return all(node["reachable"] for node in status["nodes"]) and status
+
+    return dict(cluster.wait_for(attempt, PATIENCE_S, "a node does not report its status"))
+
+
 def figures(cluster: Cluster, name: str) -> list[int]:
     """One figure of every node."""
-    return [int(node["figures"][name]) for node in cluster.status()["nodes"]]
+    return [int(node["figures"][name]) for node in complete_status(cluster)["nodes"]]
 
 
 def ballots(cluster: Cluster) -> dict[int, str | None]:
     """The ballot of each shard's leader. Every election and every transfer of leadership raises it."""
-    return {shard["id"]: shard.get("ballot") for shard in cluster.status()["shards"]}
+    return {shard["id"]: shard.get("ballot") for shard in complete_status(cluster)["shards"]}
 
 
 def leaders_stay(cluster: Cluster, seconds: float) -> bool:
