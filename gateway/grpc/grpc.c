@@ -38,6 +38,18 @@ void rpc__shared_unref(struct rpc_shared *shared)
     free(self);
 }
 
+void rpc__queue_ref(struct gateway_grpc *self)
+{
+    const unsigned before = atomic_fetch_add(&self->queue_refs, 1);
+    ASSERT(before > 0);
+}
+
+void rpc__queue_unref(struct gateway_grpc *self)
+{
+    if (atomic_fetch_sub(&self->queue_refs, 1) == 1)
+        grpc_completion_queue_shutdown(self->queue);
+}
+
 static void slot_request(struct slot *self)
 {
     struct gateway_grpc *server = self->server;
@@ -59,8 +71,10 @@ static void slot_request(struct slot *self)
 static void slot_done(struct tag *tag, bool ok)
 {
     struct slot *self = OWNER(tag, struct slot, tag);
-    if (!ok)
-        return; /* the server stops */
+    if (!ok) { /* the server stops */
+        rpc__queue_unref(self->server);
+        return;
+    }
     if (self->method == NULL)
         self->deadline = self->details.deadline;
     rpc__call_create(self);
@@ -75,7 +89,7 @@ static void stopped_done(struct tag *tag, bool ok)
 {
     struct gateway_grpc *self = OWNER(tag, struct gateway_grpc, stopped);
     (void)ok;
-    grpc_completion_queue_shutdown(self->queue);
+    rpc__queue_unref(self);
 }
 
 static void *completions(void *arg)
@@ -297,6 +311,7 @@ enum sluice_status gateway_grpc_start(struct service_shared *services, struct ga
     loops_init(self, services);
     self->certificate = services->certificate;
     atomic_init(&self->refs, 1);
+    atomic_init(&self->queue_refs, 1);
     self->stopped.done = stopped_done;
     gpr_set_log_function(log_line);
     grpc_init();
@@ -325,8 +340,10 @@ enum sluice_status gateway_grpc_start(struct service_shared *services, struct ga
         goto fail;
     }
     self->has_thread = true;
-    for (size_t i = 0; i < self->slot_count; i++)
+    for (size_t i = 0; i < self->slot_count; i++) {
+        rpc__queue_ref(self);
         slot_request(&self->slots[i]);
+    }
     LOG_INFO("gateway", "serving gRPC%s on %s port=%d", self->certificate != NULL ? " with TLS" : "", address,
              self->port);
     *out = self;

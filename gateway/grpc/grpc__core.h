@@ -46,6 +46,7 @@ struct gateway_grpc {
     atomic_bool shut_down;
     grpc_server *server;
     grpc_completion_queue *queue;
+    atomic_uint queue_refs; /* the running server's, each waiting slot's, each grpc_call's */
     pthread_t thread;
     bool has_thread;
     struct tag stopped;
@@ -58,6 +59,11 @@ struct gateway_grpc {
     struct slot slots[SLOTS_MAX];
     size_t slot_count;
 };
+
+/* The last reference shuts the completion queue down, after which gRPC aborts on any new batch. The server's shutdown
+ * is too early for that: it completes when the connections have closed, possibly before their calls have ended. */
+void rpc__queue_ref(struct gateway_grpc *self);
+void rpc__queue_unref(struct gateway_grpc *self);
 
 /* Begins the call that has come to a slot; takes it and its payload. */
 void rpc__call_create(struct slot *slot);

@@ -114,6 +114,7 @@ static void detach(struct call *self, grpc_call *call)
         grpc_slice_unref(self->trailers[i].value);
     grpc_slice_unref(self->detail);
     grpc_call_unref(call);
+    rpc__queue_unref(self->server);
     rpc__unref(&self->rpc);
 }
 
@@ -563,5 +564,6 @@ void rpc__call_create(struct slot *slot)
     pthread_mutex_init(&self->lock, NULL);
     atomic_fetch_add(&server->refs, 1);
     atomic_fetch_add(&server->calls, 1);
+    rpc__queue_ref(server);
     call_begin(self, slot);
 }

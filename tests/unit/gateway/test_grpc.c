@@ -16,6 +16,7 @@
 #include "gateway/gateway.h"
 #include "tests/unit/gateway/fake_sluice.h"
 #include "tests/unit/gateway/grpc_client.h"
+#include "tests/unit/gateway/grpc_order.h"
 
 #define TEXT(text) ((char *)(uintptr_t)(text))
 #define WAIT_MS    10000
@@ -48,7 +49,7 @@ static enum sluice_status create(const struct gateway_options *more, char error[
 static void start_with(const struct gateway_options *more)
 {
     char error[256] = "";
-    log_set_level(LOG_LEVEL_NONE);
+    log_set_level(LOG_LEVEL_WARN); /* gRPC's failed assertions are logged at this level */
     values_before = fake_values();
     fake_reset();
     fake_set_ready(true);
@@ -699,6 +700,27 @@ Test(grpc, a_put_whose_answer_never_comes_ends_with_the_stores_own_word, .init =
     cr_assert_neq(status, OK);
     cr_assert_str_neq(result.code, "", "the call was cut off: %s", result.detail);
     pthread_join(stopper, NULL);
+}
+
+Test(grpc, a_call_may_begin_after_the_server_has_shut_down, .init = start, .fini = end)
+{
+    grpc_order_shutdown_first();
+    struct grpc_stream *stream = grpc_stream_open(client, "/sluice.v1.Store/Restore", WAIT_MS);
+    cr_assert(waits_for(grpc_order_held, 1));
+    stop();
+    cr_assert_eq(grpc_stream_close(stream, NULL), UNAVAILABLE);
+}
+
+Test(grpc, a_call_may_end_after_the_server_has_shut_down, .fini = end)
+{
+    start_with(&(struct gateway_options){.grpc_listen = "127.0.0.1:0", .drain_ms = 100});
+    struct grpc_stream *stream = grpc_stream_open(client, "/sluice.v1.Store/Restore", WAIT_MS);
+    cr_assert_eq(put("k", "follows the stream on its connection", NULL), OK);
+    grpc_order_shutdown_first();
+    grpc_stream_cancel(stream);
+    cr_assert_eq(grpc_stream_close(stream, NULL), CANCELLED);
+    stop();
+    cr_assert_gt(grpc_order_held(), 0);
 }
 
 Test(grpc, a_half_sent_upload_and_open_streams_end_with_the_gateway, .init = start, .fini = end)
