@@ -327,7 +327,8 @@ struct sluice_version {
 /* Brings versions back with their numbers and times, those of a key in their order. Those that are there already are
  * passed over, so that a part may be repeated. CONFLICT: the key has other versions; the answer's object names it.
  * What came before it may be there then. Later calls of this client see them, at any replica; so do those of others
- * with the answer's at_ns as their call.after_ns. Needs call.admin. */
+ * with the answer's at_ns as their call.after_ns. Needs call.admin. The call waits for a time or cut that is up to 3 s
+ * ahead of the cluster's time, and refuses a later one with CONFLICT. */
 void sluice_restore(struct sluice_client *client, const struct sluice_call *call, const struct sluice_version *versions,
                     size_t count, sluice_done done, void *arg);
 

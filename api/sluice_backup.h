@@ -43,7 +43,8 @@ struct sluice_restore_record {
     uint64_t until_ns;       /* no restored version is later; 0: unknown */
 };
 /* Starts a new history of the store, which invalidates its ETags and cursors. Call it before the first and after the
- * last sluice_restore. Needs cluster level 4. CONFLICT: another restore has started meanwhile. */
+ * last sluice_restore. Needs cluster level 4. CONFLICT: another restore has started meanwhile, or until_ns is more than
+ * 3 s ahead of the cluster's time. The call waits for a smaller lead to pass. */
 void sluice_restore_record(struct sluice_client *client, const struct sluice_restore_record *request, sluice_done done,
                            void *arg);
 

@@ -4,12 +4,14 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
+#include "client/admin/restore_clock.h"
 #include "client/control__.h"
 #include "protocol/lambda/signature.h"
 
 struct backup_job {
     struct job job;
     struct change change;
+    struct restore_clock clock;
     struct sluice_backup_state request;
     json_t *document; /* a change that is yet to be sent */
 };
@@ -18,6 +20,7 @@ static void backup_deinit(struct job *job)
 {
     struct backup_job *self = (struct backup_job *)job;
     change__deinit(&self->change);
+    restore_clock__deinit(&self->clock, job);
     json_decref(self->document);
 }
 
@@ -174,6 +177,8 @@ static void recorded(struct ask *ask, const struct reply *reply)
 static void record_go(struct job *job)
 {
     struct backup_job *self = (struct backup_job *)job;
+    if (restore_clock__waits(&self->clock, job, record_go))
+        return;
     if (!change__send(&self->change, job, json_incref(self->document), recorded))
         job__fail(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
@@ -184,6 +189,7 @@ void sluice_restore_record(struct sluice_client *client, const struct sluice_res
     struct backup_job *self = job__create(client, sizeof(*self), &request->call, done, arg, backup_deinit);
     if (self == NULL)
         return;
+    self->clock.time = request->until_ns;
     self->document = json_pack("{s:s, s:s, s:s, s:s, s:o, s:o}", "change", "history_restored", "first", request->first,
                                "current", request->current, "last", request->last, "until_ns",
                                time_json(request->until_ns), "after", time_json(request->history));

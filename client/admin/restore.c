@@ -2,7 +2,9 @@
  * one command at a time, all shards at once. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "client/admin/restore_clock.h"
 #include "client/admin/retained.h"
 #include "client/large/large__.h"
 #include "client/objects/objects__.h"
@@ -14,10 +16,8 @@
 
 #define COMMAND_BYTES    (1u << 20) /* that a command takes, or one version */
 #define COMMAND_VERSIONS (WIRE_OPERATIONS_MAX / 4)
-#define LEAD_MAX_NS      (3 * NS_PER_S) /* a backup that is no further ahead of the cluster's clocks is waited for */
-#define LEAD_SLACK_NS    NS_PER_S       /* the latest timestamp seen can be this far ahead of a shard's clock */
 #define RETRY_NS         (250 * NS_PER_MS)
-#define RETRIES_MAX      ((LEAD_MAX_NS + LEAD_SLACK_NS) / RETRY_NS)
+#define RETRIES_MAX      16U
 
 struct part {
     struct restore_job *restore;
@@ -37,6 +37,7 @@ struct part {
 
 struct restore_job {
     struct job job;
+    struct restore_clock clock;
     const struct sluice_version *versions;
     const uint64_t *tags; /* by version; NULL: none */
     size_t count;
@@ -59,6 +60,7 @@ static void restore_deinit(struct job *job)
         free(self->parts[i].items);
     }
     free(self->parts);
+    restore_clock__deinit(&self->clock, job);
 }
 
 static struct stored_type type_of(const struct part *part, const struct sluice_version *version)
@@ -189,21 +191,6 @@ static void retry_later(struct part *part)
     timer__set(&part->restore->job.client->timers, &part->again, clock_monotonic_ns() + RETRY_NS);
 }
 
-/* A shard refuses versions that are not in its past. Clocks differ a little, so a fresh backup can have some. */
-static bool waits_for_clock(struct part *part)
-{
-    struct sluice_client *client = part->restore->job.client;
-    uint64_t newest = 0, now = client->seen_time;
-    for (size_t i = part->first; i < part->next; i++) {
-        uint64_t time = part->restore->versions[part->items[i]].time_ns;
-        newest = time > newest ? time : newest;
-    }
-    if (part->retries == RETRIES_MAX || newest + LEAD_SLACK_NS < now || newest > now + LEAD_MAX_NS)
-        return false;
-    retry_later(part);
-    return true;
-}
-
 /* --- Stand-ins, see RESTORED_STAND_IN_TYPE --- */
 
 static void stand_ins_stored(struct ask *ask, const struct reply *reply)
@@ -305,6 +292,15 @@ static void examine_next(struct part *part)
 
 /* --- Responses --- */
 
+static struct sluice_object object_of(const struct sluice_version *version, uint32_t shard)
+{
+    return (struct sluice_object){.key = version->key,
+                                  .key_size = version->key_size,
+                                  .content_type = "",
+                                  .version = version->version,
+                                  .shard = shard};
+}
+
 static void came(struct ask *ask, const struct reply *reply)
 {
     struct part *part = ask->owner;
@@ -328,19 +324,12 @@ static void came(struct ask *ask, const struct reply *reply)
         examine_next(part);
         return;
     }
-    if (reply->status == SLUICE_CONFLICT && waits_for_clock(part))
-        return;
     if (reply->status != SLUICE_CONFLICT && reply->status != SLUICE_RANGE) {
         /* Whether it was applied or not: it may be repeated. */
         job__fail_reply(&self->job, reply);
         return;
     }
-    const struct sluice_version *first = &self->versions[part->items[part->first]];
-    const struct sluice_object object = {.key = first->key,
-                                         .key_size = first->key_size,
-                                         .content_type = "",
-                                         .version = first->version,
-                                         .shard = part->shard};
+    const struct sluice_object object = object_of(&self->versions[part->items[part->first]], part->shard);
     const struct sluice_answer answer = {
         .status = SLUICE_CONFLICT, .detail = reply->detail, .objects = &object, .object_count = 1};
     job__answer(&self->job, &answer);
@@ -383,6 +372,8 @@ static struct part *part_of(struct restore_job *self, uint32_t shard)
 static void go(struct job *job)
 {
     struct restore_job *self = (struct restore_job *)job;
+    if (restore_clock__waits(&self->clock, job, go))
+        return;
     self->traces = client__traces(job->client);
     self->parts = calloc(job->client->map->shard_count + 1, sizeof(*self->parts));
     bool good = self->parts != NULL;
@@ -440,6 +431,9 @@ void restore__until(struct sluice_client *client, const struct sluice_call *call
     self->count = count;
     self->until_ns = until_ns;
     self->step_ns = job__left_ns(&self->job);
+    self->clock.object = object_of(&versions[0], 0);
+    for (size_t i = 0; i < count; i++)
+        self->clock.time = MAX(self->clock.time, MAX(versions[i].time_ns, versions[i].cut_ns));
     job__when_mapped(&self->job, NULL, go);
 }
 

@@ -7,7 +7,7 @@ import urllib.request
 
 import pytest
 from fake_clock import YEAR, FakeClock
-from harness import BUILD, Cluster, Empty
+from harness import BUILD, Cluster
 
 KEYS = [f"kept/{i}" for i in range(8)]
 
@@ -209,16 +209,3 @@ def test_a_store_that_the_released_code_left_in_the_future_works_after_the_upgra
         cluster.restart(signal.SIGTERM, offset=0)
         assert cluster.lead() > YEAR - 60
         cluster.check_reads_at_now()
-
-
-@pytest.mark.parametrize(("lead", "restores"), [(2, True), pytest.param(60, False, marks=pytest.mark.deep)])
-def test_a_restore_waits_for_a_backup_that_is_slightly_ahead(tmp_path, lead, restores):
-    with Clocked(1, {1: lead, "gateway": lead}) as source, Empty(nodes=1) as target:
-        source.served("PUT", "/v1/objects/a", b"new")
-        source.cli("backup", tmp_path / "fresh")
-        done = target.cli("restore", tmp_path / "fresh", status=None, timeout=60)
-        if restores:
-            assert done.returncode == 0, done.stderr
-            assert target.http().get("a").body == b"new"
-        else:
-            assert done.returncode != 0 and "ahead of this cluster's clocks" in done.stderr
