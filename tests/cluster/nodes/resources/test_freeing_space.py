@@ -73,7 +73,10 @@ def test_deletes_lambdas_and_volatile_pools_continue_on_a_full_disk(disk, tmp_pa
         wait_for(lambda: all(client.get(f"cam/out/{key}").body == FRAME[:10] for key in keys), 60, "the lambda waits for space")
         for key in keys:
             assert client.call("DELETE", f"/v1/objects/{key}").status in (200, 204)
-        wait_for(lambda: shutil.disk_usage(disk).free > 40 * MIB and takes(cluster, "probe"), 60, "no space is freed")
+        wait_for(lambda: takes(cluster, "probe"), 60, "no space is freed")
+        # A node that accepts writes may leave 64 MiB unreclaimed, so the rest is due only when the disk is full again.
+        taken = (disk / "more").write_bytes(bytes(shutil.disk_usage(disk).free - 24 * MIB))
+        wait_for(lambda: shutil.disk_usage(disk).free + taken > 40 * MIB, 60, "the rest is not freed")
 
 
 @pytest.mark.parametrize("limit", [pytest.param("disk", marks=pytest.mark.deep), pytest.param("quota", marks=pytest.mark.long)])
