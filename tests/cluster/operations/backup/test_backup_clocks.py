@@ -52,7 +52,7 @@ def test_a_restore_waits_for_a_small_lead(tmp_path, fresh, options, announced):
 @pytest.mark.deep
 @pytest.mark.parametrize("fresh", [False, True])
 def test_a_large_lead_is_refused_before_any_version_is_written(tmp_path, fresh):
-    stream, at = backup_ahead(tmp_path, 3600, fresh)
+    stream, at = backup_ahead(tmp_path, 60, fresh)
     with Store() as target:
         said = target.fails("restore", tmp_path / "b")
         assert REFUSAL in said and "nothing was restored" in said
