@@ -20,6 +20,9 @@ gc.freeze()  # or each of the many pytest processes scans its modules again and 
 # A child would hang if it collected a video decoder of an earlier test: that waits for threads which only the parent has.
 os.register_at_fork(after_in_child=gc.freeze)
 
+# Debian's torch brings Hypothesis, which otherwise writes its caches into the current folder.
+os.environ.setdefault("HYPOTHESIS_STORAGE_DIRECTORY", str(BUILD / "hypothesis"))
+
 # A new node fills a WAL segment with zeros, which at the default size is a quarter of the cost of its start.
 Cluster.default_options = ("--segment-bytes", 16 << 20)
 
