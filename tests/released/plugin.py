@@ -1,0 +1,65 @@
+"""Applies exceptions.toml inside the release's pytest process, where only the release's own harness can be imported."""
+
+import fnmatch
+import importlib
+import json
+import os
+from site import addsitedir
+
+import pytest
+
+EXCEPTIONS = json.loads(os.environ.pop("RELEASED_EXCEPTIONS"))
+# tests/skips.txt accepts the skips that begin with this.
+PREFIX = "exception for the last release: "
+collected = set()
+
+# A conftest.py of the release copies the constants when pytest loads it, which is before any hook of a session.
+addsitedir(os.path.abspath("tests/lib"))
+for constant, value in EXCEPTIONS["constants"].items():
+    module, _, name = constant.partition(".")
+    if not hasattr(importlib.import_module(module), name):
+        raise pytest.UsageError(f"the release's harness has no constant {constant}")
+    setattr(importlib.import_module(module), name, value)
+
+
+class ExceptedFile(pytest.Module):
+    """It is not imported, because it may need what today's Python packages no longer have."""
+
+    def collect(self):
+        pytest.skip(PREFIX + EXCEPTIONS["tests"][self.nodeid])
+
+
+def pytest_pycollect_makemodule(module_path, parent):
+    if str(module_path.relative_to(parent.config.rootpath)) in EXCEPTIONS["tests"]:
+        return ExceptedFile.from_parent(parent, path=module_path)
+    return None
+
+
+def pytest_collectreport(report):
+    if report.passed:
+        collected.add(report.nodeid)
+
+
+def matches(pattern, item):
+    """Only * is special, and a name without parameters matches all variants."""
+    return any(fnmatch.fnmatchcase(name, pattern.replace("[", "[[]").replace("?", "[?]")) for name in (item.nodeid, item.nodeid.partition("[")[0]))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config, items):
+    """It sees all tests of the given files, before pytest selects by marks and names."""
+    whole_files = collected - {argument.partition("::")[0] for argument in config.args if "::" in argument}
+    for pattern, reason in EXCEPTIONS["tests"].items():
+        matching = [item for item in items if matches(pattern, item)]
+        if not matching and pattern.partition("::")[0] in whole_files:
+            raise pytest.UsageError(f"tests/released/exceptions.toml: {pattern} matches no test")
+        for item in matching:
+            item.add_marker(pytest.mark.skip(reason=PREFIX + reason))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    """The release's tree has no .git, so its fixtures would give a wrong reason, and one that CI accepts."""
+    report = (yield).get_result()
+    if report.skipped and isinstance(report.longrepr, tuple) and report.longrepr[2].endswith("this tree has no git history"):
+        report.longrepr = (*report.longrepr[:2], "the released commits are not built (scripts/released)")
