@@ -171,8 +171,9 @@ int site_await_loaded(const struct site *self, const struct site_entry *entry, j
 static int apply_lambda(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL;
-    cli_lambda_allow_live_events(&site->common, entry->name, entry->fields);
     const int code = upload(site, entry, entry->fields, false, &response);
+    if (code == CLI_OK)
+        cli_lambda_tell_waiting(&site->common, entry->fields, response, "`to: now`");
     return code == CLI_OK ? site_await_loaded(site, entry, response) : code;
 }
 

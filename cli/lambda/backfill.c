@@ -6,9 +6,8 @@
 #include "cli/lambda/lambda.h"
 #include "cli/lambda/upload.h"
 
-#define STATUS_TIMEOUT_MS 10000u
-#define POLL_US           200000u
-#define POLLS_PER_LOG     25u /* between progress lines where standard error is no terminal */
+#define POLL_US       200000u
+#define POLLS_PER_LOG 25u /* between progress lines where standard error is no terminal */
 
 static void show_progress(const char *name, const json_t *backfill, unsigned poll)
 {
@@ -60,44 +59,18 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
     return CLI_OK;
 }
 
-/* NULL: it cannot be had. */
-static json_t *fetch_status(const struct cli_common *common, const char *name)
-{
-    struct bytes path = {0};
-    struct http_answer answer = {0};
-    cli_lambda_path(&path, name, NULL);
-    const struct http_request request = {.method = "GET", .path = cli_text(&path)};
-    const bool found = http_attempt(common, &request, STATUS_TIMEOUT_MS, &answer) == CURLE_OK && answer.status == 200;
-    json_t *status = found ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
-    http_answer_free(&answer);
-    bytes_free(&path);
-    return status;
-}
-
-void cli_lambda_allow_live_events(const struct cli_common *common, const char *name, json_t *manifest)
+void cli_lambda_tell_waiting(const struct cli_common *common, const json_t *manifest, const json_t *status,
+                             const char *end_option)
 {
     if (json_object_get(manifest, "from") == NULL || json_object_get(manifest, "to") != NULL ||
         json_object_get(manifest, "in_order") != NULL)
         return;
-    json_auto_t *status = fetch_status(common, name);
-    if (json_object_get(status, "health") != NULL) /* earlier gateways know neither field */
-        json_object_set(manifest, "in_order", json_false());
-}
-
-void cli_lambda_suggest_end(const struct cli_common *common, const char *name)
-{
-    json_auto_t *status = fetch_status(common, name);
-    if (status != NULL && json_object_get(json_object_get(status, "backfill"), "to") == NULL)
-        cli_complain(common, "%s: new events wait for this backfill; with --to now, they continue beside it", name);
-}
-
-bool cli_lambda_is_live(const struct cli_common *common, const char *name)
-{
-    json_auto_t *status = fetch_status(common, name);
-    const char *state = json_string_value(json_object_get(status, "state"));
-    const json_t *backfill = json_object_get(status, "backfill");
-    return state != NULL && strcmp(state, "active") == 0 && json_array_size(json_object_get(status, "timers")) == 0 &&
-           (!json_is_false(json_object_get(backfill, "finished")) || json_object_get(backfill, "to") != NULL);
+    if (json_array_size(json_object_get(status, "timers")) > 0)
+        cli_complain(common,
+                     "new events wait for this backfill, because timers, windows and fan-in need them in order");
+    else
+        cli_complain(common, "new events wait for this backfill; with %s, they continue and can overtake old ones",
+                     end_option);
 }
 
 int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path)

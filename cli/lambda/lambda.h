@@ -72,10 +72,6 @@ void cli_lambda_show_pins(const struct lambda *self, const char *name, const jso
 int cli_lambda_ls(int argc, char **argv);
 int cli_lambda_put(int argc, char **argv);
 int cli_lambda_set(int argc, char **argv);
-/* Is the lambda handling new events, which a backfill in order would hold up? */
-bool cli_lambda_is_live(const struct cli_common *common, const char *name);
-/* Warns if its backfill runs in order. */
-void cli_lambda_suggest_end(const struct cli_common *common, const char *name);
 int cli_lambda_config(int argc, char **argv);
 int cli_lambda_parked(int argc, char **argv);
 int cli_lambda_replay(int argc, char **argv);

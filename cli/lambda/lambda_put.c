@@ -46,10 +46,11 @@ static const struct argp_option put_options[] = {
      "(default: key)",
      0},
     {"from", OPTION_FROM, "TIME", 0,
-     "Backfill: handle the changes since TIME, such as -2h or 2026-11-23T02:40:00Z, as well as new ones", 0},
+     "Backfill: handle the changes since TIME, such as -2h or 2026-11-23T02:40:00Z, and then new ones", 0},
     {"to", OPTION_TO, "TIME", 0,
      "With --from: end the backfill at TIME or now, and run it on spare workers while new events continue", 0},
-    {"in-order", OPTION_IN_ORDER, NULL, 0, "With --from: handle all old events of a shard before its new ones", 0},
+    {"in-order", OPTION_IN_ORDER, NULL, 0,
+     "With --from: handle all old events of a shard before its new ones (the default without --to)", 0},
     {"pin", OPTION_PIN, "KEY[@VERSION]", 0,
      "With --from: give the old events this version of a model or other resource (default: the latest); repeatable", 0},
     {"no-wait", OPTION_NO_WAIT, NULL, 0,
@@ -329,11 +330,10 @@ static void add_settings(const struct lambda *self, json_t *manifest)
         json_object_set(manifest, "pins", self->pins);
 }
 
-/* Before an upload: could it hold up new events, although the user has not asked for that? */
-static bool may_hold_up(const struct lambda *self, const char *name)
+static void tell_waiting(const struct lambda *self, const json_t *manifest, const json_t *status)
 {
-    return self->from[0] != '\0' && self->to[0] == '\0' && !self->from_now && !self->in_order && !self->common.json &&
-           cli_lambda_is_live(&self->common, name);
+    if (!self->from_now)
+        cli_lambda_tell_waiting(&self->common, manifest, status, "--to now");
 }
 
 static int follow_backfill(const struct lambda *self, const char *name)
@@ -377,11 +377,9 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
             (self->common.timeout_ms + (long)(lambda_options_upload_ns(&self->options) / 1000000) + TRIAL_TIMEOUT_MS) /
             1000;
     json_auto_t *json = NULL;
-    cli_lambda_allow_live_events(&self->common, name, manifest);
-    const bool holds_up = may_hold_up(self, name);
     int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
-    if (code == CLI_OK && holds_up)
-        cli_lambda_suggest_end(&self->common, name);
+    if (code == CLI_OK)
+        tell_waiting(self, manifest, json);
     if (code == CLI_OK)
         code = show_upload(self, name, json);
     json_decref(manifest);
@@ -499,11 +497,10 @@ static int send_update(const struct lambda *self, const char *method, const char
                                    .repeatable = self->from[0] == '\0',
                                    .quiet = {405}};
     http_add_json(&self->common, &request, text);
-    const bool holds_up = may_hold_up(self, self->argument);
     int code = http_call(&self->common, &request, &answer);
     json_auto_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
-    if (code == CLI_OK && holds_up)
-        cli_lambda_suggest_end(&self->common, self->argument);
+    if (code == CLI_OK)
+        tell_waiting(self, self->given, json);
     if (answer.status == 405)
         cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or upload the lambda again");
     if (code == CLI_OK)
@@ -555,7 +552,6 @@ int cli_lambda_set(int argc, char **argv)
     int code = CLI_USAGE;
     cli_parse(&argp, argc, argv, &self);
     add_settings(&self, self.given);
-    cli_lambda_allow_live_events(&self.common, self.argument, self.given);
     if (json_object_size(self.given) > 0)
         code = send_update(&self, "PATCH", NULL, self.given);
     else

@@ -7,8 +7,10 @@
 /* Completes and sends `request`. `file` is NULL if the manifest names an object. Returns an exit code. */
 int cli_lambda_upload(const struct cli_common *common, struct http_request *request, const json_t *manifest,
                       struct bytes *file, json_t **out);
-/* backfill.c: lets new events continue beside the manifest's backfill, unless it says otherwise. */
-void cli_lambda_allow_live_events(const struct cli_common *common, const char *name, json_t *manifest);
+/* backfill.c: says that new events wait if the manifest starts a backfill without choosing its order. `status` is the
+ * response to the upload, and `end_option` is how the command spells "to": "now". */
+void cli_lambda_tell_waiting(const struct cli_common *common, const json_t *manifest, const json_t *status,
+                             const char *end_option);
 /* Like cli_sign_lambda, for the file itself. */
 bool cli_lambda_sign_file(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,
                           struct bytes *out);

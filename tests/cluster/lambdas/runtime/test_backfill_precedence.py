@@ -56,6 +56,12 @@ def install(cluster, folder, name, *options, edition=1, closed=False):
     return upload(cluster, folder, f"{name}.py", SOURCE.replace("NAME", name), *settings, "--no-wait", *options)
 
 
+def start_unordered(cluster, name, **settings):
+    body = json.dumps({"from": "0", "in_order": False, **settings})
+    response = cluster.http().call("PATCH", f"/v1/lambdas/{name}", body, Content_Type="application/json")
+    assert response.status == 200, response.body
+
+
 def finish(cluster, name):
     return wait_status(cluster, name, lambda now: now["backfill"]["finished"] and now["queued"] == 0)
 
@@ -115,6 +121,36 @@ def test_a_live_delete_keeps_old_results_out_of_a_key_without_a_value(cluster, t
     assert [put(cluster, key, b"{}")["version"] for key in ("out/e/new", "out/e/deleted")] == [2, 4]
 
 
+@pytest.mark.long_variants("set", "apply")
+@pytest.mark.parametrize("command", ["put", "set", "apply"])
+def test_a_plain_backfill_keeps_the_order_and_says_that_new_events_wait(cluster, tmp_path, command):
+    name, closed = f"plain-{command}", json.dumps({"edition": 1, "closed": True})
+    put(cluster, f"{name}/k", b"put!")
+    assert "wait" not in install(cluster, tmp_path, name).stderr
+    if command == "put":
+        done = install(cluster, tmp_path, name, "--from", "0", closed=True)
+    elif command == "set":
+        done = cluster.cli("lambda", "set", name, "--from", "0", "--config", closed, "--no-wait")
+    else:
+        (tmp_path / "site.yaml").write_text(f"lambdas: {{{name}: {{file: {name}.py, from: 0, retry_ms: 1h, load_timeout_ms: 1m, config: {closed}}}}}")
+        done = cluster.cli("apply", tmp_path / "site.yaml")
+    assert "new events wait" in done.stderr and ("to: now" if command == "apply" else "--to now") in done.stderr
+    assert "to" not in status(cluster, name)["backfill"]
+    put(cluster, f"{name}/k", b"put")
+    install(cluster, tmp_path, name)
+    finish(cluster, name)
+    assert events(cluster, f"out/{name}/k") == [1, 2]
+
+
+@pytest.mark.deep
+def test_a_chosen_order_is_kept_without_a_reminder(cluster, tmp_path):
+    assert "wait" not in install(cluster, tmp_path, "chosen", "--from", "0", "--in-order").stderr
+    assert "to" not in finish(cluster, "chosen")["backfill"]
+    (tmp_path / "site.yaml").write_text("lambdas: {chosen: {file: chosen.py, from: 2020-01-01T00:00Z, in_order: false, load_timeout_ms: 1m}}")
+    assert "wait" not in cluster.cli("apply", tmp_path / "site.yaml").stderr
+    assert "to" in finish(cluster, "chosen")["backfill"]
+
+
 @pytest.mark.deep
 def test_a_request_keeps_the_order_unless_it_says_otherwise(cluster, tmp_path):
     install(cluster, tmp_path, "f")
@@ -125,13 +161,13 @@ def test_a_request_keeps_the_order_unless_it_says_otherwise(cluster, tmp_path):
 
 
 @pytest.mark.deep
-def test_without_an_end_only_results_that_depend_on_the_order_wait(cluster, tmp_path):
+def test_without_order_only_results_that_depend_on_it_wait(cluster, tmp_path):
     pool(cluster, "b")
     for key, action in ("plain", b"put!"), ("state", b"count!"), ("patched", b"put!"), ("gone", b"put!"):
         put(cluster, f"b/{key}", action)
     install(cluster, tmp_path, "b")
     wait_for_result(cluster, "out/b/quiet", put(cluster, "b/quiet", b"put")["version"])
-    assert "wait" not in install(cluster, tmp_path, "b", "--from", "0", edition=2, closed=True).stderr
+    start_unordered(cluster, "b", config={"edition": 2, "closed": True})
     for key, action in ("state", b"count"), ("patched", b"patch"), ("gone", b"delete"), ("plain", b"put"):
         put(cluster, f"b/{key}", action)
     wait_for_result(cluster, "out/b/plain", 2)
@@ -147,12 +183,12 @@ def test_without_an_end_only_results_that_depend_on_the_order_wait(cluster, tmp_
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("option", ["--in-order", "--placement=leader", "--processes=1", "--order=shard"])
-def test_some_options_keep_all_events_in_order(cluster, tmp_path, option):
-    name = option[2:].replace("=", "-")
+@pytest.mark.parametrize(("option", "value"), [("placement", "leader"), ("processes", 1), ("order", "shard")])
+def test_some_options_keep_all_events_in_order(cluster, tmp_path, option, value):
+    name = f"{option}-{value}"
     put(cluster, f"{name}/k", b"put!")
     install(cluster, tmp_path, name)
-    assert ("new events wait" in install(cluster, tmp_path, name, "--from", "0", option, closed=True).stderr) == (option != "--in-order")
+    start_unordered(cluster, name, config={"edition": 1, "closed": True}, **{option: value})
     put(cluster, f"{name}/k", b"put")
     install(cluster, tmp_path, name)
     finish(cluster, name)
@@ -178,7 +214,7 @@ def test_under_races_and_kills_the_current_value_never_goes_back(tmp_path):
     with Cluster() as cluster:
         sluice.Client(cluster.url).put_many((key, b"put") for key in keys * 40)
         install(cluster, tmp_path, "d")
-        install(cluster, tmp_path, "d", "--from", "0")
+        start_unordered(cluster, "d")
         for number, key in enumerate(keys):
             put(cluster, key, b"put")
             if number in (4, 8):

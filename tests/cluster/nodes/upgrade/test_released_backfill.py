@@ -1,4 +1,4 @@
-"""Only the present CLI lets new events pass a backfill by default, and only where the gateway can."""
+"""A plain backfill runs in order, with this release's CLI and gateway as with those of level 5."""
 
 import pytest
 from harness import BUILD
@@ -25,7 +25,7 @@ def test_released_programs_backfill_in_order(released_5, tmp_path, old_gateway):
         cluster.cli(*upload)
         for build in BUILD, released_5:
             cluster.cli(*upload, "--from", "0", build=build)
-            assert ("to" in lambda_status(cluster, "idle")["backfill"]) == (build == BUILD and not old_gateway)
+            assert "to" not in lambda_status(cluster, "idle")["backfill"]
         if not old_gateway:
             cluster.cli("apply", tmp_path / "site.yaml")
-            assert "to" in lambda_status(cluster, "idle")["backfill"]
+            assert "to" not in lambda_status(cluster, "idle")["backfill"]
