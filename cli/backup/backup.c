@@ -61,7 +61,8 @@ static const struct argp_option backup_options[] = {
     {"history", OPTION_HISTORY, NULL, 0, "Include every retained version, not only the latest of each object", 0},
     {"since", OPTION_SINCE, "MANIFEST", 0,
      "Make an incremental backup that continues this one: a manifest, or a folder for its latest backup", 0},
-    {"or-full", OPTION_OR_FULL, NULL, 0, "With --since: make a full backup if that backup cannot be continued", 0},
+    {"or-full", OPTION_OR_FULL, NULL, 0,
+     "With --since: make a full backup if that backup is missing or cannot be continued", 0},
     {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
     {"tokens", OPTION_TOKENS, NULL, 0, "Include the hashes and grants of stored tokens", 0},
     {"mirrors", OPTION_MIRRORS, NULL, 0, "Include mirrors, with their tokens for the other clusters in plain text", 0},
@@ -528,6 +529,27 @@ static int make_with_retries(const struct backup *options, const char *since)
     }
 }
 
+/* With --or-full, a backup is made even if the previous one cannot be read. The exit code still reports that. */
+static int make_since(struct backup *self)
+{
+    const bool first = self->or_full && strcmp(self->since, "-") != 0 && backup_is_absent(self->since);
+    char *since = first ? NULL : read_since(self);
+    const bool unreadable = !first && since == NULL;
+    if (unreadable && !self->or_full)
+        return CLI_ERROR;
+    if (since == NULL) {
+        self->history = true;
+        cli_complain(&self->common, "%s %s; making a full backup, with history", self->since,
+                     first ? "has no backup yet" : "cannot be continued");
+    }
+    const int code = make_with_retries(self, since);
+    free(since);
+    if (code != CLI_OK || !unreadable)
+        return code;
+    cli_complain(&self->common, "the full backup is written; repair or remove the file that could not be read");
+    return CLI_ERROR;
+}
+
 static bool is_continued(const struct backup_link *links, size_t count, size_t index)
 {
     for (size_t i = 0; i < count; i++)
@@ -600,16 +622,8 @@ int cli_backup(int argc, char **argv)
             "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
             "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};
     struct backup self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};
-    char *since = NULL;
     cli_parse(&argp, argc, argv, &self);
     if (self.verify)
         return verify(&self);
-    if (self.since != NULL) {
-        since = read_since(&self);
-        if (since == NULL)
-            return CLI_ERROR;
-    }
-    int code = make_with_retries(&self, since);
-    free(since);
-    return code;
+    return self.since != NULL ? make_since(&self) : make_with_retries(&self, NULL);
 }

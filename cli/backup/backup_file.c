@@ -139,6 +139,25 @@ static bool add_link(const struct cli_common *common, const char *path, struct b
     return true;
 }
 
+static bool is_backup_name(const char *name)
+{
+    const size_t length = strlen(name);
+    return length >= 8 && name[0] != '.' && strcmp(name + length - 7, ".sluice") == 0;
+}
+
+bool backup_is_absent(const char *path)
+{
+    DIR *folder = opendir(path);
+    if (folder == NULL)
+        return errno == ENOENT;
+    const struct dirent *entry = readdir(folder);
+    while (entry != NULL && !is_backup_name(entry->d_name))
+        entry = readdir(folder);
+    const bool absent = entry == NULL;
+    closedir(folder);
+    return absent;
+}
+
 static bool add_folder(const struct cli_common *common, const char *path, struct backup_link **out, size_t *count)
 {
     DIR *folder = opendir(path);
@@ -146,9 +165,8 @@ static bool add_folder(const struct cli_common *common, const char *path, struct
     if (!good)
         cli_complain(common, "%s: %s", path, strerror(errno));
     for (const struct dirent *entry; good && (entry = readdir(folder)) != NULL;) {
-        size_t length = strlen(entry->d_name);
         struct bytes name = {0};
-        if (length < 8 || entry->d_name[0] == '.' || strcmp(entry->d_name + length - 7, ".sluice") != 0)
+        if (!is_backup_name(entry->d_name))
             continue;
         cli_must_status(bytes_printf(&name, "%s/%s", path, entry->d_name));
         good = add_link(common, cli_text(&name), out, count);

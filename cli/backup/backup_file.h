@@ -39,6 +39,8 @@ struct backup_link {
 /* What the paths hold, files or folders of them, by rising time: heap; false after a complaint. */
 bool backup_links_read(const struct cli_common *common, char *const *paths, size_t path_count, struct backup_link **out,
                        size_t *count);
+/* Is there nothing at the path, or a folder without backups? */
+bool backup_is_absent(const char *path);
 void backup_links_free(struct backup_link *links, size_t count);
 /* The chain that ends with links[last], oldest first, into `out`, which has room for `count`. 0: one is missing. */
 size_t backup_links_follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **out);

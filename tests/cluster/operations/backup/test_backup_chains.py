@@ -42,6 +42,30 @@ def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path
         assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "since"
 
 
+def test_the_nightly_command_starts_a_chain_where_there_is_none(tmp_path):
+    (tmp_path / "empty/lost+found").mkdir(parents=True)
+    (tmp_path / "empty/.partial-1").write_text("interrupted")
+    manifest = tmp_path / "last.json"
+    with Store() as store:
+        store.put("plan", "first")
+        for since, *target in (tmp_path / "empty",) * 2, (tmp_path / "new",) * 2, (manifest, "--manifest", manifest, tmp_path / "other"):
+            assert str(since) in store.fails("backup", "--since", since, *target)
+            assert [store.backup("--since", since, "--or-full", *target)["kind"] for _ in range(2)] == ["history", "since"]
+            store.works("backup", "--verify", target[-1])
+
+
+@pytest.mark.parametrize("name", ["last.json", "old.sluice"])
+def test_the_nightly_command_backs_up_and_fails_if_the_previous_backup_is_unreadable(tmp_path, name):
+    (tmp_path / name).write_text("corrupt")
+    since = tmp_path / name if name == "last.json" else tmp_path
+    with Store() as store:
+        store.put("plan", "first")
+        error = store.fails("backup", "--since", since, "--or-full", tmp_path)
+        assert name in error and "the full backup is written" in error
+        (tmp_path / name).unlink()
+        assert b"sound, 1 versions" in store.works("backup", "--verify", tmp_path)
+
+
 def test_the_backup_that_replaces_a_chain_with_history_has_history(tmp_path):
     with Store() as store:
         for key, value in (("reading", "1"), ("reading", "2"), ("secret", "x")):
