@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "cli/admin/pool_details.h"
+#include "cli/admin/pool_warning.h"
+#include "cli/common/confirm.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
 #include "protocol/bom.h"
@@ -34,7 +36,7 @@ struct pool {
     const char *prefix;
     json_t *policy;
     json_t *retention; /* the members that options give */
-    bool force;
+    bool force, yes;
     bool partial; /* set, not put */
 };
 
@@ -67,16 +69,22 @@ static error_t parse_none(int key, char *arg, struct argp_state *state)
     }
 }
 
-/* The root's path is %2F; another prefix is a path without a slash at either end. */
-static void pool_path(struct bytes *out, const char *prefix)
+/* Without a slash at either end. The caller frees it. */
+static char *bare_prefix(const char *prefix)
 {
     const char *begin = prefix + strspn(prefix, "/");
     size_t length = strlen(begin);
     while (length > 0 && begin[length - 1] == '/')
         length--;
-    char *bare = cli_must(strndup(begin, length));
+    return cli_must(strndup(begin, length));
+}
+
+/* The root's path is %2F. */
+static void pool_path(struct bytes *out, const char *prefix)
+{
+    char *bare = bare_prefix(prefix);
     cli_must_status(bytes_printf(out, "/v1/pools/"));
-    cli_encode(out, length == 0 ? "/" : bare, true);
+    cli_encode(out, bare[0] == '\0' ? "/" : bare, true);
     free(bare);
 }
 
@@ -232,12 +240,13 @@ static int pool_get(int argc, char **argv)
 
 /* --- put and set ------------------------------------------------------------------------------------------------- */
 
-#define CREATION_OPTIONS 3 /* the first rows, which `set` lacks */
+#define CREATION_OPTIONS 4 /* the first rows, which `set` lacks */
 static const struct argp_option put_options[] = {
     {"kind", OPTION_KIND, "KIND", 0,
      "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
     {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
     {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
+    {"yes", 'y', NULL, 0, "Do not ask before a new pool's limits delete data that the prefix already has", 0},
     {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"selector", OPTION_SELECTOR, "SELECTOR", 0,
      "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
@@ -298,6 +307,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     json_t *policy;
     char selector[SELECTOR_BYTES], why[LABEL_ERROR_BYTES];
     switch (key) {
+    case 'y':
+        self->yes = true;
+        return 0;
     case OPTION_KIND:
         json_object_set_new(self->policy, "kind", json_string(arg));
         return 0;
@@ -405,44 +417,79 @@ static void tell_resets(const struct pool *self, const json_t *before, const jso
     bytes_free(&list);
 }
 
-static int send_policy(const struct argp *argp, int argc, char **argv, bool partial)
+/* `*out` is the changed pool. Returns an exit code. */
+static int send_policy(const struct pool *self, const char *path, json_t **out)
+{
+    struct http_answer answer = {0};
+    char *body = cli_must(json_dumps(self->policy, JSON_COMPACT));
+    struct http_request request = {.method = self->partial ? "PATCH" : "PUT",
+                                   .path = path,
+                                   .what = self->prefix,
+                                   .repeatable = true,
+                                   .quiet = {self->partial ? 405 : 0}};
+    http_add_json(&self->common, &request, body);
+    const int code = http_call(&self->common, &request, &answer);
+    if (self->partial && answer.status == 405)
+        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or put the whole policy");
+    *out = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    free(body);
+    http_answer_free(&answer);
+    return code == CLI_OK && *out == NULL ? CLI_ERROR : code;
+}
+
+/* Only a new pool needs a confirmation, because its user may not know that the prefix has data. Scripts that change the
+ * limits of an existing pool run on terminals too, and expect no question. */
+static bool is_confirmed(const struct pool *self, struct pool_warning *warning)
+{
+    if (self->partial || warning->pool != NULL || self->yes || !cli_can_confirm() ||
+        !pool_warning_show(warning, self->policy) || cli_confirm("Create the pool?"))
+        return true;
+    cli_complain(&self->common, "nothing was changed");
+    return false;
+}
+
+/* A put finishes an interrupted creation. */
+static bool is_live(const json_t *pool)
+{
+    char scratch[CLI_NUMBER_BYTES];
+    return strcmp(cli_member(pool, "state", scratch), "live") == 0;
+}
+
+static int change_pool(const struct pool *self, const char *path)
+{
+    json_auto_t *before = NULL, *json = NULL;
+    const bool compares = !self->partial || json_object_get(self->policy, "retention") != NULL ||
+                          json_object_get(self->policy, "backlog") != NULL;
+    int code = compares ? get_if_present(self, path, &before) : CLI_OK;
+    if (code != CLI_OK)
+        return code;
+    char *prefix = bare_prefix(self->prefix);
+    struct pool_warning warning = {.common = &self->common, .prefix = prefix, .pool = is_live(before) ? before : NULL};
+    pool_warning_survey(&warning, self->policy);
+    code = is_confirmed(self, &warning) ? send_policy(self, path, &json) : CLI_ERROR;
+    if (code == CLI_OK) {
+        const json_t *pool = json_object_get(json, "pool");
+        if (self->common.json)
+            cli_print_json(json);
+        else
+            show_pools(pool != NULL ? pool : json);
+        (void)pool_warning_show(&warning, json);
+        tell_resets(self, self->partial ? NULL : before, json);
+    }
+    pool_warning_deinit(&warning);
+    free(prefix);
+    return code;
+}
+
+static int run_change(const struct argp *argp, int argc, char **argv, bool partial)
 {
     struct pool self = {.policy = cli_must(json_object()), .retention = cli_must(json_object()), .partial = partial};
     struct bytes path = {0};
-    struct http_answer answer = {0};
-    json_t *before = NULL;
     cli_parse(argp, argc, argv, &self);
     pool_path(&path, self.prefix);
-    char *body = cli_must(json_dumps(self.policy, JSON_COMPACT));
-    struct http_request request = {.method = partial ? "PATCH" : "PUT",
-                                   .path = cli_text(&path),
-                                   .what = self.prefix,
-                                   .repeatable = true,
-                                   .quiet = {partial ? 405 : 0}};
-    int code = partial ? CLI_OK : get_if_present(&self, request.path, &before);
-    if (code == CLI_OK) {
-        http_add_json(&self.common, &request, body);
-        code = http_call(&self.common, &request, &answer);
-    }
-    if (partial && answer.status == 405)
-        cli_complain(&self.common, "this gateway is of an earlier release; upgrade it, or put the whole policy");
-    json_t *json = code == CLI_OK ? http_json(&self.common, &answer) : NULL;
-    if (json != NULL && self.common.json) {
-        cli_print_json(json);
-    } else if (json != NULL) {
-        const json_t *pool = json_object_get(json, "pool");
-        show_pools(pool != NULL ? pool : json);
-    } else if (code == CLI_OK) {
-        code = CLI_ERROR;
-    }
-    if (json != NULL)
-        tell_resets(&self, before, json);
-    json_decref(json);
-    json_decref(before);
+    const int code = change_pool(&self, cli_text(&path));
     json_decref(self.policy);
     json_decref(self.retention);
-    free(body);
-    http_answer_free(&answer);
     bytes_free(&path);
     return code;
 }
@@ -460,14 +507,15 @@ static int pool_put(int argc, char **argv)
             "A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes its replicas. "
             "A selector stays until you give another one, which moves the replicas.\n"
             "A PREFIX that already has versions can get only a retention. It becomes a shared pool, whose keys stay in "
-            "the shards of the enclosing pool.\n"
+            "the shards of the enclosing pool. Its limits delete existing data too, so on a terminal the command asks "
+            "first.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
             "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
             "  sluice pool put farm/recent --selector disk=ssd\n"
             "  sluice pool put bell --kind trigger --shards 1\n"
             "  sluice pool put farm/herd --affinity 'farm/herd/(cow[0-9]+)/.*'\n" CLI_EXIT_DOC};
-    return send_policy(&argp, argc, argv, false);
+    return run_change(&argp, argc, argv, false);
 }
 
 static int pool_set(int argc, char **argv)
@@ -486,7 +534,7 @@ static int pool_set(int argc, char **argv)
                "  sluice pool set farm/camera --replicas 5\n"
                "  sluice pool set farm/camera --ttl 0 --max-bytes 50GB\n"
                "  sluice pool set / --policy '{\"retention\": {\"count\": 100}}'\n" CLI_EXIT_DOC};
-    return send_policy(&argp, argc, argv, true);
+    return run_change(&argp, argc, argv, true);
 }
 
 /* --- rm ---------------------------------------------------------------------------------------------------------- */

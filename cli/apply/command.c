@@ -1,10 +1,8 @@
 /* sluice apply: reads a site file, checks all of it, and then makes the changes in order. */
 #include "cli/apply/command.h"
 
-#include <strings.h>
-#include <unistd.h>
-
 #include "cli/apply/site.h"
+#include "cli/common/confirm.h"
 
 enum { OPTION_DIFF = 256, OPTION_VAR, OPTION_VARS };
 
@@ -82,23 +80,21 @@ static int check(struct site *self)
     return code;
 }
 
+/* Says what the changes delete, and asks unless that is confirmed already or will not happen. */
 static int confirm(struct site *self)
 {
-    const bool asks = isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
-    char answer[16] = "";
-    int code = CLI_OK;
-    for (size_t i = 0; !self->yes && i < self->count; i++) {
-        site_focus(self, &self->entries[i], "");
-        if (self->entries[i].deletes)
-            code = site_error(self->entries[i].fields, "retention", "a shorter retention deletes data permanently%s",
-                              asks ? "" : "; confirm it with --yes");
+    const bool settled = self->yes || self->diff, asks = cli_can_confirm();
+    bool deletes = false;
+    for (const struct site_entry *entry = self->entries; entry < self->entries + self->count; entry++) {
+        if (entry->deletes == NULL)
+            continue;
+        deletes = true;
+        site_focus(self, entry, "");
+        (void)site_error(entry->fields, "retention", "%sa shorter retention permanently deletes %s%s",
+                         settled ? "warning: " : "", json_string_value(entry->deletes),
+                         settled || asks ? "" : "; confirm it with --yes");
     }
-    if (code == CLI_OK || !asks)
-        return code;
-    (void)fputs("Apply these changes? [y/N] ", stderr);
-    if (fgets(answer, sizeof(answer), stdin) == NULL)
-        return CLI_ERROR;
-    return strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0 ? CLI_OK : CLI_ERROR;
+    return !deletes || settled || (asks && cli_confirm("Apply these changes?")) ? CLI_OK : CLI_ERROR;
 }
 
 /* A shorter retention comes last: it cannot be undone, and a new pool, backfill or mirror may be meant to keep what it
@@ -111,12 +107,12 @@ static int apply_all(struct site *self, size_t total)
     for (struct site_entry *entry = self->entries; code == CLI_OK && entry < end; entry++) {
         site_focus(self, entry, "");
         code = site_changes(entry) ? entry->section->apply(self, entry) : CLI_OK;
-        done += code == CLI_OK && site_changes(entry) && !entry->deletes;
+        done += code == CLI_OK && site_changes(entry) && entry->deletes == NULL;
     }
     for (struct site_entry *entry = self->entries; code == CLI_OK && entry < end; entry++) {
         site_focus(self, entry, "");
-        code = entry->deletes ? site_put(self, entry) : CLI_OK;
-        done += code == CLI_OK && entry->deletes;
+        code = entry->deletes != NULL ? site_put(self, entry) : CLI_OK;
+        done += code == CLI_OK && entry->deletes != NULL;
     }
     site_focus(self, NULL, "");
     if (code != CLI_OK)
@@ -134,7 +130,7 @@ static int run(struct site *self)
         site_show(self, &self->entries[i]);
         total++;
     }
-    if (code == CLI_OK && !self->diff)
+    if (code == CLI_OK)
         code = confirm(self);
     if (code != CLI_OK) {
         site_focus(self, NULL, "");

@@ -1,7 +1,6 @@
 /* The section "pools". */
+#include "cli/admin/pool_limits.h"
 #include "cli/apply/site.h"
-#include "core/base/text.h"
-#include "protocol/map/backlog_defaults.h"
 
 static int read_pool(struct site *site, struct site_entry *entry)
 {
@@ -23,12 +22,6 @@ static int read_pool(struct site *site, struct site_entry *entry)
     return site_convert_units(entry->fields);
 }
 
-static const char *prefix_of(const json_t *pool)
-{
-    const char *prefix = site_text(pool, "prefix");
-    return prefix != NULL ? prefix : "";
-}
-
 static bool is_live(const json_t *pool)
 {
     return site_text(pool, "state") != NULL && strcmp(site_text(pool, "state"), "live") == 0;
@@ -37,17 +30,6 @@ static bool is_live(const json_t *pool)
 static bool is_shared(const json_t *pool)
 {
     return json_is_true(json_object_get(pool, "shared"));
-}
-
-/* The store's innermost pool around a key; NULL: the token may not see it. */
-static json_t *pool_around(const struct site *site, const char *key)
-{
-    for (size_t i = json_array_size(site->pools); i-- > 0;) {
-        json_t *pool = json_array_get(site->pools, i);
-        if (is_live(pool) && text_prefix_holds(prefix_of(pool), strlen(prefix_of(pool)), key, strlen(key)))
-            return pool;
-    }
-    return NULL;
 }
 
 /* Looks in the first page of a listing or of a range for a value that a new pool would take over. */
@@ -64,7 +46,7 @@ static int find_version(const struct site *site, const char *prefix, const char 
         const json_t *version = json_array_get(versions, i);
         const char *key = site_text(version, "key");
         *found = key != NULL && !json_is_true(json_object_get(version, "deleted")) &&
-                 strlen(prefix_of(pool_around(site, key))) < strlen(prefix);
+                 pool_limits_govern(site->pools, prefix, key);
     }
     return code;
 }
@@ -101,46 +83,10 @@ static int inspect_pool(struct site *site, struct site_entry *entry)
     return code == CLI_OK ? inspect_new(site, entry) : code;
 }
 
-/* 0: there is no limit. The age of history defaults to the TTL. */
-static uint64_t limit_of(const json_t *pool, const char *name)
+/* The pool whose limits apply to the prefix now. */
+static const json_t *present_pool(const struct site *site, const struct site_entry *entry)
 {
-    char scratch[CLI_NUMBER_BYTES];
-    const uint64_t limit = strtoull(cli_member(json_object_get(pool, "retention"), name, scratch), NULL, 10);
-    return limit == 0 && strcmp(name, "age") == 0 ? limit_of(pool, "ttl") : limit;
-}
-
-static bool is_lower(const json_t *before, const json_t *after, const char *name)
-{
-    return limit_of(after, name) != 0 &&
-           (limit_of(before, name) == 0 || limit_of(after, name) < limit_of(before, name));
-}
-
-static bool shortens(const json_t *before, const json_t *after)
-{
-    const char *name;
-    json_t *value;
-    json_object_foreach(json_object_get(after, "retention"), name, value)
-    {
-        if (is_lower(before, after, name))
-            return true;
-    }
-    return is_lower(before, after, "age");
-}
-
-static uint64_t backlog_of(const json_t *pool, const char *name, uint64_t fallback)
-{
-    char scratch[CLI_NUMBER_BYTES];
-    const uint64_t limit = strtoull(cli_member(json_object_get(pool, "backlog"), name, scratch), NULL, 10);
-    return limit != 0 ? limit : fallback;
-}
-
-/* Retention then deletes the versions of waiting and parked events. */
-static bool shortens_backlog(const json_t *before, const json_t *after)
-{
-    const uint64_t bytes =
-        (uint64_t)json_integer_value(json_object_get(before, "shards")) * DEFAULT_BACKLOG_SHARD_BYTES;
-    return backlog_of(after, "age", DEFAULT_BACKLOG_NS) < backlog_of(before, "age", DEFAULT_BACKLOG_NS) ||
-           backlog_of(after, "bytes", bytes) < backlog_of(before, "bytes", bytes);
+    return entry->current != NULL ? entry->current : pool_limits_around(site->pools, entry->name);
 }
 
 /* Without what describes its state, or comes from the enclosing pool. */
@@ -159,8 +105,8 @@ static int plan_pool(struct site *site, struct site_entry *entry)
     json_auto_t *current = policy_of(entry->current), *wanted = policy_of(entry->wanted);
     site_compare(entry, "", current, current != NULL ? wanted : entry->fields);
     if (current != NULL || is_shared(entry->wanted))
-        entry->deletes = shortens(current != NULL ? current : pool_around(site, entry->name), wanted);
-    entry->deletes |= current != NULL && shortens_backlog(current, wanted);
+        entry->deletes =
+            pool_limits_deleted(current != NULL ? current : present_pool(site, entry), wanted, current != NULL);
     return CLI_OK;
 }
 
@@ -168,11 +114,11 @@ static int plan_pool(struct site *site, struct site_entry *entry)
 static int apply_pool(struct site *site, struct site_entry *entry)
 {
     json_auto_t *policy = cli_must(json_copy(entry->fields));
-    json_t *before =
-        json_object_get(entry->current != NULL ? entry->current : pool_around(site, entry->name), "retention");
-    if (entry->deletes)
+    json_t *before = json_object_get(present_pool(site, entry), "retention");
+    if (entry->deletes != NULL)
         json_object_set(policy, "retention", before != NULL ? before : json_null());
-    if (entry->deletes && !is_shared(entry->wanted) && shortens_backlog(entry->current, entry->wanted)) {
+    if (entry->deletes != NULL && !is_shared(entry->wanted) &&
+        pool_limits_shorten_backlog(entry->current, entry->wanted)) {
         json_t *backlog = json_object_get(entry->current, "backlog");
         json_object_set(policy, "backlog", backlog != NULL ? backlog : json_null());
     }

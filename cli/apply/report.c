@@ -207,9 +207,9 @@ void site_show(const struct site *self, const struct site_entry *entry)
     struct bytes text = {0};
     json_auto_t *json =
         cli_must(json_pack("{s:s, s:s, s:s, s:O, s:b}", "action", action, "kind", entry->section->kind, "name", name,
-                           "changes", entry->changes, "shortens_retention", entry->deletes));
+                           "changes", entry->changes, "shortens_retention", entry->deletes != NULL));
     cli_must_status(bytes_printf(&text, "%s %s %s%s\n", action, entry->section->kind, name,
-                                 entry->deletes ? " (shorter retention)" : ""));
+                                 entry->deletes != NULL ? " (shorter retention)" : ""));
     for (size_t i = 0; i < json_array_size(entry->changes); i++)
         cli_must_status(bytes_printf(&text, "    %s\n", json_string_value(json_array_get(entry->changes, i))));
     if (self->common.json)

@@ -216,6 +216,7 @@ void site_deinit(struct site *self)
         json_decref(entry->wanted);
         json_decref(entry->changes);
         json_decref(entry->preview);
+        json_decref(entry->deletes);
         bytes_free(&entry->content);
     }
     free(self->entries);

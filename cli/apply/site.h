@@ -17,7 +17,7 @@ struct site_entry {
     json_t *wanted;       /* in the same form, with the defaults */
     json_t *changes;      /* a list of texts for people */
     json_t *preview;      /* its value in POST /v1/preview; NULL: it has none */
-    bool deletes;         /* it shortens a retention */
+    json_t *deletes;      /* a text that says what its shorter retention deletes; NULL: it has none */
     bool lacks_wheels;    /* --diff has not stored them, so no node can load this lambda */
     struct bytes content; /* a lambda's file, or an object's value */
 };
