@@ -1029,10 +1029,12 @@ paths:
         - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
         - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
+        - {name: whole_site, in: query, description: "Include what `sluice backup` does: holds, quotas and, with `lambdas`, open windows and waiting events. Implies `notes`, `site` and, with `lambdas`, `pipelines`.", schema: {type: boolean, default: false}}
+        - {name: tokens, in: query, description: "Include the hashes and grants of stored tokens. Needs `whole_site` and the admin role.", schema: {type: boolean, default: false}}
         - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/design/formats.md.", schema: {type: boolean, default: false}}
         - {name: pipelines, in: query, description: "Include waiting events and the origins of versions. Needs `site` and `lambdas`, and has no effect below cluster level 6.", schema: {type: boolean, default: false}}
         - {name: site, in: query, description: "Include the versions that holds keep and, with `lambdas`, those of open windows. Needs `notes`, and has no effect below cluster level 5.", schema: {type: boolean, default: false}}
-        - {name: mirrors, in: query, description: "Include each mirror's URL, CA and token for the other cluster. Needs the admin role.", schema: {type: boolean, default: false}}
+        - {name: mirrors, in: query, description: "Include each mirror's URL, CA and token for the other cluster, and with `whole_site` its definition. Needs the admin role.", schema: {type: boolean, default: false}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:

@@ -144,14 +144,14 @@ static bool write_held(struct backup *self)
 /* Replaces the BEGIN block in `held` with one that also describes the site. */
 static bool add_site(struct backup *self, const struct backup_block *block)
 {
-    const struct backup_site_wanted wanted = {.tokens = self->tokens,
-                                              .mirrors = self->mirrors,
-                                              .lambdas = backup_lambdas_list(&self->lambdas, "lambdas") != NULL};
+    const struct inventory_wanted wanted = {.tokens = self->tokens,
+                                            .mirrors = self->mirrors,
+                                            .lambdas = backup_lambdas_list(&self->lambdas, "lambdas") != NULL};
     json_t *site, *content = json_object_get(self->begin, "content");
     CURL *download = http_swap_handle(NULL);
     self->failed = backup_site_read(&self->common, wanted, &site, &self->site_incomplete) != CLI_OK;
     curl_easy_cleanup(http_swap_handle(download));
-    if (json_object_set_new(content, "site", site) != 0 || self->failed)
+    if (json_object_set_new(content, INVENTORY_MEMBER, site) != 0 || self->failed)
         return !self->failed;
     if (self->mirrors && json_object_get(content, "remotes") == NULL &&
         json_array_size(backup_site_list(self->begin, "mirrors")) > 0)

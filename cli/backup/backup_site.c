@@ -4,11 +4,9 @@
 
 #include "cli/common/http.h"
 
-#define TOKEN_PREFIX "_sluice/tokens/"
-
 json_t *backup_site_list(const json_t *begin, const char *name)
 {
-    return json_object_get(json_object_get(json_object_get(begin, "content"), "site"), name);
+    return json_object_get(json_object_get(json_object_get(begin, "content"), INVENTORY_MEMBER), name);
 }
 
 json_t *backup_site_find(const json_t *list, const char *member, const json_t *like)
@@ -35,34 +33,35 @@ static json_t *get(const struct cli_common *common, const char *path, const char
     return document;
 }
 
-static json_t *get_list(const struct cli_common *common, const char *path, bool required, bool *failed)
+static json_t *get_list(const struct cli_common *common, const char *name, bool required, bool *failed)
 {
-    const char *name = strrchr(path, '/') + 1;
-    json_auto_t *document = get(common, path, name, required, failed);
+    struct bytes path = {0};
+    cli_must_status(bytes_printf(&path, "/v1/%s", name));
+    json_auto_t *document = get(common, cli_text(&path), name, required, failed);
     json_t *list = json_object_get(document, name);
+    bytes_free(&path);
     return document == NULL ? NULL : list != NULL ? json_incref(list) : json_array();
 }
 
 static bool add_token(const struct cli_common *common, const char *key, bool with_record, json_t *tokens)
 {
-    const char *id = key + strnlen(key, strlen(TOKEN_PREFIX));
     struct bytes path = {0};
-    if (id[strspn(id, "0123456789abcdef")] != '\0')
-        return true; /* the key that signs tickets stays in the cluster */
+    if (!inventory_is_token(key, strlen(key)))
+        return true;
     cli_key_path(&path, "/v1/objects/", key);
     json_auto_t *record = with_record ? get(common, cli_text(&path), "tokens", true, NULL) : NULL;
     bytes_free(&path);
-    if (!with_record || json_object_size(record) > 0)
-        json_array_append_new(tokens, cli_must(json_pack("{s:s, s:O*}", "id", id, "record", record)));
+    if ((!with_record || json_object_size(record) > 0) && !inventory_append_token(tokens, key, strlen(key), record))
+        cli_must(NULL);
     return !with_record || record != NULL;
 }
 
-static json_t *read_tokens(const struct cli_common *common, bool with_records)
+static json_t *get_tokens(const struct cli_common *common, bool with_records)
 {
     json_auto_t *tokens = cli_must(json_array()), *page = NULL;
     do {
         struct bytes path = {0};
-        cli_must_status(bytes_printf(&path, "/v1/objects?prefix=" TOKEN_PREFIX "&limit=10000"));
+        cli_must_status(bytes_printf(&path, "/v1/objects?prefix=" INVENTORY_TOKEN_PREFIX "&limit=10000"));
         cli_query(&path, "cursor", json_string_value(json_object_get(page, "cursor")));
         json_decref(page);
         page = get(common, cli_text(&path), "tokens", with_records, NULL);
@@ -72,42 +71,25 @@ static json_t *read_tokens(const struct cli_common *common, bool with_records)
             if (!add_token(common, backup_text(json_array_get(objects, i), "key"), with_records, tokens))
                 return NULL;
     } while (json_is_string(json_object_get(page, "cursor")));
-    if (page == NULL)
-        return NULL;
-    return with_records ? json_incref(tokens) : json_integer((json_int_t)json_array_size(tokens));
+    return page != NULL ? json_incref(tokens) : NULL;
 }
 
-static json_t *read_mirrors(const struct cli_common *common, bool whole)
+int backup_site_read(const struct cli_common *common, struct inventory_wanted wanted, json_t **out, bool *incomplete)
 {
-    json_t *mirrors = get_list(common, "/v1/mirrors", whole, NULL);
-    for (size_t i = 0; !whole && i < json_array_size(mirrors); i++)
-        json_array_set_new(mirrors, i,
-                           cli_must(json_pack("{s:s}", "name", backup_text(json_array_get(mirrors, i), "name"))));
-    return mirrors;
-}
-
-static json_t *read_waiting(const struct cli_common *common)
-{
-    json_auto_t *lambdas = get_list(common, "/v1/lambdas", false, NULL);
-    json_t *waiting = lambdas != NULL ? cli_must(json_array()) : NULL;
-    for (size_t i = 0; i < json_array_size(lambdas); i++) {
-        const json_t *lambda = json_array_get(lambdas, i);
-        const json_int_t queued = json_integer_value(json_object_get(lambda, "queued"));
-        const bool stopped = strcmp(backup_text(lambda, "state"), "active") != 0 &&
-                             json_array_size(json_object_get(lambda, "watches")) > 0;
-        if (queued > 0 || stopped)
-            json_array_append_new(waiting,
-                                  json_pack("{s:s, s:I}", "name", backup_text(lambda, "name"), "queued", queued));
+    int code = CLI_OK;
+    *out = cli_must(json_object());
+    for (enum inventory_list list = 0; list < INVENTORY_LISTS; list++) {
+        const enum inventory_need need = inventory_need(list, wanted);
+        const bool requested = need == INVENTORY_REQUESTED;
+        if (need == INVENTORY_UNWANTED)
+            continue;
+        json_auto_t *items = list == INVENTORY_TOKENS ? get_tokens(common, requested)
+                                                      : get_list(common, inventory_name(list), requested,
+                                                                 need == INVENTORY_NEEDED ? incomplete : NULL);
+        if (items != NULL && !inventory_add(*out, list, wanted, items))
+            cli_must(NULL);
+        if (items == NULL && requested)
+            code = CLI_ERROR;
     }
-    return waiting;
-}
-
-int backup_site_read(const struct cli_common *common, struct backup_site_wanted wanted, json_t **out, bool *incomplete)
-{
-    json_t *tokens = read_tokens(common, wanted.tokens), *mirrors = read_mirrors(common, wanted.mirrors);
-    *out =
-        cli_must(json_pack("{s:o*, s:o*, s:o*, s:o*, s:o*}", "holds", get_list(common, "/v1/holds", false, incomplete),
-                           "quotas", get_list(common, "/v1/quotas", false, incomplete), "mirrors", mirrors, "tokens",
-                           tokens, "waiting", wanted.lambdas ? read_waiting(common) : NULL));
-    return (wanted.tokens && tokens == NULL) || (wanted.mirrors && mirrors == NULL) ? CLI_ERROR : CLI_OK;
+    return code;
 }

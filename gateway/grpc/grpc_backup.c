@@ -95,31 +95,22 @@ static void backup_gone(struct rpc *rpc)
     rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
 }
 
-static const char *given(const char *text)
-{
-    return text[0] != '\0' ? text : NULL;
-}
-
 static void backup_start(struct rpc *rpc)
 {
     const Sluice__V1__BackupRequest *request = (const Sluice__V1__BackupRequest *)rpc->request;
-    struct archive_wanted wanted = {.at_ns = (uint64_t)request->at_ns,
-                                    .history = request->history,
-                                    .since = given(request->since),
-                                    .cursor = given(request->cursor),
-                                    .lambdas = request->lambdas};
+    struct archive_wanted wanted;
+    uint64_t at_ns = (uint64_t)request->at_ns;
     if (request->at_ns < 0) {
         rpc_fail(rpc, SLUICE_INVALID, "times must be nanoseconds since 1970 and not negative");
         return;
     }
-    if (!rpc_time(rpc, "at_ns", false, NULL, 0, &wanted.at_ns) ||
-        !rpc_passed(rpc, service_allow_backup(&rpc->call, &wanted)))
+    if (!rpc_time(rpc, "at_ns", false, NULL, 0, &at_ns) ||
+        !rpc_passed(rpc, rpc__arguments(rpc) && service_read_backup(&rpc->call, &wanted)))
         return;
-    const struct sluice_call call = rpc_call(rpc)->store;
     struct backup *self = calloc(1, sizeof(*self));
     rpc->state = self;
     if (self != NULL)
-        self->writer = archive_writer_create(rpc->shared->service->client, &call, &wanted, backup_part, rpc);
+        self->writer = archive_writer_create(rpc_call(rpc), &wanted, backup_part, rpc);
     if (self == NULL || self->writer == NULL)
         rpc_fail(rpc, SLUICE_MEMORY, NULL);
     else

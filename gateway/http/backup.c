@@ -15,21 +15,6 @@ struct backup_state {
     bool opened, asking, last;
 };
 
-static bool read_backup(struct request *request, struct archive_wanted *out)
-{
-    struct service_call *call = &request->call;
-    *out = (struct archive_wanted){.at_ns = service_number(call, "at"),
-                                   .history = service_flag(call, "history"),
-                                   .since = service_text(call, "since"),
-                                   .cursor = service_text(call, "cursor"),
-                                   .lambdas = service_flag(call, "lambdas"),
-                                   .site = service_flag(call, "site"),
-                                   .pipelines = service_flag(call, "pipelines"),
-                                   .mirrors = service_flag(call, "mirrors"),
-                                   .notes = service_flag(call, "notes")};
-    return request__passed(request, service_allow_backup(call, out));
-}
-
 static void ask_part(struct backup_state *self)
 {
     self->asking = true;
@@ -90,12 +75,11 @@ static void release_backup(struct request *request)
 void backup__run(struct request *request)
 {
     struct archive_wanted wanted;
-    if (!read_backup(request, &wanted))
+    if (!request__passed(request, service_read_backup(&request->call, &wanted)))
         return;
     struct backup_state *self = calloc(1, sizeof(*self));
     if (self != NULL)
-        self->writer =
-            archive_writer_create(request->call.service->client, &request->call.store, &wanted, on_part, self);
+        self->writer = archive_writer_create(&request->call, &wanted, on_part, self);
     if (self == NULL || self->writer == NULL) {
         free(self);
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");

@@ -193,13 +193,25 @@ void service_snapshot(struct service_call *call, struct sluice_snapshot *snapsho
         sluice_snapshot(call->service->client, snapshot, done, arg);
 }
 
-bool service_allow_backup(struct service_call *call, const struct archive_wanted *wanted)
+bool service_read_backup(struct service_call *call, struct archive_wanted *out)
 {
+    const bool whole = service_flag(call, "whole_site"), lambdas = service_flag(call, "lambdas");
     const char *why = NULL;
-    if (!valid(call, archive_wanted_error(wanted)))
+    *out = (struct archive_wanted){.at_ns = service_number(call, "at"),
+                                   .history = service_flag(call, "history"),
+                                   .since = service_text(call, "since"),
+                                   .cursor = service_text(call, "cursor"),
+                                   .lambdas = lambdas,
+                                   .notes = whole || service_flag(call, "notes"),
+                                   .site = whole || service_flag(call, "site"),
+                                   .pipelines = (whole && lambdas) || service_flag(call, "pipelines"),
+                                   .mirrors = service_flag(call, "mirrors"),
+                                   .inventory = whole,
+                                   .tokens = service_flag(call, "tokens")};
+    if (!valid(call, archive_wanted_error(out)))
         return false;
-    enum sluice_status status =
-        wanted->lambdas || wanted->mirrors ? auth_everything(call->subject, AUTH_ADMIN, &why) : SLUICE_OK;
-    return status == SLUICE_OK || service_refuse(call, status, "a backup with %s needs the admin role: %s",
-                                                 wanted->mirrors ? "mirrors" : "lambdas", why);
+    const char *secret = out->mirrors ? "mirrors" : out->tokens ? "tokens" : lambdas ? "lambdas" : NULL;
+    enum sluice_status status = secret != NULL ? auth_everything(call->subject, AUTH_ADMIN, &why) : SLUICE_OK;
+    return status == SLUICE_OK ||
+           service_refuse(call, status, "a backup with %s needs the admin role: %s", secret, why);
 }

@@ -26,7 +26,7 @@ void service_snapshot(struct service_call *call, struct sluice_snapshot *snapsho
 bool service_allow_key(struct service_call *call, const char *key, size_t size);
 /* The same for a whole operation, whose value may have `bytes_max` bytes. */
 bool service_allow_operation(struct service_call *call, const struct sluice_operation *operation, uint64_t bytes_max);
-/* May the caller have this backup? */
-bool service_allow_backup(struct service_call *call, const struct archive_wanted *wanted);
+/* Reads which backup the arguments ask for, and checks that the caller may have it. `out` borrows from them. */
+bool service_read_backup(struct service_call *call, struct archive_wanted *out);
 
 #endif

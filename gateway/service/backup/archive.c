@@ -14,6 +14,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
+#include "gateway/service/call.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"
 #include "protocol/lambda/parked.h"
@@ -37,6 +38,7 @@ static void writer_free(struct archive_writer *self)
     sluice__pin_destroy(self->pin);
     emit_free(&self->notes);
     archive__free_waiting(self->waiting);
+    archive__free_inventory(self->inventory);
     json_decref(self->definitions);
     bytes_free(&self->page.records);
     free(self->page.cursor);
@@ -535,7 +537,8 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
 void archive__begin_stream(struct archive_writer *self)
 {
     self->asking = true;
-    sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
+    if (!archive__ask_inventory(self))
+        sluice_pool_get(self->client, &self->call, NULL, on_pools, self);
 }
 
 static void on_state_kept(void *arg, const struct sluice_answer *answer);
@@ -710,15 +713,16 @@ static void begin(struct archive_writer *self)
     sluice_backup_state(self->client, &request, on_founded, self);
 }
 
-struct archive_writer *archive_writer_create(struct sluice_client *client, const struct sluice_call *call,
-                                             const struct archive_wanted *wanted, archive_part part, void *arg)
+struct archive_writer *archive_writer_create(const struct service_call *caller, const struct archive_wanted *wanted,
+                                             archive_part part, void *arg)
 {
     const char *cursor;
+    struct sluice_client *client = caller->service->client;
     struct archive_writer *self = calloc(1, sizeof(*self));
     if (self == NULL)
         return NULL;
     *self = (struct archive_writer){.client = client,
-                                    .call = *call,
+                                    .call = caller->store,
                                     .part = part,
                                     .arg = arg,
                                     .history = wanted->history,
@@ -729,7 +733,9 @@ struct archive_writer *archive_writer_create(struct sluice_client *client, const
         self->call.timeout_ms = PATIENCE_MS;
     const char *error = archive__read_wanted(wanted, &self->plan, self->since, &cursor);
     ASSERT(error == NULL);
-    if (cursor[0] != '\0' && (self->cursor = strdup(cursor)) == NULL) {
+    if ((cursor[0] != '\0' && (self->cursor = strdup(cursor)) == NULL) ||
+        (wanted->inventory && (self->inventory = archive__create_inventory(caller, wanted)) == NULL)) {
+        free(self->cursor);
         free(self);
         return NULL;
     }

@@ -18,6 +18,8 @@ struct archive_wanted {
     bool site;          /* include the versions that holds and open windows need */
     bool pipelines;     /* with `site` and `lambdas`: include waiting events and origin tags */
     bool mirrors;       /* include the credentials of mirrors; the caller has checked for the admin role */
+    bool inventory;     /* include what protocol/inventory.h describes */
+    bool tokens;        /* with the records of tokens; the caller has checked for the admin role */
 };
 /* NULL, or a static sentence that says what is wrong. */
 const char *archive_wanted_error(const struct archive_wanted *wanted);
@@ -27,9 +29,10 @@ const char *archive_wanted_error(const struct archive_wanted *wanted);
 typedef void (*archive_part)(void *arg, struct bytes *blocks, bool last, const struct sluice_answer *failure);
 
 struct archive_writer;
+struct service_call;
 /* `wanted` has been found good. NULL: no memory. */
-struct archive_writer *archive_writer_create(struct sluice_client *client, const struct sluice_call *call,
-                                             const struct archive_wanted *wanted, archive_part part, void *arg);
+struct archive_writer *archive_writer_create(const struct service_call *caller, const struct archive_wanted *wanted,
+                                             archive_part part, void *arg);
 /* `part` is called once for it, perhaps before this returns. Not while a part is due, nor after the last one. */
 void archive_writer_next(struct archive_writer *self);
 /* At any time, in `part` too; what is due does not come any more. */

@@ -81,7 +81,8 @@ struct archive_writer {
     uint64_t lead_ns;  /* of the backup's time over the present */
     struct emit notes; /* blocks that precede the next part */
 
-    struct archive_waiting *waiting; /* NULL: the backup does not record waiting events */
+    struct archive_waiting *waiting;     /* NULL: the backup does not record waiting events */
+    struct archive_inventory *inventory; /* NULL: it has none */
 
     bool lambdas, remotes;
     bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */
@@ -109,6 +110,14 @@ bool archive__describe_waiting(const struct archive_waiting *self, json_t *conte
 /* Writes the next block of events. False: there is none. */
 bool archive__put_waiting(struct archive_writer *writer, struct emit *out);
 void archive__free_waiting(struct archive_waiting *self);
+
+/* archive_inventory.c. NULL and false from the first two: no memory. */
+struct archive_inventory *archive__create_inventory(const struct service_call *caller,
+                                                    const struct archive_wanted *wanted);
+bool archive__describe_inventory(const struct archive_inventory *self, json_t *content);
+/* Reads the next list, and continues with archive__begin_stream. False: there is none. */
+bool archive__ask_inventory(struct archive_writer *writer);
+void archive__free_inventory(struct archive_inventory *self);
 
 /* archive_pools.c. The first three continue with archive__on_time, archive__ask_pools and archive__ask_page. */
 void archive__pin(struct archive_writer *self);

@@ -132,6 +132,8 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
     plan->site.tags_from = wanted->pipelines;
     if (wanted->pipelines && !(wanted->site && wanted->lambdas))
         return "pipelines=true needs site=true and lambdas=true";
+    if (wanted->tokens && !wanted->inventory)
+        return "tokens=true needs whole_site=true";
     if (wanted->site && !wanted->notes)
         return "site=true needs notes=true";
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))

@@ -238,6 +238,6 @@ static json_t *remotes_json(const struct map *map)
 bool archive__describe_site(const struct archive_writer *self, json_t *content)
 {
     return (!self->plan.site.wanted || json_object_set_new(content, "holds", holds_json(self)) == 0) &&
-           archive__describe_waiting(self->waiting, content) &&
+           archive__describe_waiting(self->waiting, content) && archive__describe_inventory(self->inventory, content) &&
            (!self->remotes || json_object_set_new(content, "remotes", remotes_json(sluice__map(self->client))) == 0);
 }
