@@ -49,7 +49,8 @@ static bool has_word(const char *text, const char *word, size_t size)
     return false;
 }
 
-/* Whether the text between two spaces has a word of the address that came from an argument of the format. */
+/* Whether the text between two spaces has an SRTP key, or a word of the address that came from an argument of the
+ * format. */
 static bool reveals(const char *token, const char *format)
 {
     if (strstr(format, "%s") == NULL && strstr(format, "*s") == NULL)
@@ -60,7 +61,7 @@ static bool reveals(const char *token, const char *format)
             return true;
         at += size > 0 ? size - 1 : 0;
     }
-    return strstr(token, "://") != NULL;
+    return strstr(token, "://") != NULL || strstr(token, "inline:") != NULL;
 }
 
 void diagnosis_add_message(const char *format, va_list arguments)

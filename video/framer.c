@@ -109,6 +109,7 @@ static enum input_result read_packet(struct framer *self)
         self->suspect = self->splits ? 2 : 0;
         self->lost = true;
         input->lost = false;
+        input->losses++;
     }
     if (result != INPUT_OK)
         return result;
@@ -183,6 +184,7 @@ static void diagnose(struct framer *self, const struct frame *frame)
 {
     const bool loss = self->lost || frame->gap != NULL;
     self->has_loss |= loss;
+    self->input->has_key_frame |= !self->lost && frame->key;
     self->has_key = !self->lost && (frame->key || (self->has_key && !loss));
     if (self->has_key)
         diagnosis_set_cause("the camera has stopped sending frames");

@@ -10,6 +10,7 @@
 #include "protocol/bom.h"
 #include "video/camera.h"
 #include "video/mjpeg.h"
+#include "video/rtsp/choice.h"
 #include "video/rtsp/source.h"
 
 #define DEVICE_LIBRARY "libavdevice.so." AV_STRINGIFY(LIBAVFORMAT_VERSION_MAJOR)
@@ -18,6 +19,17 @@
 
 static _Thread_local struct input *current;
 
+/* Whether FFmpeg's warning is about an RTP packet that holds nothing of the video's base layer. */
+static bool is_about_foreign_packet(const char *format)
+{
+    static const char *const starts[] = {"Empty H.264 RTP",        "Undefined type",   "RTP H.264 NAL unit type",
+                                         "Unsupported (HEVC) NAL", "Multi-layer HEVC", " is not implemented"};
+    for (size_t i = 0; i < FF_ARRAY_ELEMS(starts); i++)
+        if (av_strstart(format, starts[i], NULL))
+            return true;
+    return false;
+}
+
 static void on_log(void *context, int level, const char *format, va_list arguments)
 {
     if (level > AV_LOG_WARNING)
@@ -25,11 +37,12 @@ static void on_log(void *context, int level, const char *format, va_list argumen
     diagnosis_add_message(format, arguments);
     if (current == NULL || context != current->format)
         return;
-    /* FFmpeg's RTSP client hides the packets' numbers, so any warning counts as a loss. The Matroska reader reports a
-     * truncated file only here. */
-    if (current->options->kind == SOURCE_RTSP ? current->rtsp == NULL
-                                              : strstr(format, "File ended prematurely") != NULL)
-        current->lost = true;
+    if (current->options->kind != SOURCE_RTSP) /* the Matroska reader reports a truncated file only here */
+        current->lost |= strstr(format, "File ended prematurely") != NULL;
+    else if (is_about_foreign_packet(format))
+        current->skipped = true;
+    else if (current->rtsp == NULL) /* FFmpeg's client hides the packets' numbers, so its warnings count as losses */
+        current->lost |= !av_strstart(format, "CSeq ", NULL);
 }
 
 void input_setup(void)
@@ -54,7 +67,8 @@ enum input_result input_explain(struct input *self, int code)
     if (kind == SOURCE_FILE)
         return input_refuse(self, "cannot read the source as a video file: %s%s", av_err2str(code),
                             code == AVERROR(ENOENT) ? "; a camera's address begins with rtsp:// or http://" : "");
-    if (code == AVERROR_HTTP_UNAUTHORIZED || code == AVERROR_HTTP_FORBIDDEN)
+    self->unauthorized = code == AVERROR_HTTP_UNAUTHORIZED || code == AVERROR_HTTP_FORBIDDEN;
+    if (self->unauthorized)
         return input_refuse(self, "the camera refused the user name or password%s",
                             self->rtsp == NULL ? "; if they are right, set its digest algorithm to MD5 alone" : "");
     if (code == AVERROR_HTTP_NOT_FOUND)
@@ -162,8 +176,7 @@ void input_create_format(struct input *self)
         self->format->flags |= AVFMT_FLAG_NONBLOCK; /* its blocking reads cannot be interrupted */
 }
 
-/* `defaults` are FFmpeg's options, as NAME=VALUE,... */
-static enum input_result open_as(struct input *self, const char *url, const char *demuxer, const char *defaults)
+enum input_result input_open_as(struct input *self, const char *url, const char *demuxer, const char *defaults)
 {
     AVDictionary *settings = NULL;
     if (av_dict_parse_string(&settings, defaults, "=", ",", 0) < 0 || av_dict_copy(&settings, self->settings, 0) < 0)
@@ -197,45 +210,24 @@ static enum input_result open_device(struct input *self, const char *path)
     if (av_find_input_format("v4l2") == NULL)
         return input_refuse(self, "a V4L2 device needs " DEVICE_LIBRARY "; install the package ffmpeg");
     /* FFmpeg falls back to a raw format if the device lacks the one that was asked for. */
-    if (open_as(self, path, "v4l2", "input_format=h264") == INPUT_OK &&
+    if (input_open_as(self, path, "v4l2", "input_format=h264") == INPUT_OK &&
         codec_content_type(self->format->streams[0]->codecpar->codec_id) != NULL)
         return INPUT_OK;
     avformat_close_input(&self->format);
-    return open_as(self, path, "v4l2", "input_format=mjpeg");
-}
-
-/* FFmpeg's client knows more transports and dialects, but cannot verify a certificate. */
-static enum input_result open_rtsp(struct input *self, const char *url)
-{
-    enum input_result result = rtsp_source_open(self, url);
-    if (result != INPUT_UNSUPPORTED || self->verifies)
-        return result == INPUT_UNSUPPORTED ? INPUT_UNAVAILABLE : result;
-    const bool tried = self->rtsp != NULL;
-    char reason[INPUT_ERROR_BYTES];
-    memcpy(reason, self->error, sizeof(reason));
-    rtsp_source_close(self);
-    /* Without a queue, FFmpeg does not check the sequence numbers of packets over TCP. */
-    result =
-        open_as(self, url, "rtsp", "rtsp_transport=tcp+udp_multicast,allowed_media_types=video,reorder_queue_size=2");
-    if (result == INPUT_OK)
-        LOG_WARN_ONCE(CAMERA_LOG, "%s: using FFmpeg's RTSP client, which detects losses less exactly: %s",
-                      self->options->key, reason);
-    if (result == INPUT_UNAVAILABLE && tried)
-        memcpy(self->error, reason, sizeof(reason));
-    return result;
+    return input_open_as(self, path, "v4l2", "input_format=mjpeg");
 }
 
 static enum input_result open_url(struct input *self, const char *url)
 {
     switch (self->options->kind) {
     case SOURCE_RTSP:
-        return open_rtsp(self, url);
+        return rtsp_choice_open(self, url);
     case SOURCE_HTTP:
-        return open_as(self, url, NULL, NULL);
+        return input_open_as(self, url, NULL, NULL);
     case SOURCE_DEVICE:
         return open_device(self, url);
     default: {
-        const enum input_result result = open_as(self, url, NULL, NULL);
+        const enum input_result result = input_open_as(self, url, NULL, NULL);
         const int code = result == INPUT_OK ? avformat_find_stream_info(self->format, NULL) : 0;
         return code < 0 ? input_explain(self, code) : result;
     }
@@ -289,6 +281,11 @@ static int read_packet(struct input *self, AVPacket *out)
 enum input_result input_read(struct input *self, AVPacket *out)
 {
     current = self;
+    if (self->options->kind == SOURCE_RTSP && rtsp_choice_gives_up(self)) {
+        self->frozen = true;
+        (void)input_refuse(self, "data was lost in every key frame");
+        return INPUT_UNAVAILABLE;
+    }
     for (;;) {
         av_packet_unref(out);
         const int code = input_is_interrupted(self) ? AVERROR_EXIT : read_packet(self, out);
@@ -308,7 +305,8 @@ void input_close(struct input *self)
     /* Cameras allow few sessions, so the request that ends this one must not be interrupted. */
     self->closing = true;
     self->deadline_ns = clock_monotonic_ns() + NS_PER_S;
-    rtsp_source_close(self);
+    if (self->options->kind == SOURCE_RTSP)
+        rtsp_choice_close(self);
     avformat_close_input(&self->format);
     av_dict_free(&self->settings);
     bytes_free(&self->jpeg.data);

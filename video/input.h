@@ -18,20 +18,24 @@ enum input_result {
     INPUT_UNSUPPORTED, /* only within input_open: another way may work */
 };
 
-/* Start with zeros and the first two members. */
+/* Start with zeros and the first two members, and for RTSP the third. */
 struct input {
     const struct camera_options *options;
     const atomic_bool *stopping;
-    bool prefers_udp;         /* input_close sets it for the next connection */
-    AVDictionary *settings;   /* from --input-options */
-    bool verifies;            /* they ask to verify the camera's certificate */
-    struct rtsp_source *rtsp; /* NULL also with FFmpeg's RTSP client */
-    struct jpeg_scanner jpeg; /* for HTTP */
+    struct rtsp_choice *choice; /* lasts from one connection to the next */
+    AVDictionary *settings;     /* from --input-options */
+    bool verifies;              /* they ask to verify the camera's certificate */
+    struct rtsp_source *rtsp;   /* NULL also with FFmpeg's RTSP client */
+    struct jpeg_scanner jpeg;   /* for HTTP */
     AVFormatContext *format;
     AVStream *stream;
     int64_t arrival_ns; /* of the last packet */
-    uint64_t deadline_ns;
+    uint64_t opened_ns, deadline_ns;
     bool closing, frozen;
+    bool unreachable, unauthorized; /* why it did not open */
+    bool has_key_frame;             /* the framer reports this and the losses */
+    uint64_t losses;
+    bool skipped;                  /* FFmpeg has discarded a packet that is not part of the video */
     bool lost;                     /* data is missing before the last packet; the caller resets it */
     char error[INPUT_ERROR_BYTES]; /* contains nothing of the address */
 };
@@ -57,5 +61,7 @@ enum input_result input_explain(struct input *self, int code);
 const char *input_setting(const struct input *self, const char *name, const char *otherwise);
 int input_is_interrupted(void *input);
 void input_create_format(struct input *self);
+/* `defaults` are FFmpeg's options, as NAME=VALUE,... */
+enum input_result input_open_as(struct input *self, const char *url, const char *demuxer, const char *defaults);
 
 #endif

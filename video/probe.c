@@ -4,12 +4,14 @@
 #include "video/camera.h"
 #include "video/commands.h"
 #include "video/framer.h"
+#include "video/rtsp/choice.h"
 
 #define SECOND        ((double)NS_PER_S)
 #define DAY_S         86400
 #define WARM_UP_S     1 /* a camera may start with a burst of old frames */
 #define MEASURE_S_MIN 4
 #define MEASURE_S_MAX 20
+#define ATTEMPTS_MAX  3    /* over TCP, over UDP, and with FFmpeg's RTSP client */
 #define RATE_ERROR    0.03 /* from which the timestamps count as wrong */
 
 /* The totals before a frame. */
@@ -140,16 +142,20 @@ static bool probe_camera(const struct cameras_options *options, const struct cam
 {
     static const atomic_bool never;
     struct diagnosis diagnosis = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    struct probe self = {.clock_error_s = NAN};
+    struct rtsp_choice choice = {0};
+    struct probe self;
     struct input input = {0};
     enum input_result result = INPUT_OK;
     diagnosis_attach(&diagnosis);
-    for (int attempt = 0; attempt == 0 || (attempt == 1 && input.prefers_udp); attempt++) {
-        input = (struct input){.options = camera, .stopping = &never, .prefers_udp = attempt > 0};
+    for (int attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+        self = (struct probe){.clock_error_s = NAN};
+        input = (struct input){.options = camera, .stopping = &never, .choice = &choice};
         result = input_open(&input);
         if (result == INPUT_OK)
             result = watch(&self, &input);
         input_close(&input);
+        if (input.has_key_frame || !(choice.prefers_udp || choice.prefers_ffmpeg))
+            break;
     }
     const char *key = options->config != NULL ? camera->key : NULL;
     const bool measured = self.key_frames > 0 && measured_s(&self) > 0,

@@ -2,6 +2,7 @@
 #include <math.h>
 
 #include "video/framer.h"
+#include "video/rtsp/choice.h"
 #include "video/store.h"
 
 #define WAITING_MAX      1024
@@ -16,7 +17,8 @@ struct reader {
     struct capture_clock clock;
     const char *gap; /* before the next frame */
     uint64_t key_frames, since_key_frame;
-    bool prefers_udp, warned_of_rate;
+    struct rtsp_choice choice;
+    bool warned_of_rate;
     /* The frames whose event times depend on later ones. */
     struct frame frames[WAITING_MAX];
     struct capture_sample times[WAITING_MAX];
@@ -96,14 +98,13 @@ static void read_until_stopped(struct reader *self)
     struct camera *camera = self->camera;
     const struct camera_options *options = camera->options;
     for (uint64_t pause_ns = 0; camera_sleep(&camera->stopping, pause_ns);) {
-        struct input input = {.options = options, .stopping = &camera->stopping, .prefers_udp = self->prefers_udp};
+        struct input input = {.options = options, .stopping = &camera->stopping, .choice = &self->choice};
         enum input_result result = input_open(&input);
         if (result == INPUT_OK)
             result = read_frames(self, &input);
         if (!input.frozen || input.stream == NULL) /* otherwise the framer knows more */
             diagnosis_set_cause(input.error);
         input_close(&input);
-        self->prefers_udp = input.prefers_udp;
         const bool was_connected = atomic_exchange(&camera->connected, false);
         if (camera->stopping)
             return;

@@ -74,10 +74,11 @@ static void check_continuity(const uint8_t *data, size_t size, bool h265)
 
 static void check_rtsp(const uint8_t *data, size_t size, enum rtp_codec codec)
 {
-    struct rtp_receiver receiver = {.payload_type = 96, .codec = codec, .reliable = size % 2 == 0};
+    struct rtp_receiver receiver = {
+        .payload_type = 96, .codec = codec, .reliable = size % 2 == 0, .encrypted = size % 5 == 0};
     struct rtsp_auth auth = {.user = "user", .password = "password"};
     struct rtsp_message message;
-    for (size_t at = 0, used; (used = rtsp_message_parse(data + at, size - at, &message)) > 0; at += used) {
+    for (size_t at = 0, used; (used = rtsp_message_parse(data + at, size - at, 100, &message)) > 0; at += used) {
         ASSERT(used <= size - at);
         if (message.kind == RTSP_PACKET)
             (void)rtp_push(&receiver, message.body.data, message.body.size, (int64_t)at * 1000000);
@@ -86,10 +87,12 @@ static void check_rtsp(const uint8_t *data, size_t size, enum rtp_codec codec)
         struct sdp_video video;
         if (sdp_find_video(message.body, &video))
             ASSERT(video.session.size + video.media.size <= message.body.size);
+        (void)rtsp_auth_leads_with_basic(message.head);
         if (rtsp_auth_choose(&auth, message.head)) {
             struct bytes header = {0};
             rtsp_auth_append(&auth, "PLAY", "rtsp://camera/", &header);
             ASSERT(strcspn(cli_text(&header), "\r\n") == header.size - 2);
+            ASSERT(!auth.shuns_basic || strncmp(cli_text(&header), "Authorization: Digest ", 22) == 0);
             bytes_free(&header);
         }
     }

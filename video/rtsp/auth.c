@@ -1,5 +1,6 @@
 #include "video/rtsp/auth.h"
 
+#include <ctype.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,42 @@ static bool field(const char *challenge, const char *name, char out[RTSP_VALUE_B
     return false;
 }
 
+static bool has_scheme(const char *challenge, const char *scheme)
+{
+    const size_t size = strlen(scheme);
+    return strncasecmp(challenge, scheme, size) == 0 && strchr(" ,", challenge[size]) != NULL;
+}
+
+/* Like rtsp_next_value, but joins continuation lines, and turns tabs into spaces. */
+static bool next_header(struct slice *head, char out[RTSP_VALUE_BYTES])
+{
+    if (!rtsp_next_value(head, "WWW-Authenticate:", out))
+        return false;
+    char more[RTSP_VALUE_BYTES];
+    while (head->size > 0 && isblank(*(const unsigned char *)head->data) && rtsp_next_value(head, "", more)) {
+        const size_t size = strlen(out);
+        (void)snprintf(out + size, RTSP_VALUE_BYTES - size, "%s%.*s", size > 0 ? " " : "", RTSP_VALUE_BYTES - 2, more);
+    }
+    for (char *tab = out; (tab = strchr(tab, '\t')) != NULL;)
+        *tab = ' ';
+    return true;
+}
+
+/* A header can list several challenges (RFC 9110, section 11.6.1). The first one ends before the next known scheme. */
+static size_t challenge_size(const char *list)
+{
+    bool quoted = false, separated = false;
+    const char *at = list;
+    for (; *at != '\0'; at++) {
+        if (!quoted && separated && (has_scheme(at, "Basic") || has_scheme(at, "Digest")))
+            break;
+        quoted ^= *at == '"';
+        separated = *at == ' ' ? separated : strchr(",;\"", *at) != NULL;
+        at += quoted && *at == '\\' && at[1] != '\0';
+    }
+    return (size_t)(at - list);
+}
+
 /* NULL unless it is a digest challenge with a supported algorithm. */
 static const EVP_MD *algorithm_of(const char *challenge)
 {
@@ -45,19 +82,39 @@ static const EVP_MD *algorithm_of(const char *challenge)
     return strncasecmp(name, "SHA-512-256", 11) == 0 ? EVP_sha512_256() : NULL;
 }
 
+/* A server lists its digests in its order of preference. Basic reveals the password, so it is the last resort. */
+static void consider(struct rtsp_auth *self, const char *offer)
+{
+    const bool digest = algorithm_of(offer) != NULL;
+    if (digest ? self->digests == 0 || self->takes_last : !self->shuns_basic && strncasecmp(offer, "Basic", 5) == 0)
+        memcpy(self->challenge, offer, strlen(offer) + 1);
+    self->digests += digest;
+    self->shuns_basic |= digest;
+}
+
 bool rtsp_auth_choose(struct rtsp_auth *self, struct slice head)
 {
-    /* A server lists its digests in its order of preference. Basic reveals the password, so it is the last resort. */
     *self->challenge = '\0';
     self->uses = self->digests = 0;
-    char offer[RTSP_VALUE_BYTES];
-    while (rtsp_next_value(&head, "WWW-Authenticate:", offer)) {
-        const bool digest = algorithm_of(offer) != NULL;
-        if (digest ? self->digests == 0 || self->takes_last : self->digests == 0 && strncasecmp(offer, "Basic", 5) == 0)
-            memcpy(self->challenge, offer, strlen(offer) + 1);
-        self->digests += digest;
+    char list[RTSP_VALUE_BYTES], offer[RTSP_VALUE_BYTES];
+    while (next_header(&head, list)) {
+        for (const char *at = list; *at != '\0'; at += strlen(offer)) {
+            *(char *)mempcpy(offer, at, challenge_size(at)) = '\0';
+            consider(self, offer);
+        }
     }
     return *self->challenge != '\0';
+}
+
+bool rtsp_auth_leads_with_basic(struct slice head)
+{
+    bool basic = false;
+    for (char value[RTSP_VALUE_BYTES]; rtsp_next_value(&head, "WWW-Authenticate:", value);) {
+        if (strncasecmp(value, "Digest ", 7) == 0)
+            return false;
+        basic |= strncasecmp(value, "Basic", 5) == 0;
+    }
+    return basic;
 }
 
 /* Hashes the parts, joined by colons. `out` may be one of them. */

@@ -35,6 +35,8 @@ static enum input_result explain(struct rtsp_connection *self, CURLcode code)
 {
     long error = 0;
     (void)curl_easy_getinfo(self->curl, CURLINFO_OS_ERRNO, &error);
+    /* Another client may accept an old version of TLS, or an unusual host name. */
+    self->input->unreachable = code != CURLE_SSL_CONNECT_ERROR && code != CURLE_URL_MALFORMAT;
     if (code == CURLE_PEER_FAILED_VERIFICATION)
         return input_refuse(self->input, "the camera's certificate is not trusted, or is for another name, so no "
                                          "password was sent; check ca_file and verifyhost in --input-options");
@@ -130,7 +132,8 @@ enum input_result rtsp_receive(struct rtsp_connection *self, bool with_udp, stru
 {
     for (;;) {
         const struct bytes *received = &self->received;
-        const size_t size = rtsp_message_parse(received->data + self->consumed, received->size - self->consumed, out);
+        const size_t size =
+            rtsp_message_parse(received->data + self->consumed, received->size - self->consumed, self->channel, out);
         self->consumed += size;
         if (size > 0)
             return INPUT_OK;

@@ -22,6 +22,7 @@ struct rtsp_connection {
     struct bytes received;
     size_t consumed;
     int64_t arrival_ns; /* of the last message */
+    int channel;        /* of the video's RTP packets; RTCP has the next one */
     bool secure;
     bool uses_udp;
     int udp[2];                          /* for RTP and RTCP, which are the channels 0 and 1 */

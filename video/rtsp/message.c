@@ -7,7 +7,7 @@
 #define HEAD_BYTES_MAX   16384
 #define BODY_BYTES_MAX   65536
 #define PACKET_PREFIX    4 /* "$", the channel and the size */
-#define CHANNELS         32
+#define LOW_CHANNELS     32
 #define PARAMETER_MAX    65535
 #define PAYLOAD_TYPE_MAX 127
 
@@ -65,9 +65,10 @@ int rtsp_parameter(const char *value, const char *name, int otherwise)
 /* Returns 0 if it is incomplete, and 1 if it is not text. */
 static size_t head_size(const uint8_t *data, size_t size)
 {
+    const bool responds = starts_with((struct slice){data, size}, "RTSP/"); /* its reason may be in any language */
     bool first = true;
     for (size_t i = 0, start = 0; i < size; i++) {
-        if (i == HEAD_BYTES_MAX || (first && !isprint(data[i]) && !isspace(data[i])))
+        if (i == HEAD_BYTES_MAX || (first && !responds && !isprint(data[i]) && !isspace(data[i])))
             return 1;
         if (data[i] != '\n')
             continue;
@@ -81,12 +82,13 @@ static size_t head_size(const uint8_t *data, size_t size)
     return 0;
 }
 
-size_t rtsp_message_parse(const uint8_t *data, size_t size, struct rtsp_message *out)
+size_t rtsp_message_parse(const uint8_t *data, size_t size, int channel, struct rtsp_message *out)
 {
     *out = (struct rtsp_message){.kind = RTSP_JUNK};
     if (size <= PACKET_PREFIX)
         return 0;
-    if (data[0] == '$' && data[1] < CHANNELS && data[PACKET_PREFIX] >> 6 == 2) {
+    if (data[0] == '$' && (data[1] < LOW_CHANNELS || (unsigned)(data[1] - channel) < 2) &&
+        data[PACKET_PREFIX] >> 6 == 2) {
         const size_t length = (size_t)data[2] << 8 | data[3];
         *out = (struct rtsp_message){RTSP_PACKET, data[1], .body = {data + PACKET_PREFIX, length}};
         return size >= PACKET_PREFIX + length ? PACKET_PREFIX + length : 0;
@@ -117,7 +119,8 @@ bool sdp_find_video(struct slice description, struct sdp_video *out)
         section->size += line.size;
     }
     char value[RTSP_VALUE_BYTES];
-    const char *profile = rtsp_value(out->media, "m=video", value) ? strstr(value, "RTP/AVP") : NULL;
+    const char *profile = rtsp_value(out->media, "m=video", value) ? strstr(value, "RTP/") : NULL;
     out->payload_type = profile != NULL ? rtsp_parameter(profile, " ", -1) : -1;
+    out->encrypted = rtsp_value(out->media, "a=crypto:", value);
     return out->payload_type >= 0 && out->payload_type <= PAYLOAD_TYPE_MAX;
 }

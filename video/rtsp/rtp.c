@@ -27,9 +27,10 @@ static int distance(const struct rtp_receiver *self, const uint8_t *packet)
     return (int16_t)(read_16(packet + 2) - self->expected);
 }
 
-bool rtp_is_rtcp(const uint8_t *data, size_t size)
+bool rtp_is_rtcp(const struct rtp_receiver *self, const uint8_t *data, size_t size)
 {
-    return size >= 2 && data[1] >= 192 && data[1] <= 223; /* RFC 5761, section 4 */
+    /* RFC 5761, section 4. Some cameras take their payload type from this range. */
+    return size >= 2 && data[1] >= 192 && data[1] <= 223 && (data[1] & ~MARKER) != self->payload_type;
 }
 
 static bool is_duplicate(struct rtp_receiver *self, const uint8_t *data, size_t size)
@@ -111,17 +112,21 @@ static bool check_payload(struct rtp_receiver *self, uint8_t *payload, size_t si
     return size > header + fragment;
 }
 
-static bool check_packet(struct rtp_receiver *self, struct buf *packet, bool skips)
+/* Also renumbers the packet. False: the depacketizer has no use for it. */
+static bool check_packet(struct rtp_receiver *self, struct buf *packet)
 {
     uint8_t *data = packet->data;
     size_t start = HEADER_BYTES + 4 * (size_t)(data[0] & 0x0f);
     if ((data[0] & EXTENSION) != 0)
         start += 4 + (start + 4 <= packet->size ? 4 * (size_t)read_16(data + start + 2) : 0);
     const size_t padding = (data[0] & PADDING) != 0 ? data[packet->size - 1] : 0;
-    check_frame(self, data, skips);
     self->lost |= start + padding > packet->size;
-    return start + padding < packet->size &&
-           (self->codec == RTP_OTHER || check_payload(self, data + start, packet->size - start - padding));
+    if (start + padding >= packet->size ||
+        (self->codec != RTP_OTHER && !check_payload(self, data + start, packet->size - start - padding)))
+        return false;
+    data[2] = (uint8_t)(++self->delivered >> 8);
+    data[3] = (uint8_t)self->delivered;
+    return true;
 }
 
 bool rtp_pop(struct rtp_receiver *self, struct rtp_packet *out)
@@ -137,9 +142,8 @@ bool rtp_pop(struct rtp_receiver *self, struct rtp_packet *out)
         memmove(self->waiting, self->waiting + 1, --self->count * sizeof(*out));
         self->foreign[read_16(data + 2) % RTP_WINDOW] = 0;
         self->expected = (uint16_t)(read_16(data + 2) + 1);
-        if (check_packet(self, out->data, skips)) {
-            data[2] = (uint8_t)(++self->delivered >> 8);
-            data[3] = (uint8_t)self->delivered;
+        check_frame(self, data, skips);
+        if (self->encrypted || check_packet(self, out->data)) {
             out->after_loss = self->lost;
             self->lost = false;
             return true;

@@ -17,11 +17,12 @@ struct rtp_packet {
     bool after_loss;
 };
 
-/* Start with zeros and the first three members. */
+/* Start with zeros and the first four members. */
 struct rtp_receiver {
     int payload_type;
     enum rtp_codec { RTP_OTHER, RTP_H264, RTP_H265 } codec;
     bool reliable;                         /* the transport loses nothing itself */
+    bool encrypted;                        /* SRTP: the payload is unreadable, and the packet must not change */
     struct rtp_packet waiting[RTP_WINDOW]; /* by sequence number */
     size_t count;
     uint32_t foreign[RTP_WINDOW]; /* 1 + a sequence number that another payload type has used */
@@ -38,10 +39,10 @@ struct rtp_receiver {
     bool ends_fragments;
 };
 
-bool rtp_is_rtcp(const uint8_t *data, size_t size);
+bool rtp_is_rtcp(const struct rtp_receiver *self, const uint8_t *data, size_t size);
 /* Copies the packet. Call rtp_pop until it fails before the next push. False: it is not a packet of this video. */
 bool rtp_push(struct rtp_receiver *self, const uint8_t *data, size_t size, int64_t arrival_ns);
-/* The next packet, numbered consecutively. The caller owns its data. */
+/* The next packet, numbered consecutively unless it is encrypted. The caller owns its data. */
 bool rtp_pop(struct rtp_receiver *self, struct rtp_packet *out);
 void rtp_deinit(struct rtp_receiver *self);
 

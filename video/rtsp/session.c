@@ -1,6 +1,7 @@
 #include "video/rtsp/session.h"
 
 #include "core/base/clock.h"
+#include "video/rtsp/choice.h"
 
 #define REDIRECTS_MAX  5
 #define CHALLENGES_MAX 2 /* in a row */
@@ -46,7 +47,14 @@ static bool accept_challenge(struct rtsp_session *self, const struct rtsp_messag
 {
     self->challenges = response->number == UNAUTHORIZED ? self->challenges + 1 : 0;
     self->auth.takes_last |= self->challenges == CHALLENGES_MAX;
-    if (self->challenges == 0 || !rtsp_auth_choose(&self->auth, response->head) || self->user == NULL)
+    if (self->challenges == 0)
+        return false;
+    const bool supported = rtsp_auth_choose(&self->auth, response->head);
+    if (self->auth.user == NULL)
+        return false;
+    self->connection.input->choice->reveals_password |=
+        !supported || (self->auth.shuns_basic && rtsp_auth_leads_with_basic(response->head));
+    if (!supported)
         return false;
     const char *stale = strcasestr(self->auth.challenge, "stale=");
     return self->challenges <=
@@ -67,6 +75,10 @@ static enum input_result request(struct rtsp_session *self, const char *method, 
     if (result != INPUT_OK || out->number == OK)
         return result;
     char offer[RTSP_VALUE_BYTES];
+    if (out->number == UNAUTHORIZED && *self->auth.challenge == '\0' && self->is_elsewhere &&
+        rtsp_auth_leads_with_basic(out->head))
+        return input_refuse(input, "the camera redirects to another host or out of TLS, where Basic authentication "
+                                   "would reveal the password; use that address, or set it to digest");
     if (out->number == UNAUTHORIZED && *self->auth.challenge == '\0' &&
         rtsp_value(out->head, "WWW-Authenticate:", offer))
         return input_refuse(input,
@@ -86,6 +98,30 @@ static void set_text(struct bytes *out, const char *text)
     cli_must_status(bytes_printf(out, "%s", text));
 }
 
+static void forget_login(struct rtsp_login *login)
+{
+    curl_free(login->user);
+    curl_free(login->password);
+    free(login->host);
+}
+
+/* An address without credentials gets those of the address that redirected to it. */
+static void use_login(struct rtsp_session *self, char *credentials, const char *host, bool secure)
+{
+    struct rtsp_login *login = &self->login;
+    char *colon = strchr(credentials, ':');
+    if (colon != NULL) {
+        *colon = '\0';
+        forget_login(login);
+        *login =
+            (struct rtsp_login){cli_must(curl_easy_unescape(NULL, credentials, 0, NULL)),
+                                cli_must(curl_easy_unescape(NULL, colon + 1, 0, NULL)), cli_must(strdup(host)), secure};
+    }
+    self->is_elsewhere = login->host != NULL && (strcasecmp(login->host, host) != 0 || (login->secure && !secure));
+    self->auth =
+        (struct rtsp_auth){.user = login->user, .password = login->password, .shuns_basic = self->is_elsewhere};
+}
+
 static enum input_result connect_to(struct rtsp_session *self, const char *url)
 {
     char scheme[8], credentials[RTSP_VALUE_BYTES], host[RTSP_VALUE_BYTES], path[RTSP_VALUE_BYTES];
@@ -98,12 +134,7 @@ static enum input_result connect_to(struct rtsp_session *self, const char *url)
     port = port >= 0 ? port : secure ? PORT_RTSPS : PORT_RTSP;
     cli_must_status(
         bytes_printf(&self->url, "%s://%s%s%s:%d%s", scheme, v6 ? "[" : "", host, v6 ? "]" : "", port, path));
-    char *colon = strchr(credentials, ':');
-    if (colon != NULL) {
-        *colon = '\0';
-        self->auth.user = self->user = cli_must(curl_easy_unescape(NULL, credentials, 0, NULL));
-        self->auth.password = self->password = cli_must(curl_easy_unescape(NULL, colon + 1, 0, NULL));
-    }
+    use_login(self, credentials, host, secure);
     return rtsp_connect(&self->connection, host, port, secure);
 }
 
@@ -115,6 +146,7 @@ static enum input_result read_description(struct rtsp_session *self, const struc
         return INPUT_UNSUPPORTED;
     }
     self->payload_type = video.payload_type;
+    self->encrypted = video.encrypted;
     set_text(&self->description, "v=0\r\n");
     cli_must_status(bytes_append(&self->description, video.media.data, video.media.size));
     char value[RTSP_VALUE_BYTES];
@@ -131,7 +163,7 @@ static enum input_result read_description(struct rtsp_session *self, const struc
     return INPUT_OK;
 }
 
-/* Follows redirects, which do not get the credentials. */
+/* Follows redirects. */
 static enum input_result describe(struct rtsp_session *self, const char *url)
 {
     char location[RTSP_VALUE_BYTES];
@@ -149,9 +181,14 @@ static enum input_result describe(struct rtsp_session *self, const char *url)
             return read_description(self, &response);
         if (result != INPUT_UNSUPPORTED || response.number / 100 != 3)
             return result;
-        if (redirects == REDIRECTS_MAX || !rtsp_value(response.head, "Location:", location))
+        if (redirects == REDIRECTS_MAX || !rtsp_value(response.head, "Location:", location)) {
+            self->connection.input->choice->fixed = true; /* FFmpeg's client would follow a loop without a pause */
             return input_refuse(self->connection.input, "the camera redirects more than 5 times, or to no address");
+        }
+        const struct rtsp_login login = self->login;
+        self->login = (struct rtsp_login){0};
         rtsp_session_close(self);
+        self->login = login;
     }
 }
 
@@ -176,7 +213,7 @@ static enum input_result set_up(struct rtsp_session *self, bool udp)
         (void)input_refuse(self->connection.input, "the camera does not offer RTP over %s", udp ? "UDP" : "TCP");
         return INPUT_UNSUPPORTED;
     }
-    self->channel = rtsp_parameter(value, "interleaved=", 0);
+    self->connection.channel = rtsp_parameter(value, "interleaved=", 0);
     if (udp)
         rtsp_connect_udp(&self->connection, value);
     return INPUT_OK;
@@ -190,7 +227,7 @@ enum input_result rtsp_session_open(struct rtsp_session *self, const char *url)
         return result;
     /* UDP would bypass TLS. */
     const char *transport = self->connection.secure ? "tcp" : input_setting(input, "rtsp_transport", NULL);
-    const bool udp = transport != NULL ? strcmp(transport, "udp") == 0 : input->prefers_udp;
+    const bool udp = transport != NULL ? strcmp(transport, "udp") == 0 : input->choice->prefers_udp;
     result = set_up(self, udp);
     if (result == INPUT_UNSUPPORTED && transport == NULL) {
         rtsp_session_close(self);
@@ -213,7 +250,9 @@ enum input_result rtsp_session_read(struct rtsp_session *self, struct slice *out
                                    clock_monotonic_ns() - self->requested_ns > self->keep_alive_ns))
             result = send_request(self, self->keep_alive, "");
         *out = message.body;
-        if (result != INPUT_OK || (message.kind == RTSP_PACKET && (unsigned)(message.number - self->channel) < 2))
+        self->has_packets |= result == INPUT_OK && message.kind == RTSP_PACKET;
+        if (result != INPUT_OK ||
+            (message.kind == RTSP_PACKET && (unsigned)(message.number - self->connection.channel) < 2))
             return result;
     }
 }
@@ -227,8 +266,7 @@ void rtsp_session_close(struct rtsp_session *self)
         (void)send_request(self, "TEARDOWN", "");
     memcpy(input->error, error, sizeof(error));
     rtsp_disconnect(&self->connection);
-    curl_free(self->user);
-    curl_free(self->password);
+    forget_login(&self->login);
     bytes_free(&self->url);
     bytes_free(&self->media_url);
     bytes_free(&self->description);

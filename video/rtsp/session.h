@@ -5,19 +5,26 @@
 #include "video/rtsp/auth.h"
 #include "video/rtsp/connection.h"
 
+/* Credentials, and the address that they came with. */
+struct rtsp_login {
+    char *user, *password, *host;
+    bool secure;
+};
+
 /* Start with zeros and the connection's input. */
 struct rtsp_session {
     struct rtsp_connection connection;
     struct rtsp_auth auth;
-    char *user, *password;
+    struct rtsp_login login;
     struct bytes url, media_url; /* without credentials */
     struct bytes description;    /* in SDP, of the video alone */
     char id[RTSP_VALUE_BYTES];
     const char *keep_alive; /* a method */
     uint64_t keep_alive_ns, requested_ns;
     unsigned sequence, challenges;
-    int payload_type, channel;
-    bool playing;
+    int payload_type;
+    bool is_elsewhere; /* a redirect has left the login's host, or TLS */
+    bool encrypted, playing, has_packets;
 };
 
 /* `url` has the credentials. Call rtsp_session_close also after a failure. */

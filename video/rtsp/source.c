@@ -40,7 +40,8 @@ static int read_packet(void *arg, uint8_t *out, int capacity)
     struct rtsp_source *self = arg;
     struct input *input = self->session.connection.input;
     /* Each packet of H.264 or H.265 has an output, unless the depacketizer has discarded it. */
-    input->lost |= self->awaits_output;
+    input->lost |= self->awaits_output && !input->skipped;
+    input->skipped = false;
     struct rtp_packet packet;
     while (!rtp_pop(&self->receiver, &packet)) {
         struct slice received;
@@ -50,7 +51,7 @@ static int read_packet(void *arg, uint8_t *out, int capacity)
             self->receiver.flushing = true;
             continue;
         }
-        if (rtp_is_rtcp(received.data, received.size))
+        if (rtp_is_rtcp(&self->receiver, received.data, received.size))
             return copy_packet(received.data, received.size, out, capacity);
         if (!rtp_push(&self->receiver, received.data, received.size, self->session.connection.arrival_ns) &&
             !self->receiver.started)
@@ -103,23 +104,22 @@ static enum input_result open_depacketizer(struct rtsp_source *self, struct inpu
     const enum AVCodecID codec = input->format->streams[0]->codecpar->codec_id;
     self->receiver.payload_type = self->session.payload_type;
     self->receiver.codec = codec == AV_CODEC_ID_H264 ? RTP_H264 : codec == AV_CODEC_ID_HEVC ? RTP_H265 : RTP_OTHER;
+    self->receiver.encrypted = self->session.encrypted;
     self->receiver.reliable = !self->session.connection.uses_udp;
     return INPUT_OK;
 }
 
+const char *rtsp_source_unknown_option(const struct input *input)
+{
+    for (const AVDictionaryEntry *each = NULL; (each = av_dict_get(input->settings, "", each, AV_DICT_IGNORE_SUFFIX));)
+        if (!av_match_name(each->key, SETTINGS) || (strcmp(each->key, "rtsp_transport") == 0 &&
+                                                    strcmp(each->value, "tcp") != 0 && strcmp(each->value, "udp") != 0))
+            return each->key;
+    return NULL;
+}
+
 enum input_result rtsp_source_open(struct input *input, const char *url)
 {
-    for (const AVDictionaryEntry *each = NULL;
-         (each = av_dict_get(input->settings, "", each, AV_DICT_IGNORE_SUFFIX));) {
-        if (av_match_name(each->key, SETTINGS) && (strcmp(each->key, "rtsp_transport") != 0 ||
-                                                   strcmp(each->value, "tcp") == 0 || strcmp(each->value, "udp") == 0))
-            continue;
-        if (input->verifies)
-            return input_refuse(input, "--input-options: %.100s cannot be combined with certificate verification",
-                                each->key);
-        (void)input_refuse(input, "--input-options has %.100s", each->key);
-        return INPUT_UNSUPPORTED;
-    }
     struct rtsp_source *self = input->rtsp = cli_must(calloc(1, sizeof(*self)));
     self->session.connection.input = input;
     const enum input_result result = rtsp_session_open(&self->session, url);
@@ -134,13 +134,22 @@ int rtsp_source_read(struct input *input, AVPacket *out)
     return code;
 }
 
+bool rtsp_source_has_packets(const struct input *input)
+{
+    return input->rtsp->session.has_packets;
+}
+
+bool rtsp_source_is_silent_over_tcp(const struct input *input)
+{
+    const struct rtsp_source *self = input->rtsp;
+    return self->session.playing && !self->receiver.started && !self->session.connection.uses_udp;
+}
+
 void rtsp_source_close(struct input *input)
 {
     struct rtsp_source *self = input->rtsp;
     if (self == NULL)
         return;
-    /* Some cameras agree to a transport, and then send nothing over it. */
-    input->prefers_udp = self->session.playing && !self->receiver.started && !self->session.connection.uses_udp;
     avformat_close_input(&input->format);
     free_io(self);
     rtp_deinit(&self->receiver);

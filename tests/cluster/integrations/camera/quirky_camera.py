@@ -61,6 +61,10 @@ class Quirks:
     timeout_s: int = 60
     redirect: str = ""
     tls: object = None
+    channel: int = 2
+    edits: dict = dataclasses.field(default_factory=dict)  # replacements of regular expressions in its responses
+    intercept: object = lambda method, url, headers: None  # may return the status line and headers to respond with
+    rewrite: object = lambda packet: [packet]  # returns what to send in place of an RTP packet
 
 
 class Session(socketserver.StreamRequestHandler):
@@ -75,7 +79,10 @@ class Session(socketserver.StreamRequestHandler):
                 headers = http.client.parse_headers(self.rfile)
                 self.camera.requests.append((method, headers["Authorization"]))
                 head, body = self.respond(method, url, headers)
-                self.write(f"RTSP/1.0 {head}\r\nCSeq: {headers['CSeq']}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+                head += f"\r\nCSeq: {headers['CSeq']}"
+                for old, new in self.quirks.edits.items():
+                    head, body = re.sub(old, new, head), re.sub(old, new, body)
+                self.write(f"RTSP/1.0 {head}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
                 if method == "PLAY" and head.startswith("200") and self.transport not in self.quirks.mute and not self.camera.done.is_set():
                     if self.quirks.tls:  # a TLS socket is for one thread
                         self.camera.play(self)
@@ -93,6 +100,8 @@ class Session(socketserver.StreamRequestHandler):
         return fields["response"] == digest(digest(USER, "a, b", PASSWORD), "n1", fields["nc"], fields["cnonce"], "auth", digest(method, url))
 
     def respond(self, method, url, headers):
+        if head := self.quirks.intercept(method, url, headers):
+            return head, ""
         if self.quirks.challenges and not self.is_authorized(method, url, headers.get("Authorization", "")):
             offers = ['Basic realm="a"' if each == "Basic" else f'Digest realm="a, b", nonce="n1", qop="auth", algorithm={each}' for each in self.quirks.challenges]
             return "\r\nWWW-Authenticate: ".join(["401 Unauthorized", *offers]), ""
@@ -108,10 +117,10 @@ class Session(socketserver.StreamRequestHandler):
             return "200 OK\r\nPublic: GET_PARAMETER", ""
         self.ports = re.search(r"client_port=(\d+)-(\d+)", headers["Transport"])
         self.transport = "UDP" if self.ports else "TCP"
-        if self.transport not in self.quirks.transports or "multicast" in headers["Transport"] or not url.endswith("/main/video"):
+        if self.transport not in self.quirks.transports or "multicast" in headers["Transport"] or not url.endswith(("/main/video", "/main/*")):
             return "461 Unsupported Transport", ""
         own = self.udp.getsockname()[1]
-        transport = f"{headers['Transport']};server_port={own}-{own}" if self.ports else "RTP/AVP/TCP;unicast;interleaved=2-3"
+        transport = f"{headers['Transport']};server_port={own}-{own}" if self.ports else f"RTP/AVP/TCP;unicast;interleaved={self.quirks.channel}-{self.quirks.channel + 1}"
         return f"200 OK\r\nSession: 7;timeout={self.quirks.timeout_s}\r\nTransport: {transport}", ""
 
     def write(self, data):
@@ -122,7 +131,7 @@ class Session(socketserver.StreamRequestHandler):
         if self.ports:
             self.udp.sendto(packet, ("127.0.0.1", int(self.ports[1 + channel])))
         else:
-            self.write(b"\0$A\n" * self.camera.happens("junk") + struct.pack(">cBH", b"$", 2 + channel, len(packet)) + packet)
+            self.write(b"\0$A\n" * self.camera.happens("junk") + struct.pack(">cBH", b"$", self.quirks.channel + channel, len(packet)) + packet)
 
 
 class QuirkyCamera(socketserver.ThreadingTCPServer):
@@ -205,7 +214,8 @@ class QuirkyCamera(socketserver.ThreadingTCPServer):
                 if skips or loss not in (None, "key frame"):
                     self.harmed |= {shown, index}
                 for packet in [] if skips else self.packets(units, self.stamp(shown), loss):
-                    session.send(0, packet)
+                    for each in self.quirks.rewrite(packet):
+                        session.send(0, each)
                 self.times[shown] = start + self.seconds(shown), time.time() - due
             self.done.set()
             session.request.shutdown(socket.SHUT_WR)
