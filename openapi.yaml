@@ -2572,6 +2572,12 @@ paths:
                             total_bytes: {description: The size of that file system., type: string}
                             min_free_bytes: {description: "The free disk space below which the node refuses writes, from its `--free-percent`.", type: string}
                             whole: {description: "The node is healthy: its replicas hold all the data that they should.", type: boolean}
+                            conversion:
+                              description: Present while the node converts data from before cluster level 6.
+                              type: object
+                              properties:
+                                state: {description: "`indexing` is the last pass. `paused`: too little space is free. `stopped`: the node found corruption.", enum: [running, indexing, paused, stopped]}
+                                percent: {description: The share of the shards' revisions that is done., type: integer, minimum: 0, maximum: 100}
                   shards: {type: array, items: {$ref: "#/components/schemas/ShardState"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}

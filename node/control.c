@@ -8,6 +8,7 @@
 #include "core/cluster/healing/monitor.h"
 #include "core/shard/refill/refill.h"
 #include "core/shard/retention/restored.h"
+#include "core/versions/conversion.h"
 #include "core/versions/footprint.h"
 #include "core/versions/scopes.h"
 #include "core/versions/space.h"
@@ -227,6 +228,19 @@ static void add_sizes(struct node *self, const json_t *groups)
     }
 }
 
+/* NULL: no conversion is under way. */
+static json_t *conversion_json(const struct node *self)
+{
+    static const char *const states[] = {[CONVERSION_RUNNING] = "running",
+                                         [CONVERSION_INDEXING] = "indexing",
+                                         [CONVERSION_PAUSED] = "paused",
+                                         [CONVERSION_STOPPED] = "stopped"};
+    const struct conversion_progress progress = store_conversion(self->store);
+    if (progress.state == CONVERSION_NONE)
+        return NULL;
+    return json_pack("{s:s, s:i}", "state", states[progress.state], "percent", (int)progress.percent);
+}
+
 static void reply_status(struct node *self, struct fabric_link *link, const struct wire_header *header,
                          const void *body)
 {
@@ -253,8 +267,9 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
                         number_text(self->total_bytes / 100 * self->options.free_percent_min));
     json_object_set_new(json_object_get(document, "storage"), "room_bytes", number_text(self->room_bytes));
     json_object_update_new(json_object_get(document, "storage"),
-                           json_pack("{s:s, s:I}", "speed", disk_speed_name(self->metrics.disk.state), "sync_ms",
-                                     (json_int_t)(self->metrics.disk.sync_ns / NS_PER_MS)));
+                           json_pack("{s:s, s:I, s:o*}", "speed", disk_speed_name(self->metrics.disk.state), "sync_ms",
+                                     (json_int_t)(self->metrics.disk.sync_ns / NS_PER_MS), "conversion",
+                                     conversion_json(self)));
     const uint64_t after_ns = monitor_replace_after_ns(self->participant);
     json_object_set_new(document, "replace_after_ms",
                         after_ns == REPLACE_NEVER ? json_null() : json_integer((json_int_t)(after_ns / NS_PER_MS)));

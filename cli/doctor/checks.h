@@ -32,6 +32,7 @@ void doctor_check_progress(struct findings *out, const json_t *status);
 void doctor_check_replacement(struct findings *out, const json_t *status);
 void doctor_check_balance(struct findings *out, const json_t *status);
 void doctor_check_scrub(struct findings *out, const json_t *status);
+void doctor_check_conversion(struct findings *out, const json_t *status);
 void doctor_check_domains(struct findings *out, const json_t *status);
 bool doctor_shards_are_settled(const json_t *status);
 void doctor_check_shards(struct findings *out, const json_t *status, const json_t *earlier);

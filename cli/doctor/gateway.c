@@ -148,6 +148,7 @@ void doctor_check_cluster(struct findings *out, const struct cli_common *common)
         doctor_check_domains(out, status);
         doctor_check_progress(out, status);
         doctor_check_scrub(out, status);
+        doctor_check_conversion(out, status);
         check_list(out, common, "lambdas", doctor_check_lambdas);
         check_list(out, common, "quotas", doctor_check_quotas);
         check_list(out, common, "mirrors", doctor_check_mirrors);

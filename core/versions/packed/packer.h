@@ -4,6 +4,7 @@
 #define VERSIONS_PACKED_PACKER_H
 
 #include "core/versions/cold/cursor.h"
+#include "core/versions/conversion.h"
 #include "core/versions/packed/span.h"
 #include "core/versions/upkeep/renew.h"
 
@@ -36,6 +37,7 @@ struct packer {
     /* convert.c */
     struct conversion *conversion;
     uint64_t convert_ns; /* of the next step */
+    _Atomic struct conversion_progress progress;
     /* pages.c */
     uint8_t copy[PAGE_COPY_BYTES_MAX], compressed[PAGE_COPY_BYTES_MAX];
 

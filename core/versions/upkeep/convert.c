@@ -35,7 +35,8 @@ static const struct slice position_name = {"Y", 1};
 
 struct conversion {
     struct position position;
-    uint64_t end; /* of the shard's log when its turn came; 0: not known yet */
+    uint64_t end;           /* of the shard's log when its turn came; 0: not known yet */
+    uint64_t passed, total; /* revisions of the shards before this one, and of all shards when it resumed */
     /* The stretch. */
     uint64_t loaded, bytes;
     struct bytes entries, keys; /* of struct entry, and of slices into those */
@@ -52,8 +53,12 @@ static void drop_stretch(struct conversion *self)
         buf_unref(entries[i].body);
     bytes_free(&self->entries);
     bytes_free(&self->keys);
-    *self = (struct conversion){
-        .position = self->position, .end = self->end, .loaded = self->position.revision, .changed = self->changed};
+    *self = (struct conversion){.position = self->position,
+                                .end = self->end,
+                                .passed = self->passed,
+                                .total = self->total,
+                                .loaded = self->position.revision,
+                                .changed = self->changed};
 }
 
 void convert_forget(struct packer *self)
@@ -227,7 +232,10 @@ static void begin_key(struct conversion *self, const struct cold *cold)
 static enum sluice_status move_to(struct store *store, uint32_t group, uint64_t revision)
 {
     struct conversion *self = store->packer->conversion;
-    self->end = group == self->position.group ? self->end : 0;
+    if (group != self->position.group) {
+        self->passed += self->end;
+        self->end = 0;
+    }
     self->position = (struct position){.group = group, .revision = revision};
     drop_stretch(self);
     cold__seal(position_name, (uint8_t *)&self->position, sizeof(self->position));
@@ -281,15 +289,54 @@ bool convert_is_finished(const struct cold *cold)
     return read_position(cold).group == FINISHED;
 }
 
-static struct conversion *resume(const struct cold *cold)
+static struct conversion *resume(const struct store *store)
 {
     struct conversion *self = calloc(1, sizeof(*self));
-    if (self != NULL) {
-        self->position = read_position(cold);
-        self->loaded = self->position.revision;
+    struct cold_state state;
+    if (self == NULL)
+        return NULL;
+    self->position = read_position(&store->cold);
+    self->loaded = self->position.revision;
+    for (uint32_t group = 0;
+         self->position.group < LATE_PASS && store_next_group(store, group, &group) && group < LATE_PASS; group++) {
+        if (cold_state(&store->cold, group, &state) != SLUICE_OK)
+            continue;
+        self->total += state.applied;
+        self->passed += group < self->position.group ? state.applied : 0;
     }
     return self;
 }
+
+/* ---- Progress ---- */
+
+/* `status` is that of the last step. */
+static void publish(struct packer *packer, enum sluice_status status)
+{
+    const struct conversion *self = packer->conversion;
+    struct conversion_progress progress = {.state = CONVERSION_INDEXING, .percent = 100};
+    if (self->position.group < LATE_PASS) {
+        /* The logs grow meanwhile, so the sum can pass the total. */
+        const uint64_t percent = (self->passed + self->loaded) * 100 / MAX(self->total, 1);
+        progress = (struct conversion_progress){.state = CONVERSION_RUNNING, .percent = (uint32_t)MIN(percent, 99)};
+    }
+    if (status == SLUICE_AGAIN)
+        progress.state = CONVERSION_PAUSED;
+    else if (status == SLUICE_CORRUPT)
+        progress.state = CONVERSION_STOPPED;
+    else if (self->position.group == FINISHED)
+        progress.state = CONVERSION_NONE;
+    atomic_store(&packer->progress, progress);
+}
+
+struct conversion_progress store_conversion(const struct store *self)
+{
+    struct conversion_progress progress = atomic_load(&self->packer->progress);
+    if (progress.state != CONVERSION_NONE && atomic_load(&self->damaged))
+        progress.state = CONVERSION_STOPPED;
+    return progress;
+}
+
+/* ---- Steps ---- */
 
 /* Copies take space and raise the reserve, which must not make an upgraded node refuse writes. */
 static bool has_room(const struct store *store)
@@ -311,7 +358,7 @@ bool convert_step(struct store *store)
     if (convert_due_ns(store) == UINT64_MAX)
         return false;
     if (packer->conversion == NULL)
-        packer->conversion = resume(&store->cold);
+        packer->conversion = resume(store);
     const struct conversion *self = packer->conversion;
     enum sluice_status status =
         self != NULL && (self->position.group == FINISHED || has_room(store)) ? SLUICE_OK : SLUICE_AGAIN;
@@ -319,6 +366,8 @@ bool convert_step(struct store *store)
     for (; status == SLUICE_OK && self->position.group != FINISHED && now < began_ns + STEP_NS;
          now = clock_monotonic_ns())
         status = advance(store);
+    if (self != NULL)
+        publish(packer, status);
     const bool healthy = status == SLUICE_OK;
     if (healthy && self->position.group != FINISHED) {
         packer->convert_ns = now + PAUSE * (now - began_ns);
