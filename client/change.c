@@ -89,25 +89,6 @@ bool change__renew(struct change *self, struct job *job, void (*go)(struct job *
     return true;
 }
 
-static bool nodes_known(struct job *job)
-{
-    const struct map *map = job->client->map;
-    for (size_t i = 0; i < map->node_count; i++)
-        if (map->nodes[i].incarnation == 0 && map->nodes[i].state != MAP_NODE_GONE)
-            return false;
-    return true;
-}
-
-bool change__await_nodes(struct job *job, void (*go)(struct job *job))
-{
-    if (nodes_known(job))
-        return false;
-    job__when_mapped(job, nodes_known, go);
-    snprintf(job->detail, sizeof(job->detail),
-             "the cluster has just started, and some nodes have not reported their level yet; try again");
-    return true;
-}
-
 static void deleted_shows(struct job *job)
 {
     job__answer_document(job, json_pack("{s:s, s:b}", "name", job->change->name, "deleted", 1));

@@ -45,8 +45,8 @@ bool change__was_done(const struct change *self, const struct reply *reply);
 /* What was made through another client a moment ago may not be in our map yet. The first time this calls `go` once the
  * map is as new as that of the map group's leader, and returns true; false: the job has such a map. */
 bool change__renew(struct change *self, struct job *job, void (*go)(struct job *job)) SLUICE_MUST_CHECK;
-/* What not all releases know is offered once each node has said what it understands. Where one of a cluster that has
- * just begun has not said it yet this calls `go` when all have, and returns true. */
+/* If the cluster level is pending (level.h), returns true, and calls `go` once the nodes have reported their levels.
+ * The job fails with UNAVAILABLE if they have not done so in time. */
 bool change__await_nodes(struct job *job, void (*go)(struct job *job)) SLUICE_MUST_CHECK;
 void change__deinit(struct change *self);
 /* Goes on with `go` when our map has taken in the job's last change. */

@@ -3,12 +3,14 @@
 #include <stdlib.h>
 
 #include "client/client__.h"
+#include "client/level.h"
 
 #define NODES_MAX         64
 #define PERIOD_NS         NS_PER_S
 #define PERIOD_UNREADY_NS (50 * NS_PER_MS)
 #define TIMEOUT_NS        NS_PER_S
 #define FRESH_NS          (3 * NS_PER_S) /* longer than an election */
+#define LEVEL_WAIT_NS     (3 * NS_PER_S) /* a missing initial member delays readiness by this much */
 
 struct heartbeat {
     struct ask ask;
@@ -18,7 +20,8 @@ struct heartbeat {
 struct liveness {
     struct sluice_client *client;
     struct timer timer;
-    uint64_t quorum_ns;                     /* when the map group's leader last responded; 0: never */
+    uint64_t quorum_ns; /* when the map group's leader last responded; 0: never */
+    uint64_t first_quorum_ns;
     struct heartbeat heartbeats[NODES_MAX]; /* by node number */
 };
 
@@ -31,8 +34,15 @@ static void on_response(struct ask *ask, const struct reply *reply)
 {
     struct liveness *self = ask->owner;
     LIST__OF(ask, struct heartbeat, ask)->pending = false;
-    if (reply->status == SLUICE_OK)
-        self->quorum_ns = clock_monotonic_ns();
+    if (reply->status != SLUICE_OK)
+        return;
+    const uint64_t now = clock_monotonic_ns();
+    if (self->first_quorum_ns == 0)
+        self->first_quorum_ns = now;
+    /* Defaults depend on the cluster level, so readiness first waits for nodes that start together to report theirs. */
+    const bool known = self->client->map != NULL && !sluice__level_pending(self->client);
+    if (self->quorum_ns != 0 || known || now >= self->first_quorum_ns + LEVEL_WAIT_NS)
+        self->quorum_ns = now;
 }
 
 static void send_heartbeats(struct timer *timer)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/control__.h"
+#include "client/level.h"
 
 /* --- Changes of the members --- */
 
@@ -67,7 +68,8 @@ static void members_go(struct job *job)
     struct members_job *self = (struct members_job *)job;
     if (strcmp(json_string_value(json_object_get(self->document, "change")), "balancing_set") == 0 &&
         job->client->map->level < MAP_LEVEL_BALANCE) {
-        job__fail(job, SLUICE_CONFLICT, "balancing needs cluster level 6; upgrade all nodes first");
+        level__refuse(job, members_go, SLUICE_CONFLICT, "balancing needs cluster level 6; upgrade all nodes first");
+        job->status = SLUICE_CONFLICT; /* also if it waits in vain: the API has 409 for a missing initial member */
         return;
     }
     name_fresh(job->client->map, self->document);

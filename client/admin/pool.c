@@ -223,6 +223,8 @@ static void aborted(struct ask *ask, const struct reply *reply)
             no_memory(self);
         return;
     }
+    if (shares && change__await_nodes(&self->job, put_go))
+        return;
     const char *advice = shares                        ? "finish upgrading the nodes to cluster level 6, or "
                          : can_share && shared == NULL ? "give the pool a retention to keep them in their shards, or "
                                                        : "";

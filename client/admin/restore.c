@@ -7,6 +7,7 @@
 #include "client/admin/restore_clock.h"
 #include "client/admin/retained.h"
 #include "client/large/large__.h"
+#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
@@ -374,6 +375,12 @@ static void go(struct job *job)
     struct restore_job *self = (struct restore_job *)job;
     if (restore_clock__waits(&self->clock, job, go))
         return;
+    for (size_t i = 0; i < self->count && !client__labels(job->client); i++) {
+        if (self->versions[i].labels_size > 0) {
+            level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+            return;
+        }
+    }
     self->traces = client__traces(job->client);
     self->parts = calloc(job->client->map->shard_count + 1, sizeof(*self->parts));
     bool good = self->parts != NULL;
@@ -381,10 +388,6 @@ static void go(struct job *job)
         const struct route *route = route__of_key(job->client, self->versions[i].key, self->versions[i].key_size);
         if (route == NULL) {
             job__refuse(job, SLUICE_UNAVAILABLE, "no live pool holds one of the keys now; try again");
-            return;
-        }
-        if (self->versions[i].labels_size > 0 && !client__labels(job->client)) {
-            job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
             return;
         }
         struct part *part = part_of(self, route->id);

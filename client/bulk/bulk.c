@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/bulk/bulk__.h"
+#include "client/level.h"
 #include "protocol/large.h"
 
 static void deinit(struct task *task)
@@ -114,7 +115,7 @@ static void begin(void *arg, const struct sluice_answer *answer)
 static void check_level(struct job *job)
 {
     if (job->client->map->level < BULK_LEVEL)
-        job__fail(job, SLUICE_INVALID, "bulk writes need cluster level 5; upgrade all nodes first");
+        level__refuse(job, check_level, SLUICE_INVALID, "bulk writes need cluster level 5; upgrade all nodes first");
     else
         job__answer(job, &(struct sluice_answer){.status = SLUICE_OK, .detail = ""});
 }
@@ -122,7 +123,8 @@ static void check_level(struct job *job)
 void bulk__check_corrections(struct job *job)
 {
     if (job->client->map->level < BACKDATED_LEVEL)
-        job__fail(job, SLUICE_INVALID, "corrections need cluster level 6; upgrade all nodes first");
+        level__refuse(job, bulk__check_corrections, SLUICE_INVALID,
+                      "corrections need cluster level 6; upgrade all nodes first");
     else
         check_level(job);
 }

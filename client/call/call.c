@@ -4,6 +4,7 @@
 
 #include "api/sluice_invoke.h"
 #include "client/call/call__.h"
+#include "client/level.h"
 #include "client/objects/write__.h"
 #include "core/base/panic.h"
 
@@ -144,7 +145,7 @@ static void mapped(struct job *write)
     struct call *self = write->arg;
     struct sluice_client *client = write->client;
     if (client->map->level < CALL_LEVEL) {
-        job__refuse(write, SLUICE_INVALID, "a call needs cluster level %u; finish upgrading the nodes", CALL_LEVEL);
+        level__refuse(write, mapped, SLUICE_INVALID, "a call needs cluster level 6; finish upgrading the nodes");
         return;
     }
     if (!admit(self, write))

@@ -7,6 +7,7 @@
 #include "api/sluice_cause.h"
 #include "client/lambda/cause__.h"
 #include "client/lambda/pipeline.h"
+#include "client/level.h"
 #include "core/base/text.h"
 #include "protocol/lambda/permissions.h"
 
@@ -357,7 +358,7 @@ static void begin(struct job *job)
     if (job->client->map->level >= RUN_LEVEL)
         ask_author(self, job->name, strlen(job->name), self->version, result_came);
     else if (!change__renew(&self->change, job, begin))
-        job__fail(job, SLUICE_INVALID, "finding a cause needs cluster level 4; finish upgrading the nodes");
+        level__refuse(job, begin, SLUICE_INVALID, "finding a cause needs cluster level 4; finish upgrading the nodes");
 }
 
 static void cause_deinit(struct job *job)

@@ -8,6 +8,7 @@
 #include "client/lambda/graph_check.h"
 #include "client/lambda/lambda__.h"
 #include "client/lambda/triggers__.h"
+#include "client/level.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
 #include "protocol/lambda/lambda_pins.h"
@@ -497,7 +498,7 @@ static void put_go(struct job *job)
     if (change__renew(&self->change, job, put_go))
         return;
     if (job->grants != NULL && job->client->map->level < PERMISSIONS_LEVEL)
-        job__fail(job, SLUICE_FORBIDDEN, "below cluster level 4, graphs need the role admin for all keys");
+        level__refuse(job, put_go, SLUICE_FORBIDDEN, "below cluster level 4, graphs need the role admin for all keys");
     else if (grants__graph(job, job->name) != map_graph_find(job->client->map, job->name))
         job__fail(
             job, SLUICE_CONFLICT,

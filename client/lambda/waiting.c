@@ -6,6 +6,7 @@
 #include "client/control__.h"
 #include "client/lambda/lambda__.h"
 #include "client/lambda/runs__.h"
+#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/restored.h"
 
@@ -193,7 +194,8 @@ static void resume_go(struct job *job)
         return;
     const struct map *map = job->client->map;
     if (map->level < WAITING_LEVEL)
-        job__fail(job, SLUICE_INVALID, "restoring waiting events needs cluster level 6; finish upgrading the nodes");
+        level__refuse(job, resume_go, SLUICE_INVALID,
+                      "restoring waiting events needs cluster level 6; finish upgrading the nodes");
     else if (map->history.restore.until_ns != (uint64_t)self->at)
         job__fail(job, SLUICE_CONFLICT, "this store was not restored to the time of these events' backup");
     else if (self->ends != NULL)

@@ -4,6 +4,7 @@
 
 #include "api/sluice_backup.h"
 #include "client/large/large__.h"
+#include "client/level.h"
 #include "core/base/crc.h"
 
 #define FOUNDING_MS 3000u
@@ -137,10 +138,13 @@ static void choose_pool(struct large__task *task)
 static void on_map(void *arg, const struct sluice_answer *answer)
 {
     struct large__task *task = arg;
-    if (task->base.client->map != NULL && !task->base.client->closing)
-        task->loaded(task);
-    else
+    const struct sluice_client *client = task->base.client;
+    if (client->map == NULL || client->closing)
         large__retry(task, answer);
+    else if (client->map->level < LARGE_LEVEL && sluice__level_pending(client))
+        large__fail(task, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
+    else
+        task->loaded(task);
 }
 
 void large__renew_map(struct large__task *task, void (*renewed)(struct large__task *task))

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/large/large__.h"
+#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
 #include "protocol/backdated.h"
@@ -382,15 +383,14 @@ static void history_filtered(struct job *job)
     if (client__labels(job->client))
         ask__start(&((struct history_job *)job)->ask);
     else
-        job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+        level__refuse(job, history_filtered, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
 }
 
 static void history_known(struct job *job)
 {
-    if (job->client->map->level >= BACKDATED_LEVEL)
+    if (level__admits_read(job, BACKDATED_LEVEL, history_known,
+                           "the parameter known needs cluster level 6; finish upgrading the nodes"))
         ask__start(&((struct history_job *)job)->ask);
-    else
-        job__refuse(job, SLUICE_INVALID, "the parameter known needs cluster level 6; finish upgrading the nodes");
 }
 
 static void history_start(struct sluice_client *client, const struct sluice_history *request,

@@ -4,6 +4,7 @@
 
 #include "api/sluice_backup.h"
 #include "client/admin/retained.h"
+#include "client/level.h"
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
@@ -363,11 +364,13 @@ static void go(struct job *job)
         job__refuse(job, SLUICE_GONE, "%s", detail);
         return;
     }
+    if (self->filter != NULL && !client__labels(job->client)) {
+        level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+        return;
+    }
     self->history = history__stamp(job->client->map);
-    if (self->filter != NULL && !client__labels(job->client))
-        job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
-    else if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
-                                    &self->shard_count))
+    if (!route__shards_of_pool(job->client, self->pool, self->prefix, self->prefix_size, &self->shards,
+                               &self->shard_count))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");
     else if (self->shard_count == 0)
         job__refuse(job, SLUICE_UNAVAILABLE, "no live pool can hold such keys; try again");

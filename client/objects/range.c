@@ -7,6 +7,7 @@
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
+#include "client/level.h"
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/range.h"
@@ -457,12 +458,16 @@ static void go(struct job *job)
     struct range_job *self = (struct range_job *)job;
     char detail[HISTORY_DETAIL_BYTES];
     const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
+    if (self->filter != NULL && !client__labels(job->client)) {
+        level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+        return;
+    }
+    if (range_filter_is_exact(&self->where) &&
+        !level__admits_read(job, RANGE_FILTER_EXACT_LEVEL, go,
+                            "exact needs cluster level 6; finish the upgrade of all nodes"))
+        return;
     self->with_gaps = self->with_gaps && sluice__retains(job->client);
-    if (self->filter != NULL && !client__labels(job->client))
-        job__refuse(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
-    else if (range_filter_is_exact(&self->where) && job->client->map->level < RANGE_FILTER_EXACT_LEVEL)
-        job__refuse(job, SLUICE_INVALID, "exact needs cluster level 6; finish the upgrade of all nodes");
-    else if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
+    if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (!choose_shards(self))
         job__refuse(job, SLUICE_MEMORY, "no memory for the request");

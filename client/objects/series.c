@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "client/objects/steps.h"
 #include "core/base/crc.h"
@@ -341,6 +342,20 @@ static void choose_cut(struct series_job *self)
         no_memory(self);
 }
 
+/* False: the job waits for the cluster level, or is refused. */
+static bool is_supported(struct series_job *self)
+{
+    struct job *job = &self->job;
+    return level__admits_read(job, SERIES_LEVEL, go,
+                              "aggregates and columns need cluster level 5; finish upgrading the nodes") &&
+           (self->tail_size == 0 ||
+            level__admits_read(job, SERIES_TAIL_LEVEL, go,
+                               "calendar steps and increases need cluster level 6; finish upgrading the nodes")) &&
+           (!self->options.detections ||
+            level__admits_read(job, DETECTIONS_LEVEL, go,
+                               "events of detections need cluster level 6; finish upgrading the nodes"));
+}
+
 static void go(struct job *job)
 {
     struct series_job *self = (struct series_job *)job;
@@ -348,16 +363,11 @@ static void go(struct job *job)
     const struct history_scope scope = {
         .text = self->wanted.key, .size = self->wanted.key_size, .exact = !self->wanted.prefix};
     char detail[HISTORY_DETAIL_BYTES];
+    if (!is_supported(self))
+        return;
     if (!self->resumes)
         self->progress.history = history__stamp(map);
-    if (map->level < SERIES_LEVEL)
-        job__refuse(job, SLUICE_INVALID, "aggregates and columns need cluster level 5; finish upgrading the nodes");
-    else if (self->tail_size != 0 && map->level < SERIES_TAIL_LEVEL)
-        job__refuse(job, SLUICE_INVALID,
-                    "calendar steps and increases need cluster level 6; finish upgrading the nodes");
-    else if (self->options.detections && map->level < DETECTIONS_LEVEL)
-        job__refuse(job, SLUICE_INVALID, "events of detections need cluster level 6; finish upgrading the nodes");
-    else if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
+    if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (self->progress.scanning != 0)
         ask_slice(self);

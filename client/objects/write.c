@@ -8,6 +8,7 @@
 #include "api/sluice_removal.h"
 #include "client/client.h"
 #include "client/large/large__.h"
+#include "client/level.h"
 #include "client/objects/write__.h"
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
@@ -243,11 +244,11 @@ static void go(struct job *job)
     struct write_job *self = (struct write_job *)job;
     const struct sluice_client *client = job->client;
     if (self->purges && client->map->level < MAP_LEVEL_EXPIRY) {
-        job__fail(job, SLUICE_INVALID, "a purge needs cluster level 4; upgrade all nodes first");
+        level__refuse(job, go, SLUICE_INVALID, "a purge needs cluster level 4; upgrade all nodes first");
         return;
     }
     if (self->labeled && !client__labels(client)) {
-        job__fail(job, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+        level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
         return;
     }
     if (!follow_pools(self) || !pool_takes(self))

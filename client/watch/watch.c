@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client/admin/retained.h"
+#include "client/level.h"
 #include "client/watch/watch__.h"
 #include "core/base/panic.h"
 #include "core/base/timestamp.h"
@@ -277,7 +278,10 @@ static void begin(struct sluice_watch *self)
         return;
     }
     if (self->filter.labels_size > 0 && !client__labels(self->client)) {
-        watch__end(self, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+        if (sluice__level_pending(self->client))
+            watch__end(self, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
+        else
+            watch__end(self, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
         return;
     }
     if (!self->in_history && !has_come(self->client, self->from.time)) {
@@ -516,8 +520,9 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
         return SLUICE_INVALID;
     }
     if (options->filter.labels_size > 0 && client->map != NULL && !client__labels(client)) {
-        snprintf(error, 256, STORED_TYPE_LEVEL_ERROR);
-        return SLUICE_INVALID;
+        const bool pending = sluice__level_pending(client);
+        snprintf(error, 256, "%s", pending ? LEVEL_PENDING_ERROR : STORED_TYPE_LEVEL_ERROR);
+        return pending ? SLUICE_UNAVAILABLE : SLUICE_INVALID;
     }
     enum sluice_status status =
         pattern_compile(options->kind, options->pattern, options->pattern_size, &compiled, error, 256);

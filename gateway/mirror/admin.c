@@ -190,7 +190,7 @@ static bool add_paused(struct local_store *store, const struct map_mirror *end, 
     const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
     json_t *remote = json_object_get(end->document, "remote");
     if (!sluice__retains(store->client))
-        return local__fail(store, SLUICE_INVALID, "paused mirrors need cluster level 5; finish upgrading the nodes");
+        return local__lacks_level(store, "paused mirrors need cluster level 5; finish upgrading the nodes");
     if (known != NULL && !mirror_is_paused(known))
         return local__fail(store, SLUICE_CONFLICT, "the mirror %s exists, and cannot be paused", end->name);
     if ((replaces != NULL && json_object_set(remote, "name", replaces) != 0) ||

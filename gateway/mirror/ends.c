@@ -28,7 +28,7 @@ static bool create_pool(struct local_store *store)
     const struct map *map = sluice__map(store->client);
     const struct map_pool *pool = map_pool_find(map, MIRROR_POOL, strlen(MIRROR_POOL));
     if (map->level < MIRROR_LEVEL)
-        return local__fail(store, SLUICE_INVALID, "mirrors need cluster level 4; finish upgrading the nodes");
+        return local__lacks_level(store, "mirrors need cluster level 4; finish upgrading the nodes");
     if (pool != NULL && pool->state == MAP_POOL_LIVE)
         return true;
     const struct sluice_call call = local__call(store);

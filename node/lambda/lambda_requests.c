@@ -194,7 +194,11 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
         host_reply(node->host, link, header, SLUICE_UNAVAILABLE, 0, text, sizeof(text) - 1);
         return;
     }
-    if (header->type == WIRE_LAMBDA_CHECK) {
+    if (header->type == WIRE_LAMBDA_CHECK && node__map(node)->level < MAP_LEVEL &&
+        node__map(node)->epoch < header->map_epoch) {
+        static const char text[] = "the client's cluster map may have a higher level than this node's; try again";
+        host_reply(node->host, link, header, SLUICE_AGAIN, 0, text, sizeof(text) - 1);
+    } else if (header->type == WIRE_LAMBDA_CHECK) {
         start_check(node, link, header, body);
     } else if (header->type == WIRE_LAMBDA_LOG) {
         start_tail(node, link, header, body);

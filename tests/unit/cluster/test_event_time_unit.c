@@ -29,7 +29,8 @@ Test(event_time_unit, it_and_sizes_with_units_need_level_4)
     char *bootstrap = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS);
     cr_assert_eq(change(bootstrap), SLUICE_OK);
     free(bootstrap);
-    cr_assert_lt(map->level, 4);
+    cr_assert(change(unit) == SLUICE_BUSY && change(size) == SLUICE_BUSY, "the node has not reported its level yet");
+    cr_assert_eq(change("{\"change\":\"node_register\",\"node\":1,\"incarnation\":\"1\",\"levels\":[1,3]}"), SLUICE_OK);
     cr_assert(change(unit) == SLUICE_INVALID && change(size) == SLUICE_INVALID);
 
     cr_assert_eq(change("{\"change\":\"node_register\",\"node\":1,\"incarnation\":\"1\",\"addresses\":[\"shm:n\"],"

@@ -1,0 +1,81 @@
+#include "client/level.h"
+
+#include <stdio.h>
+
+#include "client/control__.h"
+
+static bool counts(const struct map_node *node)
+{
+    return node->state != MAP_NODE_GONE && node->state != MAP_NODE_JOINING;
+}
+
+/* Can a later process of this node be running than the one that the map describes? A link tells which one runs. A
+ * client without any link gets no new maps. */
+static bool may_have_restarted(const struct sluice_client *client, const struct map_node *node)
+{
+    const struct peer *peer = link__peer(client, node->id);
+    if (peer == NULL || peer->link == NULL)
+        return client->peers_up == 0;
+    return fabric_link_peer(peer->link)->incarnation > node->incarnation;
+}
+
+bool sluice__level_pending(const struct sluice_client *client)
+{
+    const struct map *map = client->map;
+    bool pending = false;
+    for (size_t i = 0; map != NULL && i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if (!counts(node) || node->level_max > map->level)
+            continue;
+        if (node->incarnation != 0 && !may_have_restarted(client, node))
+            return false;
+        pending = true;
+    }
+    return pending;
+}
+
+static bool is_known(struct job *job)
+{
+    return !sluice__level_pending(job->client);
+}
+
+bool change__await_nodes(struct job *job, void (*go)(struct job *job))
+{
+    if (is_known(job))
+        return false;
+    job__when_mapped(job, is_known, go);
+    (void)snprintf(job->detail, sizeof(job->detail), LEVEL_PENDING_ERROR);
+    /* The reason must reach a caller that has the same deadline, as over gRPC. */
+    timer__set(&job->client->timers, &job->verdict, job->deadline_ns - job__left_ns(job) / 4);
+    return true;
+}
+
+void level__refuse(struct job *job, void (*go)(struct job *job), enum sluice_status status, const char *why)
+{
+    if (!change__await_nodes(job, go))
+        job__refuse(job, status, "%s", why);
+}
+
+bool level__admits_read(struct job *job, uint32_t level, void (*go)(struct job *job), const char *why)
+{
+    const struct map *map = job->client->map;
+    bool supported = false, pending = false, older = false;
+    if (map->level >= level)
+        return true;
+    for (size_t i = 0; i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if (!counts(node))
+            continue;
+        if (node->level_max >= level)
+            supported = true;
+        else if (may_have_restarted(job->client, node))
+            pending = true;
+        else if (node->incarnation != 0)
+            older = true;
+    }
+    if (older)
+        job__refuse(job, SLUICE_INVALID, "%s", why);
+    else if (pending || !supported)
+        level__refuse(job, go, SLUICE_INVALID, why);
+    return supported && !pending && !older;
+}

@@ -1,0 +1,23 @@
+/* Requests that need a higher cluster level than the client's map has. Only a node of an earlier release justifies a
+ * final error. Until that is known, such a request waits or gets a status that callers retry. */
+#ifndef CLIENT_LEVEL_H
+#define CLIENT_LEVEL_H
+
+#include "api/sluice.h"
+
+#define LEVEL_PENDING_ERROR                                                                                            \
+    "a node has not reported its cluster level yet; try again, and start any initial member that is missing"
+
+struct job;
+
+/* Whether the level can still rise without an upgrade. That is so if every node that holds it down has either never
+ * started, or may have restarted since the client's map recorded its level. */
+bool sluice__level_pending(const struct sluice_client *client);
+/* Refuses a job that needs a higher level. While the level is pending, it instead calls `go` once the map has the
+ * nodes' reports, or fails with UNAVAILABLE before the deadline. */
+void level__refuse(struct job *job, void (*go)(struct job *job), enum sluice_status status, const char *why);
+/* For a read that needs no new stored format, but only nodes that understand it. An initial member that has never
+ * started serves nothing, so it does not count. False: the job waits or is refused, as by level__refuse. */
+bool level__admits_read(struct job *job, uint32_t level, void (*go)(struct job *job), const char *why);
+
+#endif
