@@ -145,7 +145,8 @@ def test_a_pull_spreads_one_value_over_time(two_sites, rate):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5"], indirect=True)
+@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5", "dc834382"], indirect=True)
+@pytest.mark.long_variants("502ddcb5")
 def test_mirrors_work_with_an_earlier_release_at_either_end(two_sites, release):
     old, new = Site(), two_sites[0]
     old.nodes[1].command[0], old.gateway.command[0] = str(release.build / "sluiced"), str(release.build / "sluice-gateway")

@@ -12,6 +12,8 @@ from harness import ROOT, Cluster
 from mixed import RELEASES
 
 each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 4], indirect=True)
+# Their programs cannot be told apart, so the library ignores or refuses the options that level 5 added.
+unversioned = pytest.mark.parametrize("release", ["67483e2b", "502ddcb5"], indirect=True)
 CALLER = pathlib.Path(__file__).with_name("caller.c")
 READS = ["list", "backup_list", "range", "backup_range", "watch_start", "stream_open"]
 
@@ -58,14 +60,14 @@ def test_the_released_example_runs(build, release, released_library, store):
     assert build(release.build.parent, released_library, release.build.parent / "examples/hello.c")(store) == "hello\n"
 
 
-@each_release
+@unversioned
 @pytest.mark.parametrize("call", READS)
 def test_an_old_program_gets_a_complete_result_or_an_error(old, store, call):
     assert old(store, call, "whole/", store.time_for[call], 1).startswith("ok 2" if call in READS[:4] else "ok 0")
     assert old(store, call, "farm/", store.time_for[call], 1).startswith(("gone", "epoch_lost"))
 
 
-@each_release
+@unversioned
 @pytest.mark.parametrize("call", READS[:4])
 def test_an_old_program_gets_an_error_for_a_lost_value(old, store, call):
     outcome = old(store, call, "bad/", store.time_for[call], 0)
@@ -79,7 +81,17 @@ def test_a_new_program_can_ask_for_gaps(build, library, store, call):
     assert new(store, call, "farm/", store.time_for[call], 0).startswith(("gone", "epoch_lost"))
 
 
-@each_release
+@pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 6], indirect=True)
+@pytest.mark.parametrize("call", READS)
+def test_a_program_from_level_6_on_keeps_its_options(old, store, call):
+    assert old(store, call, "whole/", store.time_for[call], 0).startswith("ok 2" if call in READS[:4] else "ok 0")
+    assert old(store, call, "farm/", store.time_for[call], 1).startswith("ok")
+    assert old(store, call, "farm/", store.time_for[call], 0).startswith(("gone", "epoch_lost"))
+    if call in READS[:4]:
+        assert old(store, call, "bad/", store.time_for[call], 0).startswith("corrupt 0")
+
+
+@unversioned
 def test_a_restore_ignores_padding_and_refuses_what_may_be_a_flag(old, build, library):
     past = time.time_ns() - 60 * 10**9
     with Cluster(nodes=1) as cluster:

@@ -169,6 +169,7 @@ def test_trimmed_entries_refill_and_repair_other_replicas():
         await_freed(cluster, results)
 
 
+@pytest.mark.parametrize("release", ["a977242", "67483e2b", "502ddcb5"], indirect=True)  # later releases free it themselves
 @pytest.mark.long_variants("a977242", "67483e2b")
 def test_a_store_of_a_release_gets_its_space_back(release):
     with Mixed(release.build, release.build, nodes=1, sluiced_options=OPTIONS) as cluster:

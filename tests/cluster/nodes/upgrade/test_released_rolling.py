@@ -14,7 +14,8 @@ from storage_load import NODE_OPTIONS, StorageLoad
     (True, "shm", True),
     pytest.param(False, "tcp", False, marks=pytest.mark.deep),
 ], ids=["nodes-first", "gateway-first"])
-@pytest.mark.long_variants("a977242-nodes-first", "67483e2b-nodes-first", "a977242-gateway-first", "67483e2b-gateway-first", "502ddcb5-gateway-first")
+@pytest.mark.long_variants("a977242-nodes-first", "67483e2b-nodes-first", "a977242-gateway-first", "67483e2b-gateway-first", "502ddcb5-gateway-first",
+                           "dc834382-gateway-first")
 def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release, map_leader_first, fabric, released_gateway):
     with Mixed(release.build, release.build if released_gateway else BUILD, fabric=fabric) as cluster:
         cluster.wait_level(release.level)
@@ -49,8 +50,8 @@ def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release,
         assert_greets(cluster, "upgraded")
 
 
-@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5"], indirect=True)
-@pytest.mark.long_variants("67483e2b")
+@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5", "dc834382"], indirect=True)
+@pytest.mark.long_variants("67483e2b", "502ddcb5")
 def test_every_kind_of_write_survives_the_upgrade_and_restarts(release):
     with Mixed(release.build, release.build, fabric="tcp", sluiced_options=NODE_OPTIONS) as cluster:
         cluster.wait_level(release.level)

@@ -122,6 +122,7 @@ def test_a_replica_that_missed_the_expiry_drops_only_the_expired_objects():
         assert found == [404, 200, 200, 200]
 
 
+@pytest.mark.parametrize("release", ["a977242", "67483e2b", "502ddcb5"], indirect=True)  # those without shared pools
 def test_a_released_gateway_finds_the_keys_and_cannot_change_the_pool(release):
     with hasty() as site:
         keys = [f"people/{number}" for number in range(6)]
