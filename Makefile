@@ -392,7 +392,7 @@ $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remo
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show cli/video/address $(addprefix video/,bitstream files/name_time rtsp/auth rtsp/message rtsp/rtp)) $(call objects,video/syntax)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
-$(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell column_type convert last_line read_csv read_lines row_time split survey table write_csv)) $(call objects,cli/dates)
+$(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell column_type convert last_line likeness read_csv read_lines row_time split survey table write_csv)) $(call objects,cli/dates)
 $(out)/sluice $(out)/fuzz_table: LDLIBS += -lcsv
 $(out)/fuzz_site: $(patsubst %,$(out)/cli/%.c.o,common/common common/show apply/document apply/source)
 $(out)/sluice $(out)/fuzz_site: LDLIBS += -lyaml

@@ -142,6 +142,27 @@ const char *cell_boolean(const char *text)
     return strcasecmp(text, "false") == 0 ? "false" : NULL;
 }
 
+/* The release of level 5 accepted different group separators in one number. */
+static bool is_number_with_any_separators(const char *text, char mark, struct json_text json)
+{
+    char uniform[CELL_NUMBER_BYTES], number[CELL_NUMBER_BYTES], *at = uniform;
+    if (strlen(text) >= sizeof(uniform))
+        return false;
+    while (*text != '\0')
+        *at++ = skip_group_separator(&text, mark) ? ' ' : *text++;
+    *at = '\0';
+    return cell_number(uniform, mark, number) && json_text_equals(json, json_text_of(number));
+}
+
+bool cell_can_mean(const char *text, struct json_text json)
+{
+    char number[CELL_NUMBER_BYTES];
+    const char *other = cell_padded_number(text, number) ? number : cell_boolean(text);
+    if (other != NULL)
+        return json_text_equals(json, json_text_of(other));
+    return is_number_with_any_separators(text, '.', json) || is_number_with_any_separators(text, ',', json);
+}
+
 bool cell_needs_guard(const char *text)
 {
     char number[CELL_NUMBER_BYTES];

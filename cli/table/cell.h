@@ -24,10 +24,22 @@ bool cell_is_one_of(const char *text, const char *const *words);
 bool cell_is_missing(const char *text);
 /* "true", "false" or NULL. */
 const char *cell_boolean(const char *text);
+/* Can an import store the cell as this JSON number or Boolean, under any decimal mark and column type? */
+bool cell_can_mean(const char *text, struct json_text json);
 /* Would a spreadsheet or an import take this text for something else, unless an apostrophe precedes it? */
 bool cell_needs_guard(const char *text);
 /* Without such an apostrophe. */
 const char *cell_unguarded(const char *text);
+
+static inline bool json_text_equals(struct json_text a, struct json_text b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}
+
+static inline struct json_text json_text_of(const char *text)
+{
+    return (struct json_text){text, strlen(text)};
+}
 
 static inline void append_json(struct bytes *out, struct json_text text)
 {

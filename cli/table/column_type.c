@@ -8,6 +8,7 @@
 #define DIGITS             "0123456789"
 #define CODE_DIGITS_MIN    5
 #define COUNTER_DRIFTS_MIN 8
+#define LIST_GROUPS_MIN    5 /* of three digits each: as a number, that is at least 100 trillion */
 
 static bool consists_of(const char *text, const char *characters)
 {
@@ -64,6 +65,32 @@ static void learn_text(struct column *column, uint64_t line)
         count(&column->codes, line, text);
 }
 
+/* The samples in a list resemble each other, and the digit groups of a number rarely do. */
+static void learn_groups(struct column *column, uint64_t line)
+{
+    const char *first = column->cell + (column->cell[0] == '-'), *at;
+    double least = cell_leading_digits(first, &at), most = least;
+    const char separator = *at;
+    const bool full_first = at - first == 3;
+    unsigned groups = 1;
+    if (at == first || separator == '\0' || strchr(",. ", separator) == NULL)
+        return;
+    bool has_zero = false;
+    for (; *at == separator && strspn(at + 1, DIGITS) == 3; groups++) {
+        has_zero |= at[1] == '0';
+        const double group = cell_leading_digits(at + 1, &at);
+        least = MIN(least, group);
+        most = MAX(most, group);
+    }
+    if (groups < (*at == '\0' && separator != ' ' ? 3U : 2U)) /* decide_mark deals with 1,234 and 1.234 */
+        return;
+    const bool like_list = is_near(least, most) || (full_first && groups >= LIST_GROUPS_MIN);
+    column->grouped.has_proof |= !like_list && (has_zero || *at == ',' || *at == '.');
+    column->grouped.has_three_groups |= groups >= 3;
+    column->grouped.like_lists += like_list;
+    count(&column->grouped.cells, line, column->cell);
+}
+
 /* Most cells are like 12 or -3.5, and say nothing new about the decimal mark. */
 static bool learn_plain(struct column *column)
 {
@@ -96,6 +123,7 @@ void column_type_learn(struct column *column, uint64_t line)
     }
     column->numbers++;
     column->separated += strpbrk(text, ",. ") != NULL;
+    learn_groups(column, line);
     column->has_quantities |= strpbrk(text, "-.,") != NULL;
     column->has_bare_exponent |= strpbrk(text, "eE") != NULL && consists_of(text, DIGITS "eE");
     if (point != comma)
@@ -151,6 +179,21 @@ static bool decide_padding(const struct table *table, struct column *column)
     return column->reads_padded || ask_for_type(table, column, padded);
 }
 
+/* 204,205,204 is a list, and 1,234,567 most likely a number. */
+static bool decide_groups(const struct table *table, struct column *column)
+{
+    const struct cell_kind *cells = &column->grouped.cells;
+    const bool like_lists = column->grouped.like_lists == cells->count;
+    if (like_lists && column->grouped.has_three_groups)
+        return 4 * cells->count >= column->numbers ? keep_as_text(table, column, &cells->first)
+                                                   : ask_for_type(table, column, &cells->first);
+    if (like_lists || column->grouped.has_three_groups)
+        (void)table_complain(table, cells->first.line,
+                             "warning: \"%s\" is read as one number; if it is a list, give --text-column '%s'",
+                             cells->first.text, column->name);
+    return true;
+}
+
 /* 4,5 is a list beside 1,2,3, and 12E3 is a code beside 12F3. A few garbled cells do not make a column text. */
 static bool decide_type(const struct table *table, struct column *column)
 {
@@ -167,7 +210,9 @@ static bool decide_type(const struct table *table, struct column *column)
         if ((quoted && column->point.line == 0) || 4 * lists->count >= column->separated + 1)
             return ask_for_type(table, column, &lists->first);
     }
-    return column->padded.count == 0 || decide_padding(table, column);
+    if (column->grouped.cells.count > 0 && !column->grouped.has_proof && !decide_groups(table, column))
+        return false;
+    return column->is_text || column->padded.count == 0 || decide_padding(table, column);
 }
 
 /* --- The decimal mark --- */
@@ -228,6 +273,18 @@ static bool decide_marks(const struct table *table)
             return ask_for_type(table, column, &column->comma);
     }
     return true;
+}
+
+bool column_type_is_debatable(const struct table *table, const struct column *column)
+{
+    char number[CELL_NUMBER_BYTES];
+    const char *cell = column->cell;
+    if ((column->roles & ROLE_TEXT) != 0 || column->lists.count + column->codes.count + column->grouped.cells.count > 0)
+        return cell_needs_guard(cell);
+    if (column->padded.count > 0 && cell_padded_number(cell, number))
+        return true;
+    const bool plain = table->delimiter == ',' && column->decimal_mark == '.';
+    return column->ambiguous.line != 0 && strpbrk(cell, plain ? "," : ",.") != NULL;
 }
 
 bool column_types_decide(const struct table *table, char mark)

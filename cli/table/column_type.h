@@ -8,5 +8,7 @@
 void column_type_learn(struct column *column, uint64_t line);
 /* `mark`: 0, or the decimal mark of all columns. False: it has reported which option is needed. */
 bool column_types_decide(const struct table *table, char mark);
+/* Could other rows, an option or an earlier release have given the column's current cell another value? */
+bool column_type_is_debatable(const struct table *table, const struct column *column);
 
 #endif

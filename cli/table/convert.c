@@ -224,6 +224,7 @@ static bool emit_record(struct conversion *self, uint64_t time_ns)
     append_text(out, ",\"object_time\":\"");
     append_digits(out, time_ns);
     append_text(out, "ns\",\"value\":");
+    self->value_start = out->size;
     if (self->value == NULL)
         append_object(self);
     else if (!append_cell(self, self->value->column))
@@ -269,6 +270,22 @@ static bool is_other_header(const struct table *table)
     return times > 0 && others > 0;
 }
 
+static bool leave_out_last_line(struct conversion *self)
+{
+    self->ignored++;
+    (void)table_complain(
+        &self->table, self->table.line,
+        "left out: the last line has no line ending, and seems half written; --last-line keep stores it");
+    return true;
+}
+
+/* Can the row be invalid just because the file ends in it? */
+static bool is_cut_in_time_or_key(const struct conversion *self)
+{
+    return self->table.row_end != ROW_ENDED && self->rows > 0 && last_line_ends_in_time_or_key(&self->table) &&
+           (self->last_line == LAST_LINE_BROKEN_OFF || self->last_line == LAST_LINE_AMBIGUOUS);
+}
+
 static bool leave_out(struct conversion *self, const char *why)
 {
     const struct table *table = &self->table;
@@ -277,6 +294,8 @@ static bool leave_out(struct conversion *self, const char *why)
     const bool decoration = is_decoration(self), option_helps = strstr(why, "give --") != NULL;
     const bool valid = strstr(why, "give --date-order") != NULL || strstr(why, "abbreviation") != NULL ||
                        strstr(why, "give --lines") != NULL || strstr(why, "--repeated-hour") != NULL;
+    if (!decoration && !valid && is_cut_in_time_or_key(self))
+        return leave_out_last_line(self);
     if (!decoration && (valid || !self->skip_invalid))
         return table_complain(
             table, table->line, "%s%s", why,
@@ -291,12 +310,24 @@ bool conversion__is_partial(const struct conversion *self)
     return self->table.row_end != ROW_ENDED && self->last_line == LAST_LINE_PARTIAL;
 }
 
-/* A logger may still be writing only if both the file and its last row are less than a day old. */
-static bool accept_last_line(const struct conversion *self, uint64_t time_ns)
+/* A logger may still be writing only if both the file and its last rows are less than a day old. The last row's own
+ * time may be cut. */
+static bool may_still_grow(const struct conversion *self, uint64_t time_ns)
+{
+    const uint64_t modified_ns = self->table.activity.modified_ns, row_ns = MAX(time_ns, self->previous_ns);
+    return (modified_ns != 0 ? MIN(modified_ns, row_ns) : row_ns) + DATE_DAY_NS > self->dates.now_ns;
+}
+
+/* A pipe has ended, so its last row counts. If it was a copy of a growing file, the next import completes that row,
+ * unless its time or key was cut. */
+static bool convert_last_line(struct conversion *self, uint64_t time_ns)
 {
     const struct table *table = &self->table;
-    const uint64_t changed_ns = table->activity.modified_ns != 0 ? MIN(table->activity.modified_ns, time_ns) : time_ns;
-    if (self->last_line == LAST_LINE_AMBIGUOUS && changed_ns + DATE_DAY_NS > self->dates.now_ns)
+    const bool may_grow = may_still_grow(self, time_ns), is_pipe = table->activity.modified_ns == 0;
+    if (may_grow && self->last_line == LAST_LINE_BROKEN_OFF)
+        return leave_out_last_line(self);
+    if (may_grow && self->last_line == LAST_LINE_AMBIGUOUS &&
+        (!is_pipe || (self->rows > 0 && last_line_ends_in_time_or_key(table))))
         return table_complain(table, table->line,
                               "the last line has no line ending, and may be half written; give --last-line skip if the "
                               "file still grows, or else --last-line keep");
@@ -304,7 +335,7 @@ static bool accept_last_line(const struct conversion *self, uint64_t time_ns)
         (void)table_complain(
             table, table->line,
             "warning: the last line has no line ending; if the file still grows, give --last-line skip");
-    return true;
+    return emit_record(self, time_ns);
 }
 
 static bool convert_row(void *arg)
@@ -312,13 +343,8 @@ static bool convert_row(void *arg)
     struct conversion *self = arg;
     const struct table *table = &self->table;
     uint64_t time_ns = 0;
-    if (conversion__is_partial(self) && !is_decoration(self)) {
-        self->ignored++;
-        (void)table_complain(
-            table, table->line,
-            "left out: the last line has no line ending, and seems half written; --last-line keep stores it");
-        return true;
-    }
+    if (conversion__is_partial(self) && !is_decoration(self))
+        return leave_out_last_line(self);
     const char *why = table->defect != NULL ? table->defect : conversion__read_key(self);
     if (why == NULL)
         why = conversion__read_time(self, &time_ns);
@@ -329,7 +355,7 @@ static bool convert_row(void *arg)
                              "warning: the row has fewer cells than the header; its last columns count as empty");
         self->warned_of_short_row = true;
     }
-    return (table->row_end == ROW_ENDED || accept_last_line(self, time_ns)) && emit_record(self, time_ns);
+    return table->row_end == ROW_ENDED ? emit_record(self, time_ns) : convert_last_line(self, time_ns);
 }
 
 bool conversion_run(struct conversion *self)

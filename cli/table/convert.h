@@ -42,7 +42,10 @@ struct conversion {
         uint64_t hour, offset_ns; /* the latest local hour that was looked up; the offset wraps around */
         bool steady;              /* the clocks do not change in it */
     } zone;
+    bool order_guessed;        /* the survey has set that of `dates` */
+    uint64_t other_instant_ns; /* of a current row whose pass through a repeated hour is guessed; else 0 */
     struct bytes time, key, record, scratch;
+    size_t value_start; /* in `record` */
     char problem[512];
 };
 
@@ -63,7 +66,11 @@ bool conversion__survey_order(struct conversion *self);
 /* These two return NULL, or what is wrong with the current row. The time needs the key. */
 const char *conversion__read_key(struct conversion *self);
 const char *conversion__read_time(struct conversion *self, uint64_t *out);
-/* Formats such a message. */
+/* Do the current row's time columns have the form of a time? */
+bool conversion__has_time(struct conversion *self);
+/* The time that the current row, at `time_ns`, would have without the evidence of the other rows; 0: no other. */
+uint64_t conversion__other_time(struct conversion *self, uint64_t time_ns);
+/* Formats a message about a row. */
 const char *conversion__problem(struct conversion *self, const char *what, const char *text, const char *why);
 /* Is the current row a half-written last line? */
 bool conversion__is_partial(const struct conversion *self);

@@ -1,6 +1,7 @@
 /* sluice import. */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cli/common/http.h"
@@ -9,6 +10,7 @@
 #include "cli/table/input.h"
 #include "cli/table/keys.h"
 #include "cli/table/layout_options.h"
+#include "cli/table/overlap.h"
 #include "cli/table/spool.h"
 #include "core/base/clock.h"
 
@@ -17,10 +19,13 @@ struct import {
     struct conversion conversion;
     struct spool spool;
     struct import_keys keys;
+    struct overlap overlap;
+    bool may_overlap; /* the store has keys like those of the file */
     const char *encoding;
     bool has_time, backfill, replace, store_removed, dry_run, quiet;
     uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
     uint64_t displaced, replaced, conflicts;
+    uint64_t completed;  /* rows that were stored ahead of the others, and are then skipped */
     bool knows_no_evict; /* the gateway is of an earlier release, and always evicts */
     uint64_t shown_ns;   /* when progress was last shown */
 };
@@ -132,7 +137,8 @@ static bool on_record(void *arg, struct json_text record, uint64_t time_ns)
     if (self->conversion.rows % 16384 == 0)
         show_progress(self);
     return import_keys_add_row(&self->keys, cli_text(&self->conversion.key), time_ns) == CLI_OK &&
-           spool_add(&self->spool, record, time_ns);
+           (self->may_overlap ? overlap_add(&self->overlap, record, time_ns)
+                              : spool_add(&self->spool, record, time_ns));
 }
 
 static uint64_t count_of(const json_t *counts, const char *name)
@@ -140,14 +146,14 @@ static uint64_t count_of(const json_t *counts, const char *name)
     return (uint64_t)json_integer_value(json_object_get(counts, name));
 }
 
-static int post(const struct import *self, const struct bytes *body, struct http_answer *answer)
+static int post(const struct import *self, const struct bytes *body, bool replace, struct http_answer *answer)
 {
     const bool evicts = self->store_removed && !self->knows_no_evict;
     struct bytes path = {0};
     append_text(&path, "/v1/bulk");
     cli_query(&path, "backfill", self->backfill ? "true" : NULL);
     cli_query(&path, "evict", evicts ? "true" : NULL);
-    cli_query(&path, "replace", self->replace ? "true" : NULL);
+    cli_query(&path, "replace", replace ? "true" : NULL);
     struct http_request request = {.method = "POST",
                                    .path = cli_text(&path),
                                    .quiet = {evicts ? 400 : 0},
@@ -169,12 +175,12 @@ static int send_body(struct import *self, struct bytes *body)
     if (body->size == 0)
         return CLI_OK;
     struct http_answer answer = {0};
-    int code = post(self, body, &answer);
+    int code = post(self, body, self->replace, &answer);
     if (answer.status == 400 && self->store_removed && !self->knows_no_evict) {
         self->knows_no_evict = true;
         http_answer_free(&answer);
         answer = (struct http_answer){0};
-        code = post(self, body, &answer);
+        code = post(self, body, self->replace, &answer);
     }
     json_auto_t *counts = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     self->stored += count_of(counts, "stored");
@@ -194,13 +200,35 @@ static int send_body(struct import *self, struct bytes *body)
     return code == CLI_OK && counts == NULL ? CLI_ERROR : code;
 }
 
+/* Sending these rows without replacing would double them, so a failure stops the import. */
+static int complete_rows(struct import *self)
+{
+    const struct table *table = &self->conversion.table;
+    struct http_answer answer = {0};
+    int code = post(self, &self->overlap.completions, true, &answer);
+    json_auto_t *counts = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
+    http_answer_free(&answer);
+    self->completed = count_of(counts, "stored");
+    if (counts == NULL) {
+        (void)table_complain(table, self->overlap.completed_line,
+                             "the row was stored while it was half written, and cannot be replaced; to import only the "
+                             "rows after it, give --header-line %" PRIu64 " --lines %" PRIu64 "-",
+                             table->header_line, self->overlap.completed_line + 1);
+        return code == CLI_OK ? CLI_ERROR : code;
+    }
+    (void)table_complain(table, self->overlap.completed_line,
+                         "the row was stored while it was half written; it now supersedes that reading, as with "
+                         "--replace");
+    return CLI_OK;
+}
+
 static int send_all(struct import *self)
 {
     /* A key's latest version should be its newest reading, also if the file begins with that. */
     const bool reversed = self->keys.rises + self->keys.falls > 0 ? self->keys.falls > 2 * self->keys.rises
                                                                   : self->conversion.falls > 2 * self->conversion.rises;
     struct bytes body = {0};
-    int code = CLI_OK;
+    int code = self->overlap.completions.size > 0 ? complete_rows(self) : CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < spool_count(&self->spool); i++) {
         show_progress(self);
         if (!spool_read(&self->spool, i, reversed, &body))
@@ -211,6 +239,9 @@ static int send_all(struct import *self)
             code = send_body(self, &body);
     }
     bytes_free(&body);
+    const uint64_t completed = MIN(self->completed, self->skipped - self->removed);
+    self->stored += completed;
+    self->skipped -= completed;
     return code;
 }
 
@@ -227,6 +258,11 @@ static void report(const struct import *self, int code)
                      "%" PRIu64
                      " rows exceed their pools' limits, so retention removes about as many of the oldest versions",
                      self->displaced);
+    if (self->overlap.kept > 0)
+        cli_complain(&self->common,
+                     "%" PRIu64 " rows, such as line %" PRIu64 ", were stored with another interpretation of their "
+                     "cells, and stay as they are; to supersede those readings, run the import again with --replace",
+                     self->overlap.kept, self->overlap.kept_line);
     if (self->conflicts > 0)
         cli_complain(&self->common,
                      "%" PRIu64 " rows have the time of a reading with another value, and both count; to supersede "
@@ -259,9 +295,11 @@ static int run(struct import *self)
     int code = self->dry_run ? CLI_OK : import_keys_begin(&self->keys, self->conversion.key_parts);
     if (code != CLI_OK)
         return code;
+    self->may_overlap = self->keys.asks_store;
+    self->overlap = (struct overlap){.conversion = &self->conversion, .spool = &self->spool, .replaces = self->replace};
     self->keys.asks_store &= !self->store_removed && !self->replace;
-    if (!conversion_run(&self->conversion))
-        return CLI_ERROR;
+    if (!conversion_run(&self->conversion) || !overlap_flush(&self->overlap))
+        return self->overlap.code != CLI_OK ? self->overlap.code : CLI_ERROR;
     code = send_all(self);
     const char *overtaken = code == CLI_OK && self->stored > 0 ? import_keys_overtaken(&self->keys) : NULL;
     if (overtaken != NULL)
@@ -300,6 +338,7 @@ int cli_import(int argc, char **argv)
     const int code = table->file != NULL ? run(&self) : CLI_ERROR;
     if (table->file != NULL)
         (void)fclose(table->file);
+    overlap_deinit(&self.overlap);
     spool_deinit(&self.spool);
     import_keys_deinit(&self.keys);
     conversion_deinit(&self.conversion);

@@ -81,11 +81,20 @@ static bool can_continue(const struct last_line *self, const char *cell)
     return !known && size < self->size_max;
 }
 
+bool last_line_ends_in_time_or_key(const struct table *table)
+{
+    for (size_t i = table->row_size - 1; table->format == TABLE_CSV && i < table->column_count; i++)
+        if ((table->columns[i]->roles & (ROLE_TIME | ROLE_KEY)) != 0)
+            return true;
+    return false;
+}
+
 enum last_line_state last_line_judge(const struct last_line *self, const struct table *table)
 {
     if (table->format == TABLE_LINES)
         return table->defect != NULL ? LAST_LINE_PARTIAL : LAST_LINE_COMPLETE;
-    if (table->row_end == ROW_IN_QUOTES || table->row_size < self->cells_min)
+    const bool lacks_cells = table->row_size < (self->cells_min > 0 ? self->cells_min : table->column_count);
+    if (table->row_end == ROW_IN_QUOTES || (lacks_cells && last_line_ends_in_time_or_key(table)))
         return LAST_LINE_PARTIAL;
     const char *cell = table->row[table->row_size - 1]->cell;
     const bool full = table->row_size == table->column_count;
@@ -93,9 +102,11 @@ enum last_line_state last_line_judge(const struct last_line *self, const struct 
     if (full &&
         (table->row_end == ROW_AFTER_CELL || (fixed && count_decimals(cell, strlen(cell)) == self->decimals_max)))
         return LAST_LINE_COMPLETE;
-    const bool partial = table->activity.has_writer || table->size % WRITE_BUFFER_BYTES == 0 ||
-                         is_fragment(self, cell) || (!full && self->cells_min == 0);
-    if (partial)
+    if (table->activity.has_writer)
         return LAST_LINE_PARTIAL;
-    return table->row_size < self->cells_max || can_continue(self, cell) ? LAST_LINE_AMBIGUOUS : LAST_LINE_UNKNOWN;
+    if (table->row_size < self->cells_min || table->size % WRITE_BUFFER_BYTES == 0)
+        return LAST_LINE_BROKEN_OFF;
+    const bool ambiguous =
+        lacks_cells || table->row_size < self->cells_max || is_fragment(self, cell) || can_continue(self, cell);
+    return ambiguous ? LAST_LINE_AMBIGUOUS : LAST_LINE_UNKNOWN;
 }

@@ -10,7 +10,9 @@ enum last_line_state {
     LAST_LINE_UNKNOWN,
     LAST_LINE_COMPLETE,
     LAST_LINE_PARTIAL,
-    LAST_LINE_AMBIGUOUS, /* it fits the earlier rows, but so would a longer one */
+    /* These two matter only while the file may still grow. */
+    LAST_LINE_BROKEN_OFF, /* it lacks cells, or ends where a write buffer does */
+    LAST_LINE_AMBIGUOUS,  /* a longer last cell would fit the earlier rows at least as well */
 };
 
 /* How the earlier rows end. */
@@ -23,8 +25,10 @@ struct last_line {
     char samples[LAST_LINE_SAMPLES][CELL_NUMBER_BYTES];
 };
 
-/* These two take the table's current row. */
+/* These take the table's current row. */
 void last_line_learn(struct last_line *self, const struct table *table);
 enum last_line_state last_line_judge(const struct last_line *self, const struct table *table);
+/* Does it end in or before a column of the time or the key? If it is cut there, no later import can find it again. */
+bool last_line_ends_in_time_or_key(const struct table *table);
 
 #endif

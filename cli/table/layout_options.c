@@ -51,7 +51,7 @@ static const struct argp_option options[] = {
      2},
     {"lines", OPTION_LINES, "FROM-TO", 0, "Read only these lines, such as 9-80 or 9-", 2},
     {"last-line", OPTION_LAST_LINE, "RULE", 0,
-     "keep or skip a last line that has no line ending (default: skip it if it seems half written)", 2},
+     "keep or skip a last line that has no line ending (default: keep it, unless the file seems to grow)", 2},
     {NULL, 0, NULL, 0, "Values:", 3},
     {"decimal", OPTION_DECIMAL, "MARK", 0, "point or comma (default: detected)", 3},
     {"missing", OPTION_MISSING, "VALUE", 0, "Leave out cells with this value, such as -9999; may be repeated", 3},

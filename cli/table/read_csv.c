@@ -116,6 +116,7 @@ static bool find_by_names(struct search *self, const char *delimiters)
     if (self->score < self->table->named_count)
         return complain_of_header(self);
     self->table->header_line = self->best.line;
+    self->table->header_found = true;
     return true;
 }
 
@@ -240,4 +241,13 @@ bool csv__read(struct table *self, table_visit visit, void *arg)
     struct reader reader = {self, visit, arg};
     const struct line_range lines = {MAX(self->header_line, self->lines.first), self->lines.last};
     return split_rows(self, &(struct split){self->delimiter, lines, .take = visit_row, .arg = &reader});
+}
+
+bool table_read_titles(struct table *self, table_visit visit, void *arg)
+{
+    struct reader reader = {self, visit, arg};
+    if (!self->header_found || self->header_line == 1)
+        return true;
+    const struct line_range lines = {self->lines.first, self->header_line - 1};
+    return split_rows(self, &(struct split){self->delimiter, lines, .lenient = true, visit_row, &reader});
 }

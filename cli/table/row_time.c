@@ -109,6 +109,7 @@ static const char *apply_zone(struct conversion *self, const struct date *date, 
         return "it occurs twice, and the order of the key's rows does not show which is meant; if they mix several "
                "series, name their column in --key, or else give --repeated-hour first or second";
     *out = instants[pass];
+    self->other_instant_ns = self->repeated_hour == REPEATED_ORDER ? instants[!pass] : 0;
     return NULL;
 }
 
@@ -116,6 +117,7 @@ const char *conversion__read_time(struct conversion *self, uint64_t *out)
 {
     struct date date;
     const char *text = conversion__time_text(self), *why = read_date(self, text, &date);
+    self->other_instant_ns = 0;
     if (text[0] == '\0')
         return "the row has no time";
     if (why == NULL && date.year_guessed && !self->warned_of_year) {
@@ -128,4 +130,25 @@ const char *conversion__read_time(struct conversion *self, uint64_t *out)
     if (why == NULL && (*out == 0 || *out > INT64_MAX))
         why = "it must be after the start of 1970, and before 2262";
     return why == NULL ? NULL : conversion__problem(self, "the time", text, why);
+}
+
+bool conversion__has_time(struct conversion *self)
+{
+    const struct date_pattern unread = self->pattern;
+    struct date date;
+    const bool good = read_date(self, conversion__time_text(self), &date) == NULL;
+    self->pattern = unread;
+    return good;
+}
+
+uint64_t conversion__other_time(struct conversion *self, uint64_t time_ns)
+{
+    const struct date_format usual = {.unit = self->dates.unit, .now_ns = self->dates.now_ns};
+    struct date date;
+    uint64_t instants[2];
+    if (self->other_instant_ns != 0 || !self->order_guessed || self->dates.order == DATE_DMY)
+        return self->other_instant_ns;
+    const bool valid =
+        date_read(conversion__time_text(self), &usual, &date) == NULL && find_instants(self, &date, instants) == NULL;
+    return valid && instants[0] != time_ns && instants[1] != time_ns ? instants[0] : 0;
 }

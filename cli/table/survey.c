@@ -1,5 +1,6 @@
 /* The first pass over a file decides what one cell cannot show. */
 #include <ctype.h>
+#include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 
@@ -12,6 +13,7 @@ struct survey {
     struct conversion *conversion;
     struct date_evidence dates;
     struct last_line last_line;
+    uint64_t early_rows, early_line; /* above the header; the first of them */
 };
 
 static bool survey_row(void *arg)
@@ -35,6 +37,31 @@ static bool survey_row(void *arg)
             !conversion__is_missing(self, column))
             column_type_learn(column, table->line);
     }
+    return true;
+}
+
+/* In a sorted file, or in the tail of a log that repeats its header, rows come before the header. */
+static bool survey_title(void *arg)
+{
+    struct survey *survey = arg;
+    struct conversion *self = survey->conversion;
+    const struct table *table = &self->table;
+    if (table->defect == NULL && table->row_size == table->column_count && conversion__has_time(self) &&
+        survey->early_rows++ == 0)
+        survey->early_line = table->line;
+    return true;
+}
+
+static bool check_titles(struct survey *survey)
+{
+    struct table *table = &survey->conversion->table;
+    if (!table_read_titles(table, survey_title, survey))
+        return false;
+    if (survey->early_rows > 0)
+        (void)table_complain(table, survey->early_line,
+                             "warning: %" PRIu64 " lines above the header look like rows, but are left out; to import "
+                             "them, give the header's names with --columns",
+                             survey->early_rows);
     return true;
 }
 
@@ -83,9 +110,15 @@ bool conversion_survey(struct conversion *self)
         if (table->named[i].column == NULL)
             return table_complain(table, 0, "no row has a member \"%s\"; " JSON_ADVICE, table->named[i].name);
     follow_letter_case(table);
+    const enum date_order given = self->dates.order;
     const uint64_t line =
         date_evidence_decide(&survey.dates, self->has_zone, &self->dates, self->problem, sizeof(self->problem));
     if (line != 0)
         return table_complain(table, line, "%s", self->problem);
-    return column_types_decide(table, self->decimal_mark) && conversion__survey_order(self);
+    self->order_guessed = self->dates.order != given;
+    if (self->order_guessed && self->dates.order == DATE_YMD)
+        (void)table_complain(table, survey.dates.short_year.line,
+                             "warning: \"%s\" is read with the year first; give --date-order if that is wrong",
+                             survey.dates.short_year.text);
+    return check_titles(&survey) && column_types_decide(table, self->decimal_mark) && conversion__survey_order(self);
 }

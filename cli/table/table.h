@@ -35,7 +35,13 @@ struct column {
     /* What the survey has found. */
     struct example point, comma, ambiguous, sentinel;
     struct cell_kind padded, lists, codes; /* such as 007, 1,2,3 and 12F3 */
-    uint64_t numbers, separated, texts;    /* `separated` counts the numbers with a mark or a space */
+    struct {
+        struct cell_kind cells; /* such as 204,205,204 */
+        uint64_t like_lists;
+        bool has_three_groups;
+        bool has_proof;                 /* of thousands, such as 1,234.5 or 1,000,000 */
+    } grouped;                          /* its numbers that could be lists */
+    uint64_t numbers, separated, texts; /* `separated` counts the numbers with a mark or a space */
     size_t padded_size_max;
     struct {
         double previous[2];                 /* without and with padding */
@@ -68,8 +74,8 @@ struct table {
     uint16_t widths[TABLE_COLUMNS_MAX];
     size_t width_count;
     struct line_range lines;
-    uint64_t header_line; /* 0: find it, unless there is none or `names` replace it */
-    bool no_header;
+    uint64_t header_line;           /* 0: find it, unless there is none or `names` replace it */
+    bool no_header, header_found;   /* the latter: by its names */
     char *names[TABLE_COLUMNS_MAX]; /* NULL: that of the header */
     size_t name_count;
     struct named_column named[TABLE_NAMED_MAX];
@@ -96,6 +102,8 @@ const char *table_set_names(struct table *self, const char *list);
 /* Finds the format, and the header of a CSV file. */
 bool table_open(struct table *self);
 bool table_read(struct table *self, table_visit visit, void *arg);
+/* Reads the lines that are taken for titles, because a header was found below them. */
+bool table_read_titles(struct table *self, table_visit visit, void *arg);
 /* Leaves the file open. */
 void table_deinit(struct table *self);
 /* Reports a problem with a line, or with the file if that is 0. Returns false. */

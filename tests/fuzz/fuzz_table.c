@@ -1,10 +1,11 @@
-/* The files of `sluice import`: every record that comes out is one that the gateway accepts. An input that begins
- * with % has a time format in its first line. Its size chooses the other options. */
+/* The files of `sluice import`: every record that comes out is one that the gateway accepts, and that a later import
+ * recognizes as its row. An input that begins with % has a time format in its first line. Its size chooses the other
+ * options. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/bridge/event_time.h"
-#include "cli/table/convert.h"
+#include "cli/table/likeness.h"
 #include "cli/table/write_csv.h"
 #include "gateway/text/bulk_line.h"
 
@@ -17,10 +18,18 @@ static void ignore(const char *message)
 
 static bool check_record(void *arg, struct json_text record, uint64_t time_ns)
 {
+    struct conversion *conversion = arg;
     struct bulk_line line;
+    struct bytes cells = {0};
     char *storage = cli_must(malloc(record.size));
-    (void)arg;
     ASSERT(bulk_line_read(record, storage, &line) == NULL && line.time.ns == time_ns);
+    ASSERT(conversion__other_time(conversion, time_ns) != time_ns);
+    (void)likeness_save_cells(conversion, &cells);
+    const char *saved = cli_text(&cells);
+    const struct json_text value = {record.data + conversion->value_start,
+                                    record.size - conversion->value_start - strlen("}\n")};
+    ASSERT(likeness_of(conversion, (struct json_text){saved, cells.size}, value) == LIKENESS_CELLS);
+    bytes_free(&cells);
     free(storage);
     return true;
 }
@@ -73,7 +82,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .has_zone = true,
         .repeated_hour = REPEATED_ORDER,
         .skip_invalid = true,
-        .emit = check_record};
+        .emit = check_record,
+        .arg = &self};
     ASSERT(conversion_set_key(&self, "a/{k}") == NULL && conversion_name_column(&self, "t", ROLE_TIME) == NULL);
     char *format = cli_must(strndup((const char *)data, size));
     format[strcspn(format, "\n")] = '\0';

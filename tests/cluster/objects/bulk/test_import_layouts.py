@@ -91,6 +91,13 @@ def test_a_wrong_option_is_a_usage_error(options):
     assert options.split()[0] in dry_run("", options, status=2).stderr
 
 
+def test_rows_above_the_header_are_not_taken_for_titles_silently():
+    content = f"Logger,7\n{MORNING},1\n{MORNING + 1},2\nt,v\n{MORNING + 2},3\n"
+    assert "line 2: warning: 2 lines above the header look like rows" in dry_run(content).stderr
+    assert len(rows(content, "--columns t,v --lines 2-")) == 3
+    assert dry_run(content, "--header-line 4").stderr == ""
+
+
 def test_an_offset_that_stays_is_no_interval():
     assert times(["2024-03-14 00:10-05:00", "2024-03-14 01:10-05:00"]) == [MORNING, MORNING + 3600]
 
@@ -113,6 +120,7 @@ def test_a_file_of_one_day_is_of_the_day_when_it_was_written(tmp_path, day):
     path.write_text("t,v\n24.03.25 00:00Z,1\n")
     os.utime(path, (0, day.timestamp() + 90_000))
     assert rows("", path=path) == [(day.timestamp(), {"v": 1})]
+    assert f"is read with the year {'first' if day.year == 2024 else 'last'}" in dry_run("", path=path).stderr
 
 
 @pytest.mark.parametrize(("cells", "first"), [(["01.03.24", "01.04.24"], 1), (["24.03.24"], 24), (["05-Mar-24"], 5)])
@@ -167,8 +175,68 @@ def test_a_column_that_can_be_numbers_or_text_is_refused(content):
     assert "--number-column 'v' or --text-column 'v'" in dry_run(content, status=1).stderr
 
 
-@pytest.mark.parametrize(("header", "line"), [("t,v\n", "171039300#,1013.4\n"), ("v,t\n", '"a",171039300#\n'),
-                                              ("", '{"t":171039300#}\n')])
+@pytest.mark.parametrize(("cells", "values", "warning"), [
+    (["", "204,205,204,206,204"], [None, "204,205,204,206,204"], "the whole column is text"),
+    (["204,205,204", "204,205", "204"], ["204,205,204", "204,205", "204"], "the whole column is text"),
+    (["100 200 300 400 500"], ["100 200 300 400 500"], "the whole column is text"),
+    (["204,005,204,206,204.5"], ["204,005,204,206,204.5"], "the whole column is text"),
+    (["99.100.101"], ["99.100.101"], "the whole column is text"),
+    (["204 205"], [204205], "if it is a list"),
+    (["204,205,204", "204,205,871"], [204205204, 204205871], "if it is a list"),
+    (["204,205,204", "1,000,000"], [204205204, 1000000], ""),
+    (["204,205,204", "1,234.5"], [204205204, 1234.5], ""),
+    (["12 345"], [12345], ""),
+])
+def test_digit_groups_are_thousands_without_a_warning_only_if_the_column_shows_it(cells, values, warning):
+    assert [value.get("v") for _, value in rows(column(cells))] == values
+    errors = dry_run(column(cells)).stderr
+    assert warning in errors and bool(errors) == bool(warning)
+
+
+def test_one_list_among_many_numbers_needs_an_option():
+    content = column([*range(9), "204,205,204"])
+    assert "--number-column 'v' or --text-column 'v'" in dry_run(content, status=1).stderr
+    assert rows(content, "--number-column v")[-1][1] == {"v": 204205204}
+
+
+FINISHED = {
+    "whole number": ["21.5", "21.7", "21"],
+    "countdown": range(59, 8, -1),
+    "zero": [1200, 1250] * 25 + [0],
+    "empty": [1, 2, 3, ""],
+    "word": ["open", "open", "o"],
+    "fewer cells": ["1,2", "3,4", "5"],
+    "one row": ["21.5"],
+    "size of a buffer": ["x" * 4066, "x"],
+}
+
+
+@pytest.mark.parametrize("name", FINISHED)
+def test_a_finished_file_needs_no_final_line_ending(tmp_path, name):
+    def content(start):
+        return ("t,v,u" if name == "fewer cells" else "t,v  ") + "".join(f"\n{start + n},{cell}" for n, cell in enumerate(FINISHED[name]))
+
+    path = tmp_path / "log.csv"
+    path.write_text(content(MORNING))
+    assert rows("", path=path) == rows(content(MORNING)) == rows(content(MORNING) + "\n")
+    path.write_text(content(RECENT))
+    if name in ("fewer cells", "size of a buffer"):
+        assert rows("", path=path) == rows(content(RECENT)) == rows(content(RECENT) + "\n")[:-1]
+    else:
+        assert "--last-line keep" in dry_run("", status=1, path=path).stderr
+        assert rows(content(RECENT)) == rows(content(RECENT) + "\n")
+    os.utime(path, (0, MORNING))
+    assert rows("", path=path) == rows(content(RECENT) + "\n")
+
+
+@pytest.mark.parametrize("pattern", ["k,t\nnorth,%F %R\nnorth,%F", "t,k\n%F %R,north\n%F %R,nor"], ids=["time", "key"])
+def test_a_pipe_of_recent_rows_gives_no_row_at_a_cut_time_or_key(pattern):
+    content = datetime.now(UTC).strftime(pattern)
+    done = run_cli("import", "-", "--key", "{k}", "--time-column", "t", "--time-zone", "UTC", "--dry-run", input=content, status=1)
+    assert "--last-line skip" in done.stderr
+
+
+@pytest.mark.parametrize(("header", "line"), [("v,t\n", '"a",171039300#\n'), ("", '{"t":171039300#}\n')])
 def test_a_file_cut_anywhere_in_its_last_line_gives_no_fragment(header, line):
     content = header + "".join(line.replace("#", str(n)) for n in range(5))
     complete = rows(content)
@@ -199,7 +267,6 @@ def test_a_short_last_value_counts_once_its_file_or_its_row_is_old(tmp_path):
     assert "--last-line skip" in dry_run("", status=1, path=path).stderr
     os.utime(path, (0, MORNING))
     assert len(rows("", path=path)) == len(rows(content)) == 3
-    assert "--last-line skip" in dry_run(content.replace(str(MORNING), f"{datetime.now(UTC):%FT%TZ}"), status=1).stderr
 
 
 def test_a_plausible_last_line_waits_while_its_writer_has_the_file_open(tmp_path):

@@ -1,0 +1,198 @@
+"""A repeated import doubles no row, although the earlier one guessed otherwise, or saw the row half written."""
+
+import json
+import os
+import time
+
+import pytest
+import sluice
+from harness import BUILD, Cluster
+
+START = 1_709_251_200  # 2024-03-01
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1) as running:
+        yield running
+
+
+@pytest.fixture
+def log(cluster, request):
+    return Log(cluster, "".join(c if c.isalnum() else "_" for c in request.node.name))
+
+
+class Log:
+    def __init__(self, cluster, key):
+        self.cluster, self.key = cluster, key
+
+    def load(self, content, *options, **more):
+        return self.cluster.cli("import", "-", "--key", self.key, "--time-column", "t", "--json", "-q", *options, input=content, **more)
+
+    def values(self):
+        rows = [json.loads(line) for line in self.cluster.cli("export", self.key, "--json").stdout.splitlines()]
+        return [row.get("v") for row in sorted(rows, key=lambda row: row["time"])]
+
+
+def table(cells, step=1):
+    return "t;v;n\n" + "".join(f"{START + n * step};{cell};1\n" for n, cell in enumerate(cells))
+
+
+@pytest.mark.parametrize(("early", "late", "options", "kept", "replaced"), [
+    (["007", "008"], ["-05"], (), ["007", "008", -5], [7, 8, -5]),
+    (["007", "008"], ["120"], ("--number-column", "v"), ["007", "008", 120], [7, 8, 120]),
+    (["6", "4,5"], ["1,2,3"], (), [6, 4.5, "1,2,3"], ["6", "4,5", "1,2,3"]),
+    (["12E3", "1234"], ["12F3"], (), [12000, 1234, "12F3"], ["12E3", "1234", "12F3"]),
+    (["204,205,204"], ["204,305,004"], (), ["204,205,204", 204305004], [204205204, 204305004]),
+    (["true", "NA", "1.10"], ["x"], ("--text-column", "v"), [True, None, 1.1, "x"], ["true", "NA", "1.10", "x"]),
+    (["-9999", "3"], ["4"], ("--missing", "-9999"), [-9999, 3, 4], [None, 3, 4]),
+], ids=["padded", "number option", "list", "code", "groups", "text option", "missing option"])
+def test_a_row_keeps_its_value_when_later_rows_or_options_change_the_guess(log, early, late, options, kept, replaced):
+    log.load(table(early))
+    again = log.load(table(early + late), *options)
+    assert json.loads(again.stdout) == {"stored": 1, "skipped": len(early), "ignored": 0}
+    assert "stay as they are" in again.stderr and "--replace" in again.stderr and "both count" not in again.stderr
+    assert log.values() == kept
+    log.load(table(early + late), *options, "--replace")
+    assert log.values() == replaced
+
+
+def test_thousands_that_turn_out_to_be_decimals_count_once(log):
+    content = f"t;v;u\n{START};3.301;1,5\n"
+    log.load(content)
+    assert "stay as they are" in log.load(content + f"{START + 1};3.4;1,5\n").stderr
+    assert log.values() == [3301, 3.4]
+
+
+def test_a_guess_from_rows_that_the_file_no_longer_has_doubles_nothing(log):
+    lines = table(["1,2,3", "4,5", "6", "7", "8"]).splitlines(keepends=True)
+    log.load("".join(lines[:-1]))
+    log.load("".join(lines[:1] + lines[3:]))
+    assert log.values() == ["1,2,3", "4,5", "6", "7", 8]
+
+
+def test_equal_rows_of_one_time_keep_their_number(log):
+    log.load(table(["007", "007", "008"], step=0))
+    log.load(table(["007", "007", "008", "009", "-05"], step=0))
+    assert log.values() == ["007", "007", "008", 9, -5]
+
+
+def test_another_value_is_no_other_interpretation(log):
+    log.load(table(["007", "008"]))
+    assert "1 rows have the time of a reading with another value" in log.load(table(["007", "009", "-05"])).stderr
+    assert log.values() == ["007", "008", 9, -5]
+
+
+def test_rows_of_several_keys_are_found_among_many_other_readings(cluster):
+    def load(count, *options):
+        rows = "".join(f"{START + n // 300 * 100 + n % 300 // 90},{n % 3},{n:04}\n" for n in range(count))
+        done = cluster.cli("import", "-", "--key", "many/{k}", "--time-column", "t", "--json", "-q", *options, input="t,k,v\n" + rows)
+        return json.loads(done.stdout)
+
+    with sluice.Client(cluster.url, timeout=60) as client:
+        client.put_many(("many/1", n, (START + n) * 10**9 + 1) for n in range(600))
+    assert load(1500, "--text-column", "v")["stored"] == 1500
+    assert load(1800, "--number-column", "v") == {"stored": 300, "skipped": 1500, "ignored": 0}
+
+
+@pytest.mark.parametrize("options", [(), ("--value-column", "v")], ids=["object", "bare"])
+def test_a_row_that_was_stored_half_written_is_completed(cluster, log, options):
+    row, content = "{};open;-1013.25\n", "t;door;v\n"
+    cuts = range(len(f"{START};"), len(row.format(START)))
+    content += row.format(START)
+    for n, cut in enumerate(cuts, 1):
+        log.load(content + row.format(START + n)[:cut], *options)
+        content += row.format(START + n)
+    log.load(content + row.format(START + 100)[:-3], *options)
+    done = log.load(content + row.format(START + 100), *options)
+    assert json.loads(done.stdout) == {"stored": 1, "skipped": len(cuts) + 1, "ignored": 0} and "half written" in done.stderr
+    rows = [json.loads(line) for line in cluster.cli("export", log.key, "--json").stdout.splitlines()]
+    assert len({row.pop("time") for row in rows}) == len(cuts) + 2
+    assert rows == [{"value": -1013.25} if options else {"door": "open", "v": -1013.25}] * (len(cuts) + 2)
+
+
+def test_a_half_written_row_is_completed_among_rows_of_its_time(log):
+    content = "t,v\n" + "".join(f"{START},{v}\n" for v in (3, 215, 40))
+    log.load(content[:content.index("215") + 2])
+    assert log.values() == [3, 21]
+    log.load(content)
+    assert log.values() == [3, 215, 40]
+
+
+def test_the_first_rows_of_the_next_file_supersede_nothing(log):
+    log.load(f"t,v\n{START},7\n{START + 1},1\n")
+    log.load(f"t,v\n{START + 1},15\n{START + 2},2\n")
+    log.load(f"t,v\n{START + 2},30\n{START + 2},25\n")
+    assert log.values() == [7, 1, 15, 2, 30, 25]
+
+
+def test_a_half_written_row_that_cannot_be_replaced_stops_the_import(cluster):
+    cluster.cli("pool", "put", "late", "--lateness", "1h", "--shards", 1)
+    log, content = Log(cluster, "late/a"), f"t,v\n{START},7\n{START + 1},215\n{int(time.time())},3\n"
+    log.load(content[:content.index("215") + 2], "--backfill")
+    assert "--header-line 1 --lines 4-" in log.load(content, status=range(1, 256)).stderr
+    log.load(content, "--header-line", 1, "--lines", "4-")
+    assert log.values() == [7, 21, 3]
+
+
+@pytest.mark.parametrize(("early", "late", "options", "remedy"), [
+    (["01.02.2024 06:00"], ["01.13.2024 06:00"], (), "--date-order"),
+    (["2024-10-27 02:20", "2024-10-27 02:40"], ["2024-10-27 03:00"], ("--repeated-hour", "order"), "--repeated-hour first"),
+], ids=["month first", "repeated hour"])
+def test_later_rows_do_not_move_a_stored_row_to_another_time(cluster, log, early, late, options, remedy):
+    def load(times, **more):
+        return log.load("t,v\n" + "".join(f"{each},{n}\n" for n, each in enumerate(times)), "--time-zone", "Europe/Berlin", *options, **more)
+
+    load(early)
+    refusal = load(early + late, status=1).stderr
+    assert remedy in refusal and "sluice withdraw" in refusal
+    cluster.cli("withdraw", log.key, "--from", "2024-01-01T00:00Z")
+    assert [json.loads(load(early + late).stdout)["stored"] for _ in range(2)] == [len(early + late), 0]
+    assert log.values() == list(range(len(early + late)))
+
+
+def test_equal_values_in_both_passes_of_a_repeated_hour_are_all_stored(log):
+    rows = [f"2024-10-27 {clock},0\n" for clock in ("01:30", "02:00", "02:30", "02:00", "02:30", "03:00")]
+    for count in range(1, len(rows) + 1):
+        log.load("t,v\n" + "".join(rows[:count]), "--time-zone", "Europe/Berlin", "--repeated-hour", "order")
+    assert log.values() == [0] * len(rows)
+
+
+# What the two releases read differently from each other, or from this one.
+RELEASED_FILES = {
+    "months": table(f"{month:02}" for month in range(1, 13)),
+    "signs": table(["-05", "+00", "3.5", "007"]),
+    "lists": table(["4,5", "1,2,3", "6"]),
+    "long lists": table(["", "204,205,204,206,204"]),
+    "codes": table(["12E3", "12F3", "1234"]),
+    "mixed separators": table(["1 200,300.5"]),
+    "no line ending": f"t,v\n{START},21.5\n{START + 1},21.7\n{START + 2},21",
+}
+
+
+@pytest.mark.parametrize("level", [5, 6])
+def test_the_rows_that_a_release_stored_count_once(cluster, released_5, released_6, level):
+    build = released_5 if level == 5 else released_6
+    for name, content in RELEASED_FILES.items():
+        log = Log(cluster, f"level{level}/{name.replace(' ', '_')}")
+        log.load(content, build=build)
+        before = log.values()
+        log.load(content)
+        assert log.values()[:len(before)] == before and len(log.values()) == len(content.splitlines()) - 1, name
+
+
+def test_a_row_that_a_release_stored_half_written_is_completed(log, released_5):
+    content = f"t,v\n{START},21.5\n{START + 1},21.7\n{START + 2},21.6\n"
+    log.load(content[:content.index("21.7") + 1], build=released_5)
+    log.load(content)
+    assert log.values() == [21.5, 21.7, 21.6]
+
+
+def test_rows_that_a_release_stored_with_the_year_last_are_not_stored_again(cluster, log, released_5, tmp_path):
+    path = tmp_path / "day.csv"
+    path.write_text("t,v\n24.03.25 06:00Z,1\n24.03.25 07:00Z,2\n")
+    os.utime(path, (0, START + 25 * 86400))
+    for build, status in (released_5, 0), (BUILD, 1):
+        done = cluster.cli("import", path, "--key", log.key, "--time-column", "t", build=build, status=status)
+    assert "has it at 2025-03-24T06:00:00Z" in done.stderr
+    assert log.values() == [1, 2]
