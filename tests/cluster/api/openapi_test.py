@@ -314,6 +314,7 @@ def backups(port):
     call(port, "GET", "/v1/history?prefix=farm/&limit=2", 200)
     call(port, "GET", "/v1/history?from=soon", 400)
     call(port, "GET", "/v1/backup?since=yesterday", 400)
+    call(port, "GET", "/v1/backup?whole_site=true&lambdas=true&tokens=true&mirrors=true", 200)
     call(port, "PUT", "/v1/pools/old", 200, b"{}", JSON)
     call(port, "PUT", "/v1/objects/old/x", 201, b"x")
     _, _, body = call(port, "GET", "/v1/backup?history=true", 200)
