@@ -173,7 +173,7 @@ static int apply_lambda(struct site *site, struct site_entry *entry)
     json_auto_t *response = NULL;
     const int code = upload(site, entry, entry->fields, false, &response);
     if (code == CLI_OK)
-        cli_lambda_tell_waiting(&site->common, entry->fields, response, "`to: now`");
+        cli_lambda_tell_waiting(&site->common, entry->name, entry->fields, "`to: now`");
     return code == CLI_OK ? site_await_loaded(site, entry, response) : code;
 }
 

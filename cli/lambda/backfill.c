@@ -6,8 +6,9 @@
 #include "cli/lambda/lambda.h"
 #include "cli/lambda/upload.h"
 
-#define POLL_US       200000u
-#define POLLS_PER_LOG 25u /* between progress lines where standard error is no terminal */
+#define STATUS_TIMEOUT_MS 10000u
+#define POLL_US           200000u
+#define POLLS_PER_LOG     25u /* between progress lines where standard error is no terminal */
 
 static void show_progress(const char *name, const json_t *backfill, unsigned poll)
 {
@@ -59,12 +60,27 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
     return CLI_OK;
 }
 
-void cli_lambda_tell_waiting(const struct cli_common *common, const json_t *manifest, const json_t *status,
+/* NULL: it cannot be had. */
+static json_t *fetch_status(const struct cli_common *common, const char *name)
+{
+    struct bytes path = {0};
+    struct http_answer answer = {0};
+    cli_lambda_path(&path, name, NULL);
+    const struct http_request request = {.method = "GET", .path = cli_text(&path)};
+    const bool found = http_attempt(common, &request, STATUS_TIMEOUT_MS, &answer) == CURLE_OK && answer.status == 200;
+    json_t *status = found ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return status;
+}
+
+void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, const json_t *manifest,
                              const char *end_option)
 {
     if (json_object_get(manifest, "from") == NULL || json_object_get(manifest, "to") != NULL ||
         json_object_get(manifest, "in_order") != NULL)
         return;
+    json_auto_t *status = fetch_status(common, name);
     if (json_array_size(json_object_get(status, "timers")) > 0)
         cli_complain(common,
                      "new events wait for this backfill, because timers, windows and fan-in need them in order");

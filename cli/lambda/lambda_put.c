@@ -330,10 +330,10 @@ static void add_settings(const struct lambda *self, json_t *manifest)
         json_object_set(manifest, "pins", self->pins);
 }
 
-static void tell_waiting(const struct lambda *self, const json_t *manifest, const json_t *status)
+static void tell_waiting(const struct lambda *self, const char *name, const json_t *manifest)
 {
     if (!self->from_now)
-        cli_lambda_tell_waiting(&self->common, manifest, status, "--to now");
+        cli_lambda_tell_waiting(&self->common, name, manifest, "--to now");
 }
 
 static int follow_backfill(const struct lambda *self, const char *name)
@@ -379,7 +379,7 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     json_auto_t *json = NULL;
     int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK)
-        tell_waiting(self, manifest, json);
+        tell_waiting(self, name, manifest);
     if (code == CLI_OK)
         code = show_upload(self, name, json);
     json_decref(manifest);
@@ -500,7 +500,7 @@ static int send_update(const struct lambda *self, const char *method, const char
     int code = http_call(&self->common, &request, &answer);
     json_auto_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     if (code == CLI_OK)
-        tell_waiting(self, self->given, json);
+        tell_waiting(self, self->argument, self->given);
     if (answer.status == 405)
         cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or upload the lambda again");
     if (code == CLI_OK)

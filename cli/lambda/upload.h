@@ -7,9 +7,9 @@
 /* Completes and sends `request`. `file` is NULL if the manifest names an object. Returns an exit code. */
 int cli_lambda_upload(const struct cli_common *common, struct http_request *request, const json_t *manifest,
                       struct bytes *file, json_t **out);
-/* backfill.c: says that new events wait if the manifest starts a backfill without choosing its order. `status` is the
- * response to the upload, and `end_option` is how the command spells "to": "now". */
-void cli_lambda_tell_waiting(const struct cli_common *common, const json_t *manifest, const json_t *status,
+/* backfill.c: says that new events wait if the uploaded manifest has started a backfill without choosing its order.
+ * `end_option` is how the command spells "to": "now". */
+void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, const json_t *manifest,
                              const char *end_option);
 /* Like cli_sign_lambda, for the file itself. */
 bool cli_lambda_sign_file(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,

@@ -143,6 +143,13 @@ def test_a_plain_backfill_keeps_the_order_and_says_that_new_events_wait(cluster,
 
 
 @pytest.mark.deep
+def test_the_reminder_offers_no_end_to_a_lambda_that_cannot_have_one(cluster, tmp_path):
+    source = 'from sluice_lambda import on_window\non_window("timed/", size=60)(lambda window, context: None)'
+    told = upload(cluster, tmp_path, "timed.py", source, "--from", "0", "--no-wait", "--load-timeout-ms", "60000").stderr
+    assert "new events wait" in told and "--to" not in told
+
+
+@pytest.mark.deep
 def test_a_chosen_order_is_kept_without_a_reminder(cluster, tmp_path):
     assert "wait" not in install(cluster, tmp_path, "chosen", "--from", "0", "--in-order").stderr
     assert "to" not in finish(cluster, "chosen")["backfill"]
