@@ -46,7 +46,7 @@ $(out)/libsluice.symbols: $(library_headers) packaging/install.mk
 	sort -u | grep -vxF $(addprefix -e ,$(internal_functions)) >$@
 # client/abi/README.md explains the symbol versions.
 $(out)/libsluice.map: client/abi/released.map $(out)/libsluice.symbols
-	$(Q){ cat $<; printf 'SLUICE_$(basename $(version)) {\nglobal:\n'; sed 's/.*/    &;/' $(out)/libsluice.symbols | grep -vxFf $<; \
+	$(Q){ cat $<; printf 'SLUICE_$(basename $(version)) {\n'; sed 's/.*/    &;/' $(out)/libsluice.symbols | grep -vxFf $< | sed '1i global:'; \
 	printf 'local: *;\n};\n'; } >$@
 $(shared_library): $(out)/libsluice.map $(call objects,client/abi) $(foreach d,$(shared_folders),$(call library,$(d)))
 	$(call say,LINK,$@)$(CXX) $(mode) $(LDFLAGS) -shared -pthread -o $@ -Wl,-soname,$(soname),-z,defs,--version-script=$< \
