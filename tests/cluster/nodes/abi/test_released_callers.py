@@ -22,9 +22,9 @@ READS = ["list", "backup_list", "range", "backup_range", "watch_start", "stream_
 def build(library, tmp_path_factory):
     """Builds a program with one release, and returns a function that runs it with today's library."""
     @functools.cache
-    def built(tree, linked, source=CALLER):
+    def built(tree, linked, source=CALLER, loaded=library):
         folder = tmp_path_factory.mktemp("caller")
-        (folder / "libsluice.so.0").symlink_to(library)
+        (folder / "libsluice.so.0").symlink_to(loaded)
         subprocess.run(["cc", f"-I{tree}", f"-I{tree}/api", source, linked, "-Wl,-z,now", "-o", folder / "caller"], check=True)
         return lambda cluster, *arguments: subprocess.check_output(
             [folder / "caller", cluster.addresses[1], *map(str, arguments)], env={"LD_LIBRARY_PATH": folder}, text=True, timeout=120)
@@ -83,12 +83,14 @@ def test_a_new_program_can_ask_for_gaps(build, library, store, call):
 
 @pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 6], indirect=True)
 @pytest.mark.parametrize("call", READS)
-def test_a_program_from_level_6_on_keeps_its_options(old, store, call):
+def test_a_program_from_level_6_on_keeps_its_options(build, release, released_library, old, store, call):
     assert old(store, call, "whole/", store.time_for[call], 0).startswith("ok 2" if call in READS[:4] else "ok 0")
     assert old(store, call, "farm/", store.time_for[call], 1).startswith("ok")
     assert old(store, call, "farm/", store.time_for[call], 0).startswith(("gone", "epoch_lost"))
     if call in READS[:4]:
-        assert old(store, call, "bad/", store.time_for[call], 0).startswith("corrupt 0")
+        before = build(release.build.parent, released_library, loaded=released_library)
+        lost = (store, call, "bad/", store.time_for[call], 0)
+        assert old(*lost).split()[:2] == before(*lost).split()[:2]
 
 
 @unversioned
