@@ -1032,6 +1032,7 @@ paths:
         - {name: whole_site, in: query, description: "Include what `sluice backup` does: holds, quotas and, with `lambdas`, open windows and waiting events. Implies `notes`, `site` and, with `lambdas`, `pipelines`.", schema: {type: boolean, default: false}}
         - {name: tokens, in: query, description: "Include the hashes and grants of stored tokens. Needs `whole_site` and the admin role.", schema: {type: boolean, default: false}}
         - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/design/formats.md.", schema: {type: boolean, default: false}}
+        - {name: format, in: query, description: "The latest block format that the reader takes. With 9 and `site`, from cluster level 7, records say how their event times relate to missing versions, and a gap in a shared pool does not replace the pool around it. See docs/design/formats.md.", schema: {type: integer, minimum: 9, maximum: 65535}}
         - {name: pipelines, in: query, description: "Include waiting events and the origins of versions. Needs `site` and `lambdas`, and has no effect below cluster level 6.", schema: {type: boolean, default: false}}
         - {name: site, in: query, description: "Include the versions that holds keep and, with `lambdas`, those of open windows. Needs `notes`, and has no effect below cluster level 5.", schema: {type: boolean, default: false}}
         - {name: mirrors, in: query, description: "Include each mirror's URL, CA and token for the other cluster, and with `whole_site` its definition. Needs the admin role.", schema: {type: boolean, default: false}}
@@ -1064,6 +1065,7 @@ paths:
         invalidates ETags and cursors. Without steps, the first block of each backup does so.
       parameters:
         - {name: cut, in: query, description: "With a block: `cut_ns` of its backup's BEGIN block.", schema: {type: string}}
+        - {name: all_keys, in: query, description: "With a block: its backup's BEGIN block has `content.lost_keys`, and that does not name the block's pool. Listings by event time then work before `cut`.", schema: {type: boolean, default: false}}
         - {name: step, in: query, description: Begins or ends a run of one or more backups., schema: {type: string, enum: [begin, end]}}
         - {name: backup, in: query, description: "The `id` of the run's first backup. Required with `step`, and on the blocks in between.", schema: {type: string}}
         - {name: since, in: query, description: "With `step=begin`: the `since` of that backup, if it is incremental.", schema: {type: string}}

@@ -2,6 +2,8 @@
 #ifndef SLUICE_RETAINED_H
 #define SLUICE_RETAINED_H
 
+#include <string.h>
+
 #include "protocol/wire.h"
 
 #define RETAINED_LEVEL 5U
@@ -51,12 +53,20 @@ struct wire_command *wire_retain_command_for(const char *key, size_t key_size, c
 #define WIRE_RESTORED_ORDERED 4U
 #define WIRE_RESTORED_FOLLOWS 8U  /* a version of a cut may follow the held versions of its key */
 #define WIRE_RESTORED_DELAYED 16U /* see WIRE_RECORD_DELAYED */
-#define WIRE_RESTORED_FLAGS   31U
 
 /* Retention keeps a held version together with its successor, which a backup may lack. The shard then refuses the key's
  * next version with RANGE, until it has a stand-in for the successor: a tombstone of this content type, directly after
- * the hold. The next version makes the stand-in unreadable. */
+ * the hold. The next version makes the stand-in unreadable.
+ *
+ * A stand-in also ends a version whose successors an incremental backup lacks. From cluster level 7 it then has both
+ * WIRE_RESTORED_ORDERED and WIRE_RESTORED_FOLLOWS, and reads treat the times up to its cut as missing. */
 #define RESTORED_STAND_IN_TYPE "application/vnd.sluice.stand-in"
+
+static inline bool restored_is_stand_in(bool deleted, const char *type, size_t type_size)
+{
+    return deleted && type_size == sizeof(RESTORED_STAND_IN_TYPE) - 1 &&
+           memcmp(type, RESTORED_STAND_IN_TYPE, type_size) == 0;
+}
 
 /* A held key with a gap counts as a purged key. A shard that has this many drops its older history instead. */
 #define RESTORED_HELD_GAPS_MAX 24576U

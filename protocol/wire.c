@@ -8,6 +8,7 @@
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/run.h"
+#include "protocol/restored_order.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
 
@@ -103,8 +104,9 @@ static enum sluice_status check_operation(const struct wire_operation *operation
     uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : WIRE_TENTATIVE);
     if (wire_is_chained(operation))
         known = WIRE_BULK | WIRE_OBJECT_TIME | WIRE_TENTATIVE;
+    const uint32_t reserved = operation->reserved & (head != 0 ? ~WIRE_RESTORED_CLASS : UINT32_MAX);
     if ((operation->flags & ~known) != 0 ||
-        (operation->reserved != 0 && (operation->reserved != WIRE_OPERATION_CALL || operation->kind != WIRE_PUT)))
+        (reserved != 0 && (reserved != WIRE_OPERATION_CALL || operation->kind != WIRE_PUT)))
         return refuse(SLUICE_INVALID, "an operation has an unknown flag", why);
     if (operation->key_size == 0 || operation->key_size > WIRE_KEY_BYTES_MAX)
         return refuse(SLUICE_INVALID, "a key has 1 to 1,024 bytes", why);
@@ -218,7 +220,7 @@ enum sluice_status wire_restore_read(const struct wire_command *command, const c
         if (operation->kind != WIRE_PUT || operation->value_size < sizeof(*head) || operation->if_version == 0)
             return refuse(SLUICE_INVALID, "a restored version has a number, and a value that begins with its times",
                           why);
-        if (((uint8_t)head->flags & ~WIRE_RESTORED_FLAGS) != 0) /* see restored_tag for the other bits */
+        if ((head->flags & (WIRE_RESTORED_TIED | WIRE_RESTORED_IN_ORDER)) == WIRE_RESTORED_TIED)
             return refuse(SLUICE_INVALID, "a restored version has an unknown flag", why);
         if ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 && operation->value_size != sizeof(*head))
             return refuse(SLUICE_INVALID, "a tombstone carries no value", why);

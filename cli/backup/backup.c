@@ -197,7 +197,7 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         self->marked = self->reader;
     }
     return block->kind == BACKUP_RECORDS || block->kind == BACKUP_CHUNK || block->kind == BACKUP_NOTE ||
-           write_held(self);
+           block->kind == BACKUP_KEYS || write_held(self);
 }
 
 static bool on_data(void *arg, const char *data, size_t size)
@@ -230,7 +230,7 @@ static bool on_data(void *arg, const char *data, size_t size)
 static int transfer(struct backup *self, const char *since)
 {
     int code = CLI_OK;
-    bool lambdas = !self->no_lambdas, notes = true, pipelines = true;
+    bool lambdas = !self->no_lambdas, notes = true, pipelines = true, format = true;
     uint64_t heard_ns = clock_monotonic_ns(), patience_ns = 2 * self->common.timeout_ms * NS_PER_MS;
     while (self->end == NULL && !self->failed) {
         struct bytes path = {0};
@@ -244,6 +244,7 @@ static int transfer(struct backup *self, const char *since)
             cli_query(&path, "history", self->history && since == NULL ? "true" : NULL);
             cli_query(&path, "since", since);
             cli_query(&path, "lambdas", lambdas ? "true" : NULL);
+            cli_query(&path, "format", format ? "9" : NULL);
             cli_query(&path, "notes", notes ? "true" : NULL);
             cli_query(&path, "site", notes ? "true" : NULL);
             cli_query(&path, "pipelines", lambdas && pipelines ? "true" : NULL);
@@ -262,6 +263,10 @@ static int transfer(struct backup *self, const char *since)
         self->gone = status == 410;
         http_answer_free(&answer);
         bytes_free(&path);
+        if (asks_notes && format && status == 400) {
+            format = false;
+            continue;
+        }
         if (asks_lambdas && pipelines && status == 400) {
             pipelines = false;
             continue;

@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "protocol/large.h"
+#include "protocol/wire.h"
 
 /* The latest version so far of a key that an incremental backup changes. */
 struct backup_chain_key {
@@ -93,6 +94,7 @@ static void forget_notes(struct backup_chain *self)
     json_decref(self->gaps);
     json_decref(self->renewed);
     json_decref(self->windowed);
+    json_decref(self->keyed);
     self->gaps = cli_must(json_object());
     json_array_foreach(backup_pools(self->file.begin), i, pool)
     {
@@ -101,6 +103,39 @@ static void forget_notes(struct backup_chain *self)
     }
     self->renewed = cli_must(json_copy(self->gaps));
     self->windowed = cli_must(json_copy(self->gaps));
+    self->keyed = cli_must(json_copy(self->gaps));
+    const json_t *lost = json_object_get(json_object_get(self->file.begin, "content"), "lost_keys");
+    for (void *at = json_object_iter(self->keyed); lost != NULL && at != NULL;
+         at = json_object_iter_next(self->keyed, at))
+        json_object_iter_set_new(self->keyed, at, json_true());
+    json_array_foreach(lost, i, pool)
+    {
+        json_object_set_new(self->keyed, json_string_value(pool), json_null());
+    }
+}
+
+static bool has_prefix(const char *key, size_t size, const json_t *prefix)
+{
+    return json_is_string(prefix) && size >= json_string_length(prefix) &&
+           memcmp(key, json_string_value(prefix), json_string_length(prefix)) == 0;
+}
+
+bool backup_chain_lists(const struct backup_chain *self, const char *key, size_t size)
+{
+    const json_t *list = self->file.note, *except = json_object_get(list, "except");
+    for (size_t i = 0; i < json_array_size(except); i++)
+        if (has_prefix(key, size, json_array_get(except, i)))
+            return false;
+    /* Each pool with a gap has an integer of its own, so this tells the list's pool from those inside it. */
+    return has_prefix(key, size, json_object_get(list, "prefix")) && !wire_key_internal(key, size) &&
+           of_pool(self->gaps, key, size) == json_object_get(self->gaps, backup_text(list, "pool"));
+}
+
+/* Any key of a complete list may have been deleted in the gap, and come again later with a higher number. */
+static void presume_deleted(struct backup_chain *self)
+{
+    for (struct backup_chain_key *key = self->keys; key != NULL; key = key->hh.next)
+        key->deleted = key->deleted || backup_chain_lists(self, key->key, key->hh.keylen);
 }
 
 static void take_note(struct backup_chain *self)
@@ -113,6 +148,10 @@ static void take_note(struct backup_chain *self)
         json_object_set_new(self->windowed, backup_text(note, "pool"), json_true());
     if (backup_note_is(note, "replaced"))
         json_object_set_new(self->renewed, backup_text(note, "pool"), json_true());
+    if (backup_note_is(note, "incomplete") || backup_note_is(note, "lost"))
+        json_object_set_new(self->keyed, backup_text(note, "pool"), json_null());
+    if (json_is_true(json_object_get(note, "complete")) && json_is_true(json_object_get(note, "last")))
+        presume_deleted(self);
 }
 
 const json_t *backup_chain_note(const struct backup_chain *self)
@@ -267,8 +306,11 @@ static bool take_records(struct backup_chain *self)
             return false;
         if (!wanted(self, &view))
             continue;
-        if (count == 0)
+        if (count == 0) {
             self->cut = cut_of(self, &view);
+            self->all_keys = self->cut != 0 && (self->at == 0 || self->at >= self->cut) &&
+                             json_is_true(of_pool(self->keyed, view.key, view.record.key_size));
+        }
         if (!continues_key(self, &view))
             return false;
         count++;
@@ -300,7 +342,7 @@ int backup_chain_next(struct backup_chain *self)
         self->next++;
         more = backup_file_next(self->common, file);
     }
-    self->chunk_wanted = false;
+    self->chunk_wanted = self->all_keys = false;
     if (more == 1 && file->note != NULL)
         take_note(self);
     if (more == 1 && file->block.kind == BACKUP_CHUNK)
@@ -328,6 +370,7 @@ void backup_chain_close(struct backup_chain *self)
     json_decref(self->gaps);
     json_decref(self->renewed);
     json_decref(self->windowed);
+    json_decref(self->keyed);
 }
 
 /* --- Checking --- */
@@ -355,6 +398,11 @@ static bool follow_keys(struct backup_chain *self, size_t index)
     while ((more = backup_file_next(self->common, &file)) == 1) {
         if (backup_note_is(file.note, "replaced") && json_equal(file.begin, self->links[index]->begin))
             json_object_set_new(self->replaced, backup_text(file.note, "pool"), json_integer((json_int_t)index));
+        /* A store that has the earlier backups may have a cutoff which a new shared pool would inherit. */
+        const char *pool = backup_text(file.note, "pool");
+        if (file.block.kind == BACKUP_KEYS && self->links[0]->since[0] == '\0' &&
+            json_object_get(self->replaced, pool) == NULL)
+            json_object_set_new(self->replaced, pool, json_integer(0));
         for (size_t offset = 0;
              file.block.kind == BACKUP_RECORDS && backup_record_next(file.body.data, file.body.size, &offset, &view);)
             follow_key(self, &view);

@@ -24,8 +24,10 @@ struct backup_chain {
     json_t *replaced;        /* by prefix, the last link that has the whole pool; from backup_chain_check */
     json_t *gaps;            /* the current backup's pools, by prefix: up to when versions may be missing */
     json_t *renewed;         /* the same: does this backup replace the pool? */
+    json_t *keyed;           /* the same: is the pool known to have all its keys? */
     json_t *windowed;        /* the same: does this cut have the pool's history, for its open windows? */
     uint64_t cut;            /* the parameter with which the current block is restored */
+    bool all_keys;           /* and the other one: its pool had lost no key altogether */
     struct backup_chain_key *keys;
     uint64_t chunk_bytes; /* of the CHUNK blocks since the last version */
     uint32_t chunk_crc;
@@ -41,6 +43,8 @@ void backup_chain_close(struct backup_chain *self);
 uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct backup_notes *notes);
 /* The current block's note, if it concerns what is restored; else NULL. */
 const json_t *backup_chain_note(const struct backup_chain *self);
+/* The current block is KEYS. Does its list cover this key? */
+bool backup_chain_lists(const struct backup_chain *self, const char *key, size_t size);
 /* The last link that replaces the pool; 0: none does. */
 size_t backup_chain_replaces(const struct backup_chain *self, const char *prefix);
 

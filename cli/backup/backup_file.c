@@ -61,9 +61,9 @@ int backup_file_next(const struct cli_common *common, struct backup_file *self)
             return damaged(common, self, "its first block is not a JSON document");
     }
     json_decref(self->note);
-    self->note =
-        self->block.kind == BACKUP_NOTE ? json_loadb((const char *)self->body.data, self->body.size, 0, &error) : NULL;
-    if (self->block.kind == BACKUP_NOTE && !json_is_object(self->note))
+    const bool is_note = self->block.kind == BACKUP_NOTE || self->block.kind == BACKUP_KEYS;
+    self->note = is_note ? json_loadb((const char *)self->body.data, self->body.size, 0, &error) : NULL;
+    if (is_note && !json_is_object(self->note))
         return damaged(common, self, "a note is not a JSON document");
     self->offset += sizeof(head) + self->block.body_size;
     return 1;

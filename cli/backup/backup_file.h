@@ -14,7 +14,7 @@ struct backup_file {
     struct bytes body;         /* … and its body, checked */
     uint64_t offset;           /* of the next block */
     json_t *begin;             /* the document of the backup that is being read */
-    json_t *note;              /* that of the current block, if it is a NOTE */
+    json_t *note;              /* that of the current block, if it is a NOTE or KEYS */
 };
 /* False after a complaint. */
 bool backup_file_open(const struct cli_common *common, struct backup_file *self, const char *path);

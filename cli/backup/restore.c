@@ -3,8 +3,10 @@
 #include <string.h>
 
 #include "cli/backup/restore.h"
+#include "cli/backup/restore_keys.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
+#include "protocol/restored_order.h"
 
 #define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
 /* It exists while pools wait for their retention. Without it, a repeated restore could not tell them from pools whose
@@ -38,7 +40,9 @@ struct restore {
     char run[BACKUP_ID_TEXT_BYTES];
     bool unannounced;                       /* the gateway is of a release that knows no runs */
     struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
+    bool no_all_keys;                       /* the gateway is of a release that does not know that parameter */
     struct backup_notes notes;
+    struct restore_keys keys;
     struct restore_site site;
     bool finishing; /* an earlier run has left only the lambdas and deferred retention; implies only_lambdas */
     bool known;     /* the current backup is a link of the chain, not one of a stream */
@@ -184,30 +188,50 @@ static int end_run(struct restore *self, bool final)
 
 /* --- Blocks --- */
 
-static int send_versions(struct restore *self, const struct backup_file *file)
+static int post_block(struct restore *self, const struct bytes *whole, uint64_t cut, bool all_keys)
 {
     struct http_answer answer = {0};
-    struct bytes path = {0}, whole = {0};
-    cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)self->chain.cut));
+    struct bytes path = {0};
+    cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)cut));
     cli_query(&path, "backup", self->unannounced ? NULL : self->run);
-    cli_must_status(bytes_reserve(&whole, sizeof(file->block) + file->body.size));
-    cli_must_status(bytes_append(&whole, &file->block, sizeof(file->block)));
-    cli_must_status(bytes_append(&whole, file->body.data, file->body.size));
+    cli_query(&path, "all_keys", all_keys ? "true" : NULL);
     struct http_request request = {.method = "POST",
                                    .path = cli_text(&path),
-                                   .what = file->path,
-                                   .body = whole.data,
-                                   .body_size = whole.size,
-                                   .repeatable = true};
+                                   .what = self->chain.file.path,
+                                   .body = whole->data,
+                                   .body_size = whole->size,
+                                   .repeatable = true,
+                                   .quiet = {all_keys ? 400 : 0}};
     http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
-    int code = http_call(&self->common, &request, &answer);
+    const int code = http_call(&self->common, &request, &answer);
+    self->no_all_keys = self->no_all_keys || (all_keys && answer.status == 400);
     http_answer_free(&answer);
+    bytes_free(&path);
+    return code;
+}
+
+static int send_block(void *arg, const struct backup_block *block, const struct bytes *body, uint64_t cut)
+{
+    struct restore *self = arg;
+    struct bytes whole = {0};
+    cli_must_status(bytes_reserve(&whole, sizeof(*block) + body->size));
+    cli_must_status(bytes_append(&whole, block, sizeof(*block)));
+    cli_must_status(bytes_append(&whole, body->data, body->size));
+    const bool all_keys = self->chain.all_keys && self->site.level >= RESTORED_ORDER_LEVEL && !self->no_all_keys;
+    int code = post_block(self, &whole, cut, all_keys);
+    if (all_keys && self->no_all_keys)
+        code = post_block(self, &whole, cut, false);
+    bytes_free(&whole);
+    return code;
+}
+
+static int send_versions(struct restore *self, const struct backup_file *file)
+{
+    int code = send_block(self, &file->block, &file->body, self->chain.cut);
     restore_count_trimmed(self->trimmed, file);
     self->progress.versions += file->block.count;
-    self->progress.bytes += whole.size;
+    self->progress.bytes += sizeof(file->block) + file->body.size;
     backup_progress(&self->progress, false);
-    bytes_free(&whole);
-    bytes_free(&path);
     return code;
 }
 
@@ -303,6 +327,8 @@ static int take_note(struct restore *self, const json_t *note)
     if (backup_note_is(note, "unheld") && self->site.hold_count > 0)
         restore_site_omit(&self->site, "held objects of the pool \"%s\", which the original store had lost",
                           backup_text(note, "prefix"));
+    if (self->chain.file.block.kind == BACKUP_KEYS && !self->finishing)
+        return restore_keys_take(&self->keys);
     if (!backup_note_is(note, "replaced") || self->known || self->finishing)
         return CLI_OK;
     if (pool[0] != '\0') {
@@ -558,6 +584,7 @@ int cli_restore(int argc, char **argv)
         return CLI_USAGE;
     }
     self.chain = (struct backup_chain){.common = &self.common, .at = self.at};
+    self.keys = (struct restore_keys){.chain = &self.chain, .send = send_block, .arg = &self};
     self.site.common = &self.common;
     self.site.at = self.at;
     self.begins = cli_must(json_array());
@@ -568,6 +595,7 @@ int cli_restore(int argc, char **argv)
     backup_lambdas_free(&self.lambdas);
     backup_lambdas_free(&self.earlier);
     backup_notes_free(&self.notes);
+    restore_keys_free(&self.keys);
     restore_site_free(&self.site);
     json_decref(self.begins);
     json_decref(self.trimmed);

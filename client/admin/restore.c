@@ -12,6 +12,7 @@
 #include "core/base/crc.h"
 #include "core/base/text.h"
 #include "protocol/lambda/restored.h"
+#include "protocol/restored_order.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
 
@@ -96,7 +97,7 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
 {
     const struct stored_type type = type_of(part, version);
     size_t type_size = stored_type_size(&type);
-    const struct wire_operation operation = {
+    struct wire_operation operation = {
         .kind = WIRE_PUT,
         .flags = WIRE_OBJECT_TIME,
         .key_size = (uint16_t)version->key_size,
@@ -117,6 +118,11 @@ static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_ve
                                           (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
     if (part->restore->job.client->map->level >= WAITING_LEVEL)
         restored_set_tag(&head, tag);
+    if (part->restore->job.client->map->level >= RESTORED_ORDER_LEVEL) {
+        restored_set_order(&operation, &head, tag);
+        if (cut != 0 && restored_is_stand_in(version->deleted, version->content_type, version->content_type_size))
+            head.flags |= WIRE_RESTORED_FOLLOWS;
+    }
     uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
     memcpy(at, &operation, sizeof(operation));
     memcpy(at + sizeof(operation), version->key, version->key_size);

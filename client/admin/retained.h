@@ -14,15 +14,16 @@
 #define RANGE_DELAYED        8U /* see WIRE_RECORD_DELAYED */
 
 /* As sluice_backup_range, or with `incremental` as sluice_range. It also has the versions that only holds keep, and
- * sets the two flags above. With `tagged`, each object has its origin tag in `epoch`; see restored.h. */
-void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental, bool tagged,
-                        sluice_done done, void *arg);
+ * sets the two flags above. With `tags_from` 1, each object has its origin tag and its order in `epoch`, and with
+ * ORDER_WITHOUT_TAGS only the order; see protocol/restored_order.h. */
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+                        uint64_t tags_from, sluice_done done, void *arg);
 /* As sluice_range, but with every version as it is stored: with restatements, and none marked as superseded. */
 void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done,
                           void *arg);
 struct site_list {
     uint64_t written_from, replaced_by; /* only such versions are listed; 0: all */
-    uint64_t tags_from;                 /* not 0: `epoch` is the origin tag of a version from this time on, or else 0 */
+    uint64_t tags_from;                 /* not 0: `epoch` has the order, and from this time on the origin tag */
 };
 /* As sluice_backup_list. */
 void sluice__site_list(struct sluice_client *client, const struct sluice_list *request, struct site_list site,

@@ -72,7 +72,7 @@ struct range_job {
     bool names_shared; /* a shared pool's gap has its own name, not its host's */
     bool strict;       /* without `with_gaps`, it also fails where a volatile shard has lost its memory */
     bool open, values, skips_purged_later, with_held, hides_delayed;
-    bool tagged;                  /* see sluice__site_range */
+    uint64_t tags_from;           /* see sluice__site_range */
     bool checked;                 /* it resumes from a cursor whose history must still hold */
     struct history_stamp history; /* of that cursor */
 };
@@ -383,7 +383,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     /* What a shard sends beyond the end of the merged page is read again for the next one. */
     run->query->limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1);
     run->query->object_version = self->with_held ? self->to : 0;
-    run->query->epoch = self->tagged;
+    run->query->epoch = self->tags_from;
     if (self->with_gaps || (self->strict && sluice__retains(self->job.client)))
         run->query->flags |= WIRE_QUERY_RETAINED;
     if (self->names_shared && self->job.client->map->level >= SHARED_POOLS_LEVEL)
@@ -561,14 +561,14 @@ void sluice_backup_range(struct sluice_client *client, const struct sluice_range
     range_begin(self, request, &(struct read_cut){0});
 }
 
-void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental, bool tagged,
-                        sluice_done done, void *arg)
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+                        uint64_t tags_from, sluice_done done, void *arg)
 {
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
     if (self == NULL)
         return;
     self->job.skips_purged = !incremental;
-    self->tagged = tagged;
+    self->tags_from = tags_from;
     self->with_held = true;
     range_begin(self, request, &(struct read_cut){0});
 }

@@ -29,12 +29,13 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is corrupt", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_ORIGINS)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_KEYS)
         return refuse(SLUICE_VERSION, "the backup has a newer format; use a newer release of sluice", why);
     unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
                         : out->version < BACKUP_VERSION_NOTES  ? BACKUP_CHUNK
-                                                               : BACKUP_NOTE;
+                        : out->version < BACKUP_VERSION_KEYS   ? BACKUP_NOTE
+                                                               : BACKUP_KEYS;
     if (out->kind < BACKUP_BEGIN || out->kind > kind_max || memcmp(out->reserved, none, sizeof(none)) != 0 ||
         out->body_size > BACKUP_BODY_BYTES_MAX)
         return refuse(SLUICE_CORRUPT, "a block has an invalid kind or size", why);
@@ -201,6 +202,7 @@ static uint16_t version_of(enum backup_kind kind, const void *body, size_t size)
     if ((flags & (BACKUP_HELD | BACKUP_DELAYED)) != 0)
         return BACKUP_VERSION_SITE;
     return (flags & BACKUP_LABELED) != 0  ? BACKUP_VERSION_LABELS
+           : kind == BACKUP_KEYS          ? BACKUP_VERSION_KEYS
            : kind == BACKUP_NOTE          ? BACKUP_VERSION_NOTES
            : kind == BACKUP_CHUNK         ? BACKUP_VERSION_CHUNKS
            : kind == BACKUP_LAMBDAS       ? BACKUP_VERSION_LAMBDAS

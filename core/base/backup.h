@@ -24,6 +24,7 @@
 #define BACKUP_VERSION_NOTES   6u /* of a NOTE block, for the same reason */
 #define BACKUP_VERSION_SITE    7u /* of a block with a HELD or DELAYED record, for the same reason */
 #define BACKUP_VERSION_ORIGINS 8u /* of a block with a TAGGED record, for the same reason */
+#define BACKUP_VERSION_KEYS    9u /* of a KEYS block, for the same reason */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -40,6 +41,7 @@ enum backup_kind {
      * order, directly before the RECORDS block that begins with it. */
     BACKUP_CHUNK = 6,
     BACKUP_NOTE = 7, /* body: a JSON document that says what the following blocks lack, see docs/design/formats.md */
+    BACKUP_KEYS = 8, /* body: a JSON document with the keys that remain after a gap, see docs/design/formats.md */
 };
 
 struct backup_block {
@@ -63,7 +65,7 @@ _Static_assert(sizeof(struct backup_block) == 64 && offsetof(struct backup_block
 #define BACKUP_LABELED 16u  /* labels stand before the value: their size in 16 bits, then their text */
 #define BACKUP_HELD    32u  /* only a hold needs it; a later version of its key follows */
 #define BACKUP_DELAYED 64u  /* with LATE: only because its pipeline lagged, so windows include it */
-#define BACKUP_TAGGED  128u /* it has an origin tag of 8 bytes; see protocol/lambda/restored.h */
+#define BACKUP_TAGGED  128u /* it has 8 bytes with its origin tag and order; see protocol/restored_order.h */
 
 /* Followed by key, content type, trace context, origin tag, labels, value, then zeroes up to a multiple of 8. */
 struct backup_record {

@@ -7,12 +7,14 @@
 #include "core/versions/backdated.h"
 #include "core/versions/cold/clock_run.h"
 #include "core/versions/corrections.h"
+#include "core/versions/order.h"
 #include "core/versions/retention.h"
 #include "core/versions/ties.h"
 #include "core/versions/versions__.h"
 
 #define ORDER_STEPS_MAX 32u                   /* kept versions among which a read looks for one that is in order */
 #define NEAREST_STEPS   1024u                 /* removed versions among which a read looks for an imported one */
+#define REACH_STEPS     16384u                /* later versions among which a backup looks for a reading */
 #define REIMPORT_NS     UINT64_C(60000000000) /* a live writer's object times are not this far before a removal */
 
 /* One of the runs that are merged, and where it stands. */
@@ -429,6 +431,19 @@ enum sluice_status coverage__nearest(struct versions *self, struct slice key, ui
     *number = nearest->at.number;
     *found = nearest->at.time;
     return walk_close(&walk, SLUICE_OK);
+}
+
+enum sluice_status order__reach(struct versions *self, struct slice key, uint64_t until, uint64_t known,
+                                struct order_reach *out)
+{
+    struct versions_search search = {.steps = REACH_STEPS};
+    struct walk walk = {.versions = self, .key = key, .skips_withdrawn = true, .search = &search};
+    const enum sluice_status status = walk_open(&walk, (struct hot_instant){until, UINT64_MAX}, until, known);
+    const struct run *last = walk_current(&walk);
+    *out = (struct order_reach){.number = last != NULL && is_there(&walk, &last->at) ? last->at.number : 0,
+                                .time = last != NULL ? last->at.time : 0,
+                                .gone = walk.gone_until};
+    return walk_close(&walk, status);
 }
 
 /* No version of the key, kept or removed, is on the object clock after `*out`. */

@@ -233,6 +233,10 @@ static int take_block(struct rpc *rpc)
         status = SLUICE_INVALID;
         why = "this incremental backup replaces a pool; restore its chain with sluice restore";
     }
+    if (status == SLUICE_OK && self->block.kind == BACKUP_KEYS) {
+        status = SLUICE_INVALID;
+        why = "this incremental backup has a gap in a shared pool; restore its chain with sluice restore";
+    }
     bool stores = self->block.kind == BACKUP_RECORDS || self->block.kind == BACKUP_CHUNK;
     if (status == SLUICE_OK && stores)
         status = archive_versions(&self->block, body, self->cut_ns, &self->sent, &why);

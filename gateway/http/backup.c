@@ -224,6 +224,8 @@ static void restore_block(struct request *request, struct restore_gate *gate)
         reply__problem(request, status, "%s", why != NULL ? why : "there is no memory for this request now; try again");
         return;
     }
+    if (service_flag(&request->call, "all_keys"))
+        archive_versions_have_all_keys(&block, self->versions);
     self->block = block;
     request->state = self;
     request->release = release_versions;

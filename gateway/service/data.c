@@ -201,6 +201,7 @@ bool service_read_backup(struct service_call *call, struct archive_wanted *out)
                                    .history = service_flag(call, "history"),
                                    .since = service_text(call, "since"),
                                    .cursor = service_text(call, "cursor"),
+                                   .format = whole ? BACKUP_VERSION_KEYS : service_number(call, "format"),
                                    .lambdas = lambdas,
                                    .notes = whole || service_flag(call, "notes"),
                                    .site = whole || service_flag(call, "site"),

@@ -67,6 +67,7 @@ struct samples_fact {
 _Static_assert(sizeof(struct samples_fact) == 16 + 32 * 16, "frozen layout");
 
 #define IDEMPOTENCY_FACT "I"
+#define KEYED_CUT_FACT   "k"
 
 /* The frozen value of the fact that a WIRE_COMMAND_CLOCK leaves. */
 struct clock_fact {
@@ -105,6 +106,7 @@ struct machine {
     char **closed;
     size_t closed_count;
     struct machine_restored restored;
+    uint64_t keyed_cut;        /* a restored cut up to this time has every key that its source had stored */
     uint64_t restorable_until; /* see machine_restorable; 0: the shard is in use */
     uint64_t began;            /* see machine_began */
 };
@@ -242,6 +244,8 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
 bool machine__clock_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 /* An entry's time as idempotency records age by it: without the recent clock steps. */
 uint64_t machine__expiry_time(const struct machine *self, uint64_t time);
+/* Notes the leads of the versions that a restore has left out. */
+void machine__ahead_restore(struct machine *self, const struct wire_command *command, struct facts *facts);
 /* The VERSION_AHEAD bits of a version that follows `latest`. */
 uint32_t machine__ahead_flags(const struct machine *self, const struct version *latest, const struct version *version);
 void machine__ahead_note(struct machine *self, const struct version *made, uint32_t count, struct facts *facts);

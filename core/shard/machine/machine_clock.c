@@ -1,9 +1,12 @@
 /* What a shard's log says about wrong clocks: steps of the cluster time, which must not expire idempotency records, and
  * object times in the future, which must not affect other keys. Both begin with the first WIRE_COMMAND_CLOCK, which a
  * leader proposes only from cluster level 4, so that earlier entries give the same state as in earlier releases. */
+#include <sys/param.h>
+
 #include "core/base/clock.h"
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_order.h"
+#include "protocol/restored_order.h"
 
 #define CLOCK_FACT 'K'
 #define AHEAD_FACT 'A'
@@ -93,6 +96,32 @@ void machine__ahead_note(struct machine *self, const struct version *made, uint3
             *first = time;
         if (time > *last)
             *last = time > UINT64_MAX - AHEAD_SLACK_NS ? UINT64_MAX : time + AHEAD_SLACK_NS;
+        changed = true;
+    }
+    if (!changed)
+        return;
+    facts__add(facts, &(char){AHEAD_FACT}, 1, &self->ahead, sizeof(self->ahead));
+    versions_set_ahead(self->versions, &self->ahead);
+}
+
+static uint64_t after(uint64_t time, uint64_t span)
+{
+    return time > UINT64_MAX - span ? UINT64_MAX : time + span;
+}
+
+void machine__ahead_restore(struct machine *self, const struct wire_command *command, struct facts *facts)
+{
+    struct wire_operation_view view;
+    bool changed = false;
+    for (size_t offset = 0; self->tracks_ahead && wire_operation_next(command, &offset, &view);) {
+        const uint32_t lead = restored_lead(view.operation), class = lead & ORDER_CLASS;
+        if (class == 0)
+            continue;
+        const uint64_t time = wire_restored(&view)->time, least = UINT64_C(1) << class;
+        const uint64_t from = (lead & ORDER_NEAR) != 0 ? time : after(time, least);
+        uint64_t *first = &self->ahead.classes[class].first, *last = &self->ahead.classes[class].last;
+        *first = *last == 0 ? from : MIN(*first, from);
+        *last = MAX(*last, after(after(time, least), least));
         changed = true;
     }
     if (!changed)

@@ -91,6 +91,8 @@ static void load_fact(void *arg, struct slice name, struct slice value)
         load_closed(loading, value);
     } else if (bytes[0] == 'B' && value.size == sizeof(loading->self->restored)) {
         memcpy(&loading->self->restored, value.data, value.size);
+    } else if (bytes[0] == KEYED_CUT_FACT[0] && value.size == sizeof(loading->self->keyed_cut)) {
+        memcpy(&loading->self->keyed_cut, value.data, value.size);
     } else if (bytes[0] == 'U' && value.size == sizeof(loading->self->restorable_until)) {
         memcpy(&loading->self->restorable_until, value.data, value.size);
     } else if (bytes[0] == 'E' && value.size == sizeof(loading->self->began)) {

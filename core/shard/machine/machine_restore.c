@@ -2,12 +2,11 @@
  *
  * What a read at an old time answers then is what it answered where the backup was made, for a key's versions are taken
  * in without a gap, from the first that was kept. Repeating a part of a restore changes nothing. */
-#include <string.h>
-
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/machine/machine_order.h"
 #include "core/versions/floors.h"
+#include "core/versions/order.h"
 #include "protocol/retained.h"
 
 _Static_assert(RESTORED_HELD_GAPS_MAX < FLOORS_MAX, "restored holds leave capacity for purges");
@@ -17,6 +16,8 @@ struct version machine_version_restored(const struct wire_operation_view *view, 
 {
     const struct wire_operation *asked = view->operation;
     const struct wire_restored *head = wire_restored(view);
+    const bool timed =
+        asked->object_time != head->time || (head->flags & WIRE_RESTORED_IN_ORDER) != 0 || restored_lead(asked) != 0;
     return (struct version){
         .key = view->key,
         .key_size = asked->key_size,
@@ -26,8 +27,7 @@ struct version machine_version_restored(const struct wire_operation_view *view, 
         .value_size = asked->value_size - (uint32_t)sizeof(*head),
         .flags = VERSION_RESTORED | ((head->flags & WIRE_RESTORED_TOMBSTONE) != 0 ? VERSION_TOMBSTONE : 0) |
                  ((head->flags & WIRE_RESTORED_LATE) != 0 ? VERSION_LATE : 0) |
-                 ((head->flags & WIRE_RESTORED_DELAYED) != 0 ? VERSION_DELAYED : 0) |
-                 (asked->object_time != head->time ? VERSION_OBJECT_TIME : 0),
+                 ((head->flags & WIRE_RESTORED_DELAYED) != 0 ? VERSION_DELAYED : 0) | (timed ? VERSION_OBJECT_TIME : 0),
         .version = asked->if_version,
         .revision = entry->index,
         .time = head->time,
@@ -135,9 +135,8 @@ enum sluice_status machine_restored_all(struct machine *self, const struct wire_
 
 static bool is_stand_in(const struct version *version)
 {
-    return (version->flags & VERSION_TOMBSTONE) != 0 &&
-           version->content_type_size == sizeof(RESTORED_STAND_IN_TYPE) - 1 &&
-           memcmp(version->content_type, RESTORED_STAND_IN_TYPE, version->content_type_size) == 0;
+    return restored_is_stand_in((version->flags & VERSION_TOMBSTONE) != 0, version->content_type,
+                                version->content_type_size);
 }
 
 /* A cut has several versions of a key if holds keep them. */
@@ -151,6 +150,12 @@ static bool follows_gap(const struct version *latest, const struct version *vers
 {
     return version->time <= head->cut && latest->version != 0 &&
            (version->version > latest->version + 1 || is_stand_in(latest));
+}
+
+static bool opens_gap(const struct version *version, const struct wire_restored *head)
+{
+    const uint32_t both = WIRE_RESTORED_ORDERED | WIRE_RESTORED_FOLLOWS;
+    return (head->flags & both) == both && is_stand_in(version);
 }
 
 /* NULL, or why the version can't follow the key's latest one (number 0: there is none). */
@@ -186,6 +191,7 @@ static bool came_again(const struct version *latest, const struct version *versi
 /* One operation of a restore. */
 struct taking {
     const struct wire_restored *head;
+    uint32_t lead;   /* see restored_lead */
     bool alone;      /* in its command */
     bool there;      /* already */
     bool after_gap;  /* the version before it is missing */
@@ -239,17 +245,22 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     taking->why = refusal(self, entry, version, taking->head, &latest);
     const bool skips = taking->why == NULL && follows_gap(&latest, version, taking->head);
     /* A history that begins with a delete is that of a purged key. */
-    taking->after_gap =
-        skips || (latest.version == 0 && version->version > 1 && (version->flags & VERSION_TOMBSTONE) == 0);
+    taking->after_gap = skips || opens_gap(version, taking->head) ||
+                        (latest.version == 0 && version->version > 1 && (version->flags & VERSION_TOMBSTONE) == 0);
     status = skips ? drop_earlier(self, &latest, version, taking, facts) : SLUICE_OK;
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);
+    if (self->tracks_ahead && (taking->lead & ORDER_CLASS) > version_ahead_class(version->flags))
+        version->flags = (version->flags & ~VERSION_AHEAD) | (taking->lead & ORDER_CLASS) << VERSION_AHEAD_SHIFT;
     version->flags |= machine__import_flags(self, &latest, version);
     if (taking->why == NULL && !taking->crowded && !taking->held)
         machine__superseded(self, &latest, version);
     *live_change += machine__live_change(self, &latest, version);
     if (status == SLUICE_OK && !skips) /* the missing versions may have had any event time */
         status = machine__mark_order(self, NULL, &latest, version);
+    if (status == SLUICE_OK && (taking->head->flags & WIRE_RESTORED_IN_ORDER) != 0)
+        status =
+            versions_restore_order(self->versions, &latest, version, (taking->head->flags & WIRE_RESTORED_TIED) != 0);
     version_release(&latest);
     return status;
 }
@@ -258,6 +269,14 @@ static void note(struct machine *self, const struct machine_restored *restored, 
 {
     self->restored = facts->restored = *restored;
     facts__add(facts, "B", 1, &facts->restored, sizeof(facts->restored));
+}
+
+static void note_keyed_cut(struct machine *self, uint64_t cut, struct facts *facts)
+{
+    if (cut == self->keyed_cut)
+        return;
+    self->keyed_cut = cut;
+    facts__add(facts, KEYED_CUT_FACT, 1, &self->keyed_cut, sizeof(self->keyed_cut));
 }
 
 enum sluice_status restore__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
@@ -269,14 +288,16 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
     size_t offset = 0;
     uint32_t count = 0;
     int64_t live_change = 0;
-    uint64_t cut_scopes = 0;
+    uint64_t cut_scopes = 0, keyed_cut = self->keyed_cut;
     if (wire_restore_read(command, &outcome->detail) != SLUICE_OK) {
         outcome->status = SLUICE_INVALID;
         return SLUICE_OK;
     }
     for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++) {
         struct version version = machine_version_restored(&view, entry, number);
-        struct taking taking = {.head = wire_restored(&view), .alone = command->operation_count == 1};
+        struct taking taking = {.head = wire_restored(&view),
+                                .lead = restored_lead(view.operation),
+                                .alone = command->operation_count == 1};
         const bool ordered = wire_restored_in_order(taking.head);
         if (machine_prefix_closed(self, view.key, view.operation->key_size)) {
             outcome->status = SLUICE_STALE_MAP;
@@ -309,6 +330,8 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
             restored.cut = taking.head->cut;
         if (taking.head->cut != 0 && (!ordered || taking.after_gap))
             cut_scopes |= ordered ? scope_bit(machine__scope_of(self, &version)) : UINT64_MAX;
+        if ((taking.head->flags & WIRE_RESTORED_ALL_KEYS) != 0 && taking.head->cut > keyed_cut)
+            keyed_cut = taking.head->cut;
         if (ordered) {
             restored.first = restored.first == 0 ? entry->index : restored.first;
             restored.last = entry->index;
@@ -319,6 +342,8 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
     scopes__note_cut(self, cut_scopes, restored.cut);
     machine__live_add(self, live_change);
     machine__note_made(self, made, count, facts);
+    machine__ahead_restore(self, command, facts);
+    note_keyed_cut(self, keyed_cut, facts);
     if (count > 0)
         note(self, &restored, facts);
     return SLUICE_OK;

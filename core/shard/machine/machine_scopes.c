@@ -35,6 +35,11 @@ uint64_t machine_restored_cut(const struct machine *self, uint64_t scopes)
     return cut;
 }
 
+bool machine_restored_all_keys(const struct machine *self, uint64_t cut)
+{
+    return cut <= self->keyed_cut;
+}
+
 /* ---- Adding ---- */
 
 static enum sluice_status grow(struct machine_scopes *self, uint32_t count, uint64_t time)

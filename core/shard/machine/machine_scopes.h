@@ -14,6 +14,8 @@ struct machine_pending {
 struct machine_pending machine_scope_pending(struct machine *self, uint32_t scope);
 /* Up to this time, a restore has left out versions of these scopes; 0: it has left out none. */
 uint64_t machine_restored_cut(const struct machine *self, uint64_t scopes);
+/* Is the restore of that cut known to have left out no key altogether? */
+bool machine_restored_all_keys(const struct machine *self, uint64_t cut);
 
 /* The size of a set of scopes that share their limits. It decides no outcome, so it is not replicated. The sets of a
  * shard are disjoint, and neither they nor their limits change until machine_usage_forget. */

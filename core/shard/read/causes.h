@@ -4,11 +4,18 @@
 
 #include "core/versions/versions.h"
 #include "protocol/lambda/restored.h"
+#include "protocol/restored_order.h"
 
-/* Does a range or a listing ask for tags? */
-static inline bool causes__wanted(const struct wire_query *query)
+/* Does a range or a listing ask for the orders of its versions? */
+static inline bool causes__orders_wanted(const struct wire_query *query)
 {
     return query->epoch != 0 && (query->flags & WIRE_QUERY_CUT) == 0;
+}
+
+/* Does it ask for tags too? */
+static inline bool causes__wanted(const struct wire_query *query)
+{
+    return causes__orders_wanted(query) && query->epoch != ORDER_WITHOUT_TAGS;
 }
 
 /* The tag of the version that this operation has made in `shard`. */

@@ -6,11 +6,12 @@
 #include "protocol/map/shared_pools.h"
 
 /* Has a restore left out that time in a scope which the listing needs? */
-static bool is_cut_off(const struct replica *self, const struct versions_range *range, struct scope_losses *losses)
+static bool is_cut_off(const struct replica *self, const struct wire_query *query, const struct versions_range *range,
+                       struct scope_losses *losses)
 {
     for (uint64_t rest = versions_scopes_under(self->versions, range->prefix) & ~losses->accepted; rest != 0;
          rest &= rest - 1)
-        if (range->at < machine_restored_cut(self->machine, scope_bit(scope_first(rest)))) {
+        if (range->at < read__restored_cut(self, query, scope_bit(scope_first(rest)))) {
             losses->scope = scope_first(rest);
             return true;
         }
@@ -25,7 +26,7 @@ enum sluice_status list_scopes__walk(struct replica *self, const struct wire_que
     const uint64_t nested = query->operation == 0 ? 0 : versions_scopes_under(self->versions, range->prefix) & ~own;
     struct scope_losses losses = {.accepted = query->from & nested,
                                   .reads_present = query->operation == SHARED_LIST_PRESENT && !range->by_object_time};
-    const enum sluice_status status = read__before_restored(self, query) && is_cut_off(self, range, &losses)
+    const enum sluice_status status = read__before_restored(self, query) && is_cut_off(self, query, range, &losses)
                                           ? SLUICE_GONE
                                           : versions_list_despite(self->versions, range, &losses, visit, arg);
     *lost = status == SLUICE_GONE && (nested & ~losses.accepted & scope_bit(losses.scope)) != 0 ? losses.scope : 0;

@@ -13,6 +13,7 @@
 #include "core/shard/read/superseded.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/backdated.h"
+#include "core/versions/order.h"
 #include "protocol/stored_type.h"
 
 struct page {
@@ -23,6 +24,7 @@ struct page {
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
     bool replaced_only;        /* see protocol/retained.h */
+    bool orders;               /* see protocol/restored_order.h */
     struct entry_reader *tags; /* not NULL: a listing with origin tags */
     uint64_t tag;              /* of the version that is being visited */
     enum sluice_status status;
@@ -74,9 +76,12 @@ static bool page_visit(void *arg, const struct version *version)
         return false;
     }
     const size_t at = page->body.size;
-    page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
-    if (page->tags != NULL && page->status == SLUICE_OK)
-        ((struct wire_record *)(void *)(page->body.data + at))->epoch = page->tag;
+    uint32_t order = ORDER_UNKNOWN;
+    page->status = page->orders ? versions_order_of(page->replica->versions, version, true, &order) : SLUICE_OK;
+    if (page->status == SLUICE_OK)
+        page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
+    if (page->orders && page->status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->epoch = page->tag | order_tag(order);
     page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
     return page->status == SLUICE_OK;
 }
@@ -352,6 +357,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .flags = header->flags,
                         .waited = tries > 0,
                         .replaced_only = query->object_version != 0,
+                        .orders = causes__orders_wanted(query),
                         .tags = causes__wanted(query) ? &log : NULL,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     const bool sparse =
@@ -368,7 +374,8 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
         .known = query->to,
         .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
         .skipped = page_skipped,
-        .provisional = object_time__reply_flags(self, header, query) == 0,
+        .provisional = object_time__reply_flags(self, header, query) == 0 &&
+                       (self->machine == NULL || query->at >= machine_restored(self->machine)->cut),
     };
     versions_read_as(self->versions, &versions_patient);
     uint32_t lost_scope = 0;

@@ -20,6 +20,7 @@
 #include "core/shard/read/superseded.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/backdated.h"
+#include "core/versions/order.h"
 #include "core/versions/step.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/range_filter.h"
@@ -114,6 +115,26 @@ static enum sluice_status check_repeated(const struct range *self, const struct 
                                                          : SLUICE_OK;
 }
 
+/* Only a version that retention or a restored cut has reached can be the oldest of a key that had earlier ones. */
+static enum sluice_status find_order(const struct range *self, const struct version *version, uint32_t *out)
+{
+    struct versions *versions = self->replica->versions;
+    struct version previous;
+    bool is_first = false;
+    *out = ORDER_UNKNOWN;
+    if (!causes__orders_wanted(self->query))
+        return SLUICE_OK;
+    if ((version->flags & VERSION_OBJECT_TIME) != 0 && !version_is_in_order(version->flags) && version->version > 1 &&
+        version->time <=
+            MAX(versions_cutoffs(versions, UINT64_MAX).time, machine_restored(self->replica->machine)->cut)) {
+        const struct slice key = {version->key, version->key_size};
+        is_first = versions_by_version(versions, key, version->version - 1, false, &previous) != SLUICE_OK;
+        if (!is_first)
+            version_release(&previous);
+    }
+    return versions_order_of(versions, version, is_first, out);
+}
+
 static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)
 {
     const size_t at = self->body.size;
@@ -131,9 +152,13 @@ static enum sluice_status take_version(struct range *self, const struct version 
         if (!stored_type_matches(self->query, marked.content_type, marked.content_type_size))
             return SLUICE_OK;
     }
+    uint32_t order;
     const bool stray = is_stray(self, version, &held);
+    status = find_order(self, version, &order);
     if (versions_deferred(self->replica->versions))
         return SLUICE_AGAIN;
+    if (status != SLUICE_OK)
+        return status;
     if (stray && (!held || self->query->object_version == 0))
         return SLUICE_OK;
     if (!has_room(self, version)) {
@@ -150,8 +175,10 @@ static enum sluice_status take_version(struct range *self, const struct version 
     if (status != SLUICE_OK)
         return status;
     struct wire_record *record = (struct wire_record *)(void *)(self->body.data + at);
+    if (causes__orders_wanted(self->query))
+        record->epoch = order_tag(order);
     if (causes__wanted(self->query))
-        record->epoch = causes__tag(self->replica->group, self->log.command, &self->log.view, version);
+        record->epoch |= causes__tag(self->replica->group, self->log.command, &self->log.view, version);
     if (!ordered)
         record->flags |= WIRE_RECORD_UNORDERED;
     if (held)

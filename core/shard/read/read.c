@@ -13,6 +13,7 @@
 #include "core/versions/backdated.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/waiting.h"
+#include "protocol/retained.h"
 #include "protocol/stored_type.h"
 
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
@@ -207,13 +208,28 @@ void read__yield(struct replica *self, void *link, const struct wire_header *hea
         resume_next_round(self, waiting, tries);
 }
 
+uint64_t read__restored_cut(const struct replica *self, const struct wire_query *query, uint64_t scopes)
+{
+    const uint64_t cut = machine_restored_cut(self->machine, scopes);
+    const bool keys_tell = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 && query->to >= cut;
+    return keys_tell && machine_restored_all_keys(self->machine, cut) ? 0 : cut;
+}
+
 bool read__before_restored(const struct replica *self, const struct wire_query *query)
 {
     const struct slice key = {wire_query_key(query), query->key_size};
     return (query->flags & WIRE_QUERY_AT) && self->machine != NULL &&
-           query->at < machine_restored_cut(self->machine, versions_scopes_under(self->versions, key)) &&
+           query->at < read__restored_cut(self, query, versions_scopes_under(self->versions, key)) &&
            ((query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ||
             !machine_restored_hold(self->machine, query->at, query->at + 1));
+}
+
+/* A restored stand-in does not say when its key was deleted. */
+static bool is_missing_time(const struct replica *self, const struct wire_query *query, const struct version *found)
+{
+    const uint32_t flags = VERSION_RESTORED | VERSION_TOMBSTONE;
+    return restored_is_stand_in((found->flags & flags) == flags, found->content_type, found->content_type_size) &&
+           read__before_restored(self, query);
 }
 
 static enum sluice_status find_version(struct replica *self, const struct wire_query *query, bool with_value,
@@ -230,6 +246,10 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
         status = versions_by_time(self->versions, key, query->at, with_value, version);
     } else {
         status = versions_latest(self->versions, key, with_value, version);
+    }
+    if (status == SLUICE_OK && is_missing_time(self, query, version)) {
+        version_release(version);
+        return SLUICE_GONE;
     }
     if (status == SLUICE_OK && (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0)
         return versions_to_current(self->versions, key, with_value, version);

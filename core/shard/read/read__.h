@@ -99,6 +99,9 @@ void read__wait_for_value(struct replica *self, void *link, const struct wire_he
                           const struct wire_query *query, uint32_t tries);
 void read__yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
                  enum sluice_status status, uint32_t tries);
+/* Before this time, a read cannot trust the absence of a key from these scopes. By event time, each restored key can
+ * tell for itself which times it lacks. */
+uint64_t read__restored_cut(const struct replica *self, const struct wire_query *query, uint64_t scopes);
 /* What came back from a backup is all that there is from that one's time on; before, there may have been more. */
 bool read__before_restored(const struct replica *self, const struct wire_query *query);
 /* A key that is missing here may be in a pool that the client's map lacks. True: the request has been answered. */

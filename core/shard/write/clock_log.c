@@ -4,6 +4,7 @@
 
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_order.h"
+#include "protocol/restored_order.h"
 
 struct clock_command {
     struct wire_command command;
@@ -77,7 +78,8 @@ static bool needs_command(const struct host *host, const struct wire_command *co
     const bool any = host->level >= MACHINE_ORDER_LEVEL;
     const uint64_t time = view->operation->object_time;
     if (command->kind == WIRE_COMMAND_RESTORE)
-        return any ? time != wire_restored(view)->time : time > wire_restored(view)->time;
+        return restored_lead(view->operation) != 0 ||
+               (any ? time != wire_restored(view)->time : time > wire_restored(view)->time);
     return (view->operation->flags & WIRE_OBJECT_TIME) != 0 && (any || time > host->clock.last);
 }
 

@@ -11,6 +11,7 @@
 
 #include "api/sluice_backup.h"
 #include "api/sluice_large.h"
+#include "client/admin/mirror.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/random.h"
@@ -20,6 +21,7 @@
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
+#include "protocol/restored_order.h"
 
 #define PAGE_RECORDS     1000u
 #define PATIENCE_MS      60000u /* without an answer of any shard, where the caller names no time: values may be large */
@@ -36,6 +38,8 @@ static void writer_free(struct archive_writer *self)
     if (self->plan.number == 0)
         sluice__pin_advance(self->pin, 0);
     sluice__pin_destroy(self->pin);
+    json_decref(self->key_lists);
+    json_decref(self->lost_keys);
     emit_free(&self->notes);
     archive__free_waiting(self->waiting);
     archive__free_inventory(self->inventory);
@@ -62,7 +66,7 @@ static void fail(struct archive_writer *self, enum sluice_status status)
     self->part(self->arg, NULL, false, &failure);
 }
 
-static void send(struct archive_writer *self, struct emit *out, bool last)
+void archive__send(struct archive_writer *self, struct emit *out, bool last)
 {
     if (self->notes.out.size > 0 || self->notes.failed) {
         emit_bytes(&self->notes, out->out.data, out->out.size);
@@ -106,7 +110,7 @@ static void next_phase(struct archive_writer *self)
     plan->phase = plan->pool == 0 ? PHASE_END : PHASE_POOL;
 }
 
-static void keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out)
+void archive__keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out)
 {
     free(self->cursor);
     self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
@@ -180,7 +184,7 @@ static void on_chunk(void *arg, const struct sluice_answer *answer)
     archive__block_close(self, &out, at, BACKUP_CHUNK, 0);
     self->plan.sent++;
     archive__put_mark(self, &out);
-    send(self, &out, false);
+    archive__send(self, &out, false);
 }
 
 static void ask_chunk(struct archive_writer *self, const struct backup_view *view)
@@ -229,7 +233,7 @@ static void send_held(struct archive_writer *self)
             next_phase(self);
     }
     archive__put_mark(self, &out);
-    send(self, &out, false);
+    archive__send(self, &out, false);
 }
 
 static void hold_page(struct archive_writer *self, const struct sluice_answer *answer)
@@ -293,11 +297,11 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         return;
     }
     archive__put_objects(self, answer, BACKUP_RECORDS, &out);
-    keep_cursor(self, answer, &out);
+    archive__keep_cursor(self, answer, &out);
     if (answer->cursor == NULL)
         next_phase(self);
     archive__put_mark(self, &out);
-    send(self, &out, false);
+    archive__send(self, &out, false);
 }
 
 static void on_pool(void *arg, const struct sluice_answer *answer)
@@ -311,12 +315,18 @@ static void on_pool(void *arg, const struct sluice_answer *answer)
     archive__ask_page(self);
 }
 
+/* What a range or listing asks for beside its versions, given the time from which it would need origin tags. */
+static uint64_t tags_from(const struct plan *plan, uint64_t time)
+{
+    return plan->site.tags_from != 0 ? time : plan->format_9 ? ORDER_WITHOUT_TAGS : 0;
+}
+
 /* A full backup leaves purged versions out. An incremental one cannot: its chain would have a gap. */
 static void ask_range(struct archive_writer *self, const struct sluice_range *range, sluice_done done)
 {
     bool incremental = self->plan.cut == 0 && self->plan.after != 0;
     if (self->plan.site.wanted)
-        sluice__site_range(self->client, range, incremental, self->plan.site.tags_from != 0, done, self);
+        sluice__site_range(self->client, range, incremental, tags_from(&self->plan, 1), done, self);
     else
         (incremental ? sluice__stored_range : sluice_backup_range)(self->client, range, done, self);
 }
@@ -325,6 +335,8 @@ void archive__ask_page(struct archive_writer *self)
 {
     const struct plan *plan = &self->plan;
     self->asking = true;
+    if (archive__ask_keys(self))
+        return;
     if (plan->phase == PHASE_POOL && plan->by_pool) {
         archive__begin_pool(self);
         return;
@@ -347,7 +359,7 @@ void archive__ask_page(struct archive_writer *self)
                                          .deleted = true,
                                          .gaps = plan->by_pool && plan->notes,
                                          .pool = plan->pool};
-        struct site_list site = {.tags_from = plan->site.tags_from};
+        struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from)};
         if (plan->phase == PHASE_HELD) {
             site.written_from = plan->site.listed + 1;
             site.replaced_by = cut;
@@ -381,7 +393,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
     if (archive__over(self, answer) || !passes_lost(self, answer))
         return;
     archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
-    keep_cursor(self, answer, &out);
+    archive__keep_cursor(self, answer, &out);
     if (answer->cursor == NULL && ++self->listed == sizeof(lambda_prefixes) / sizeof(lambda_prefixes[0])) {
         self->preface = false;
         archive__put_mark(self, &out);
@@ -389,7 +401,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
     if (out.out.size == 0 && !out.failed) /* nobody asks for more after an empty part */
         ask_preface(self);
     else
-        send(self, &out, false);
+        archive__send(self, &out, false);
 }
 
 /* NULL: the lambda has no canary. */
@@ -427,7 +439,7 @@ static void on_file(void *arg, const struct sluice_answer *answer)
     self->file++;
     self->in_service = false;
     archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
-    send(self, &out, false);
+    archive__send(self, &out, false);
 }
 
 static void ask_preface(struct archive_writer *self)
@@ -437,7 +449,7 @@ static void ask_preface(struct archive_writer *self)
     struct sluice_call call = self->call;
     struct emit out = {0};
     if (archive__put_waiting(self, &out)) {
-        send(self, &out, false);
+        archive__send(self, &out, false);
         return;
     }
     call.admin = true;
@@ -512,7 +524,7 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
     } else if (self->plan.phase == PHASE_END) {
         sluice__pin_advance(self->pin, 0);
         archive__put_end(self, &out);
-        send(self, &out, true);
+        archive__send(self, &out, true);
     } else {
         archive__ask_page(self);
     }
@@ -531,7 +543,7 @@ static void on_pools(void *arg, const struct sluice_answer *answer)
     self->preface = json_array_size(json_object_get(self->definitions, "lambdas")) > 0;
     if (!self->preface)
         archive__put_mark(self, &out); /* the first block of versions may be the one that takes long */
-    send(self, &out, false);
+    archive__send(self, &out, false);
 }
 
 void archive__begin_stream(struct archive_writer *self)
@@ -691,6 +703,8 @@ static void on_founded(void *arg, const struct sluice_answer *answer)
     self->plan.site.wanted = self->plan.site.wanted && !self->given_up && sluice__retains(self->client);
     if (!self->plan.site.wanted)
         self->plan.site.tags_from = 0;
+    self->plan.format_9 =
+        self->plan.format_9 && self->plan.site.wanted && sluice__map(self->client)->level >= RESTORED_ORDER_LEVEL;
     if (self->given_up)
         writer_free(self);
     else if (sluice__retains(self->client))

@@ -13,6 +13,7 @@ struct archive_wanted {
     bool history;       /* every version that is kept */
     const char *since;  /* the "next" of the backup before; NULL: none */
     const char *cursor; /* a mark of a stream that broke off; NULL: the beginning */
+    uint64_t format;    /* the latest format that the reader takes; 0: the other members say */
     bool lambdas;       /* include lambdas, graphs and signing keys; the caller has checked for the admin role */
     bool notes;         /* the reader takes NOTE blocks */
     bool site;          /* include the versions that holds and open windows need */
@@ -48,6 +49,8 @@ uint64_t archive_time(const struct json_t *document, const char *name);
  * says. INVALID with a static sentence, MEMORY. Free `out`, which also holds their origin tags. */
 enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
                                     struct sluice_version **out, const char **why) SLUICE_MUST_CHECK;
+/* Marks those of a RECORDS block as coming from a pool that had lost no key altogether. */
+void archive_versions_have_all_keys(const struct backup_block *block, struct sluice_version *versions);
 /* Gives them to the store. */
 void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
                      const struct sluice_version *versions, sluice_done done, void *arg);

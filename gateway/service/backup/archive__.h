@@ -49,6 +49,7 @@ struct plan {
 
     bool by_pool;   /* see archive_pools.c; the other members here are for that */
     bool notes;     /* the reader takes NOTE blocks */
+    bool format_9;  /* and KEYS blocks, and the orders of versions */
     bool past;      /* the request named the time */
     uint64_t since; /* the time of the backup before; 0: none */
     uint64_t gap;   /* the pool is known to lack versions up to this time */
@@ -80,6 +81,8 @@ struct archive_writer {
     uint64_t release_bytes;
     uint64_t lead_ns;  /* of the backup's time over the present */
     struct emit notes; /* blocks that precede the next part */
+    json_t *key_lists; /* the current pool's prefixes whose keys are still to be listed; see archive_keys.c */
+    json_t *lost_keys; /* the pools that may lack keys altogether; NULL: that is not known */
 
     struct archive_waiting *waiting;     /* NULL: the backup does not record waiting events */
     struct archive_inventory *inventory; /* NULL: it has none */
@@ -95,6 +98,9 @@ struct archive_writer {
 /* archive.c */
 /* Nobody waits any more, or the store refuses. True: there is nothing more to do with the answer. */
 bool archive__over(struct archive_writer *self, const struct sluice_answer *answer);
+/* Frees `out`. The writer may be gone afterwards. */
+void archive__send(struct archive_writer *self, struct emit *out, bool last);
+void archive__keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out);
 void archive__on_time(void *arg, const struct sluice_answer *answer);
 void archive__ask_pools(struct archive_writer *self);
 void archive__ask_page(struct archive_writer *self);
@@ -128,6 +134,14 @@ bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
 /* Takes the gap of a page. False: the backup has failed. */
 bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *gap);
 
+/* archive_keys.c */
+/* Can an incremental backup continue the current pool past this gap? */
+bool archive__lists_keys(const struct archive_writer *self, const struct sluice_gap *gap);
+/* Continues with archive__ask_page. */
+void archive__begin_keys(struct archive_writer *self);
+/* Asks for the next KEYS block. False: there is none. */
+bool archive__ask_keys(struct archive_writer *self);
+
 /* archive_site.c */
 void archive__plan_holds(struct archive_writer *self);
 /* Without its hold, a key's delete can vanish after the backup has read the held value. */
@@ -160,6 +174,8 @@ static inline uint8_t archive__record_flags(const struct plan *plan)
 }
 
 /* Takes the document; NULL stands for a failed allocation. Call it before the part's first block is written. */
+void archive__put_document(struct archive_writer *self, enum backup_kind kind, json_t *document);
+/* The same for a NOTE block. */
 void archive__note(struct archive_writer *self, json_t *note);
 void archive__note_unreadable(struct archive_writer *self, const struct sluice_object *object);
 void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_MAX]);
@@ -168,7 +184,7 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
 size_t archive__block_open(struct emit *out);
 void archive__block_close(struct archive_writer *self, struct emit *out, size_t at, enum backup_kind kind,
                           uint32_t count);
-/* The origin tag that a version of a listing or a range needs in the backup, or 0. */
+/* The origin tag and order that a version of a listing or a range needs in the backup, or 0. */
 uint64_t archive__tag(const struct plan *plan, const struct sluice_object *object);
 void archive__put_record(const struct sluice_object *object, uint8_t flags, uint64_t tag, struct emit *out);
 void archive__put_objects(struct archive_writer *self, const struct sluice_answer *answer, enum backup_kind kind,

@@ -7,6 +7,7 @@
 #include "protocol/lambda/restored.h"
 #include "protocol/large.h"
 #include "protocol/map/shared_pools.h"
+#include "protocol/restored_order.h"
 
 /* Room for the header of a block, whose body is appended next. */
 size_t archive__block_open(struct emit *out)
@@ -30,15 +31,20 @@ void archive__block_close(struct archive_writer *self, struct emit *out, size_t 
     self->plan.bytes += sizeof(block) + size;
 }
 
-void archive__note(struct archive_writer *self, json_t *note)
+void archive__put_document(struct archive_writer *self, enum backup_kind kind, json_t *document)
 {
-    char *text = json_dumps(note, JSON_COMPACT);
+    char *text = json_dumps(document, JSON_COMPACT);
     size_t at = archive__block_open(&self->notes);
     self->notes.failed |= text == NULL;
     emit_text(&self->notes, text != NULL ? text : "");
-    archive__block_close(self, &self->notes, at, BACKUP_NOTE, 0);
+    archive__block_close(self, &self->notes, at, kind, 0);
     free(text);
-    json_decref(note);
+    json_decref(document);
+}
+
+void archive__note(struct archive_writer *self, json_t *note)
+{
+    archive__put_document(self, BACKUP_NOTE, note);
 }
 
 void archive__note_unreadable(struct archive_writer *self, const struct sluice_object *object)
@@ -68,7 +74,8 @@ static struct sluice_object placeholder_of(const struct sluice_object *lost)
 uint64_t archive__tag(const struct plan *plan, const struct sluice_object *object)
 {
     const bool needed = plan->site.fans_in || (object->epoch & ORIGIN_TAG_RUN) != 0;
-    return plan->site.tags_from != 0 && needed ? object->epoch : 0;
+    const uint64_t order = plan->format_9 ? ORDER_TAG_MASK : 0;
+    return object->epoch & (order | (plan->site.tags_from != 0 && needed ? ~ORDER_TAG_MASK : 0));
 }
 
 void archive__put_record(const struct sluice_object *object, uint8_t flags, uint64_t tag, struct emit *out)
@@ -142,6 +149,7 @@ static void put_content(const struct archive_writer *self, const char *pools, st
     json_t *content = json_loads(pools, 0, NULL);
     bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
     good = good && separate_shared_pools(sluice__map(self->client), content);
+    good = good && (self->lost_keys == NULL || json_object_set(content, "lost_keys", self->lost_keys) == 0);
     char *text = good && archive__describe_site(self, content) ? json_dumps(content, JSON_COMPACT) : NULL;
     if (text != NULL)
         emit_text(out, text);

@@ -45,10 +45,13 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
                  (unsigned long long)plan->gap, plan->notes ? "n" : "", plan->past ? "t" : "");
     const uint64_t *const site[] = SITE_NUMBERS(plan->site);
     size_t size = 0;
+    if (plan->format_9)
+        out[size++] = 'k';
     if (plan->site.tags_from != 0)
-        size = (size_t)snprintf(out, MARK_BYTES_MAX, "q%llx.%llx.%llx.%s", (unsigned long long)plan->site.waiting_cut,
-                                (unsigned long long)plan->site.waiting_pools, (unsigned long long)plan->site.tags_from,
-                                plan->site.fans_in ? "i" : "");
+        size +=
+            (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "q%llx.%llx.%llx.%s",
+                             (unsigned long long)plan->site.waiting_cut, (unsigned long long)plan->site.waiting_pools,
+                             (unsigned long long)plan->site.tags_from, plan->site.fans_in ? "i" : "");
     for (size_t i = 0; plan->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
         size += (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "%s%llx.", i == 0 ? "w" : "",
                                  (unsigned long long)*site[i]);
@@ -82,7 +85,7 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
 {
     char id[BACKUP_ID_TEXT_BYTES];
     uint64_t phase, ranges, pool;
-    *out = (struct plan){0};
+    *out = (struct plan){.format_9 = take_letter(&text, 'k')};
     if (take_letter(&text, 'q') &&
         !(take_number(&text, &out->site.waiting_cut) && take_number(&text, &out->site.waiting_pools) &&
           take_number(&text, &out->site.tags_from)))
@@ -128,6 +131,7 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
         (struct plan){.at = wanted->at_ns, .notes = wanted->notes, .ranges = wanted->history || wanted->since != NULL};
     *cursor = "";
     since[0] = '\0';
+    plan->format_9 = wanted->format >= BACKUP_VERSION_KEYS;
     plan->site.wanted = wanted->site;
     plan->site.tags_from = wanted->pipelines;
     if (wanted->pipelines && !(wanted->site && wanted->lambdas))

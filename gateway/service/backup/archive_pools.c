@@ -13,6 +13,7 @@
 #define LEAD_FIRST_NS (250 * NS_PER_MS)
 #define LEAD_MAX_NS   (4 * NS_PER_S)
 #define PIN_WAIT_MS   10000U
+#define PROBE_WAIT_MS 5000U /* where the backup can do without the response */
 
 static void refuse(struct archive_writer *self, const struct sluice_gap *gap, const char *when)
 {
@@ -39,13 +40,15 @@ static void note_lacking(struct archive_writer *self, const struct sluice_gap *g
 /* Asks for the gaps of a pool, or with 0 of all. Purges count only since an earlier backup. */
 static void probe(struct archive_writer *self, uint32_t pool, sluice_done done)
 {
-    const struct sluice_range range = {.call = self->call,
-                                       .prefix = "",
-                                       .time_from_ns = self->plan.since + 1,
-                                       .time_to_ns = self->plan.at,
-                                       .limit = 1,
-                                       .gaps = true,
-                                       .pool = pool};
+    struct sluice_range range = {.call = self->call,
+                                 .prefix = "",
+                                 .time_from_ns = self->plan.since + 1,
+                                 .time_to_ns = self->plan.at,
+                                 .limit = 1,
+                                 .gaps = true,
+                                 .pool = pool};
+    if (!self->plan.ranges)
+        range.call.timeout_ms = MIN(range.call.timeout_ms, PROBE_WAIT_MS);
     self->asking = true;
     (self->plan.since != 0 ? sluice_range : sluice_backup_range)(self->client, &range, done, self);
 }
@@ -66,12 +69,35 @@ static bool lacks_state(const struct plan *plan, const struct sluice_gap *gap)
 
 /* --- Before the stream --- */
 
+/* A full backup names the pools that may lack keys, so that the others can be listed by event time before its cut. */
+static void find_lost_keys(struct archive_writer *self, const struct sluice_answer *answer)
+{
+    json_auto_t *pools = json_array();
+    if (!self->plan.format_9 || self->plan.since != 0 || answer->status != SLUICE_OK)
+        return;
+    for (size_t i = 0; i < answer->gap_count; i++)
+        if ((answer->gaps[i].deletes || lacks_state(&self->plan, &answer->gaps[i])) &&
+            json_array_append_new(pools, json_string(answer->gaps[i].pool)) != 0)
+            return;
+    self->lost_keys = json_incref(pools);
+}
+
+static void on_gaps_of_cut(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (archive__over(self, &(struct sluice_answer){.status = SLUICE_OK}))
+        return;
+    find_lost_keys(self, answer);
+    archive__ask_pools(self);
+}
+
 static void on_gaps(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct plan *plan = &self->plan;
     if (archive__over(self, answer))
         return;
+    find_lost_keys(self, answer);
     for (const struct sluice_gap *gap = answer->gaps; gap != NULL && gap < answer->gaps + answer->gap_count; gap++) {
         if (plan->since != 0 && ends_chain(self, gap))
             return;
@@ -96,6 +122,8 @@ void archive__plan_pools(struct archive_writer *self)
         archive__plan_holds(self);
     if (plan->ranges)
         probe(self, 0, on_gaps);
+    else if (plan->format_9)
+        probe(self, 0, on_gaps_of_cut);
     else
         archive__ask_pools(self);
 }
@@ -164,12 +192,18 @@ static bool is_later(const struct archive_writer *self)
     return !self->plan.past && sluice__pool_created_ns(self->client, self->plan.pool) > self->plan.at;
 }
 
-/* An incremental backup cannot say which keys have vanished in a gap, so it then has the whole pool. */
+/* Keys may have vanished in a gap. An incremental backup then lists the remaining ones, or has the whole pool. */
 static void on_pool_gap(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     if (archive__over(self, answer) || (answer->gap_count > 0 && ends_chain(self, answer->gaps)))
         return;
+    if (answer->gap_count > 0 && archive__lists_keys(self, answer->gaps)) {
+        note(self, answer->gaps, "gap");
+        self->plan.gap = answer->gaps->until_ns;
+        archive__begin_keys(self);
+        return;
+    }
     if (answer->gap_count > 0) {
         note(self, answer->gaps, "replaced");
         self->plan.after = 0;

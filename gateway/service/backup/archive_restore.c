@@ -8,6 +8,7 @@
 #include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive.h"
+#include "protocol/restored_order.h"
 
 enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
                                     struct sluice_version **out, const char **why)
@@ -48,6 +49,13 @@ enum sluice_status archive_versions(const struct backup_block *block, const void
     ASSERT(count == records); /* the body was checked */
     *out = versions;
     return SLUICE_OK;
+}
+
+void archive_versions_have_all_keys(const struct backup_block *block, struct sluice_version *versions)
+{
+    uint64_t *tags = (uint64_t *)(versions + block->count);
+    for (size_t i = 0; i < block->count; i++)
+        tags[i] |= order_tag(ORDER_ALL_KEYS);
 }
 
 void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,

@@ -5,6 +5,7 @@
 #include "client/admin/retained.h"
 #include "client/lambda/waiting.h"
 #include "client/objects/range.h"
+#include "client/objects/reads.h"
 #include "core/base/panic.h"
 #include "protocol/map/map.h"
 
@@ -44,11 +45,18 @@ void sluice__range_where(struct sluice_client *client, const struct sluice_range
     sluice_range(client, request, done, arg);
 }
 
-void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental, bool tagged,
-                        sluice_done done, void *arg)
+void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
+                        uint64_t tags_from, sluice_done done, void *arg)
 {
-    (void)tagged;
+    (void)tags_from;
     (void)incremental;
+    sluice_range(client, request, done, arg);
+}
+
+void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
+                      sluice_done done, void *arg)
+{
+    (void)cut;
     sluice_range(client, request, done, arg);
 }
 

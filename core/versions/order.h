@@ -1,0 +1,28 @@
+/* The order of a version in a backup and after its restore; see protocol/restored_order.h. */
+#ifndef VERSIONS_ORDER_H
+#define VERSIONS_ORDER_H
+
+#include "core/versions/versions.h"
+#include "protocol/restored_order.h"
+
+/* The order of a version that a backup has read. Its flags usually give it. Otherwise this searches the event-time
+ * index if `is_first`, which says that the backup may lack the version before it. */
+enum sluice_status versions_order_of(struct versions *self, const struct version *version, bool is_first,
+                                     uint32_t *out) SLUICE_MUST_CHECK;
+/* For a restored version that was in order at its source, and is about to follow `latest` (number 0: there is none).
+ * Adds VERSION_IN_ORDER unless a stored version contradicts it. */
+enum sluice_status versions_restore_order(struct versions *self, const struct version *latest, struct version *next,
+                                          bool tied) SLUICE_MUST_CHECK;
+
+/* --- Between order.c and object_time.c --- */
+
+/* How far a key's readings reach, up to an event time. */
+struct order_reach {
+    uint64_t number; /* of the last retained reading; 0: there is none, or the search has stopped before it */
+    uint64_t time;   /* no retained reading is later */
+    uint64_t gone;   /* no removed reading is later */
+};
+enum sluice_status order__reach(struct versions *self, struct slice key, uint64_t until, uint64_t known,
+                                struct order_reach *out) SLUICE_MUST_CHECK;
+
+#endif

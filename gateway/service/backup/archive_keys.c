@@ -1,0 +1,163 @@
+/* An incremental backup of a pool whose shards hold shared pools, where retention has removed versions since the
+ * previous backup. Replacing that pool would copy the unchanged data of all its prefixes. The backup instead has the
+ * versions that remain, and KEYS blocks from which a restore can tell which of its keys are outdated:
+ *
+ * 1. Ask which of the prefixes have a gap.
+ * 2. For each, list the keys that have changed, with their first remaining version. If a delete may have vanished,
+ *    list its unchanged keys too.
+ *
+ * The blocks have no marks between them, so a broken stream repeats them all. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "client/admin/mirror.h"
+#include "client/objects/reads.h"
+#include "core/base/text.h"
+#include "gateway/service/backup/archive__.h"
+#include "protocol/map/shared_pools.h"
+
+#define PAGE_VERSIONS 4096U
+
+static json_t *time_json(uint64_t time)
+{
+    return json_sprintf("%llu", (unsigned long long)time);
+}
+
+/* The start of a pool's keys. */
+static json_t *folder_json(const char *pool)
+{
+    return json_sprintf("%s%s", pool, pool[0] != '\0' ? "/" : "");
+}
+
+static const struct map_pool *host_of(const struct archive_writer *self)
+{
+    const struct map *map = sluice__map(self->client);
+    const struct map_shard *shard = map_shard_find(map, self->plan.pool);
+    return shard != NULL ? &map->pools[shard->pool] : NULL;
+}
+
+static bool add_if_inside(json_t *folders, const char *outer, const char *pool)
+{
+    return strcmp(outer, pool) == 0 || !text_prefix_holds(outer, strlen(outer), pool, strlen(pool)) ||
+           json_array_append_new(folders, folder_json(pool)) == 0;
+}
+
+/* The folders of the shared pools inside a prefix, whose gaps are their own. */
+static json_t *shared_inside(const struct map_pool *host, const char *prefix)
+{
+    json_auto_t *folders = json_array();
+    for (size_t i = 0; host != NULL && i < host->shared_count; i++)
+        if (!host->shared[i].removed && !add_if_inside(folders, prefix, host->shared[i].prefix))
+            return NULL;
+    return json_incref(folders);
+}
+
+static bool is_excepted(const json_t *list, const struct sluice_object *object)
+{
+    const json_t *folders = json_object_get(list, "except");
+    for (size_t i = 0; i < json_array_size(folders); i++) {
+        const json_t *folder = json_array_get(folders, i);
+        if (object->key_size >= json_string_length(folder) &&
+            memcmp(object->key, json_string_value(folder), json_string_length(folder)) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* NULL: no memory. */
+static json_t *keys_json(const struct archive_writer *self, const json_t *list, const struct sluice_answer *answer)
+{
+    json_auto_t *keys = json_object();
+    for (size_t i = 0; i < answer->object_count; i++) {
+        const struct sluice_object *object = &answer->objects[i];
+        if (is_excepted(list, object) || json_array_size(json_object_getn(keys, object->key, object->key_size)) > 0)
+            continue;
+        json_t *first = object->time_ns > self->plan.since
+                            ? json_pack("[I, o]", (json_int_t)object->version, time_json(object->time_ns))
+                            : json_array();
+        if (json_object_setn_new(keys, object->key, object->key_size, first) != 0)
+            return NULL;
+    }
+    return json_incref(keys);
+}
+
+static void on_keys(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    struct emit out = {0};
+    if (archive__over(self, answer))
+        return;
+    json_t *list = json_array_get(self->key_lists, 0);
+    json_t *block = json_pack("{s:o, s:b}", "keys", keys_json(self, list, answer), "last", answer->cursor == NULL);
+    if (json_object_update(block, list) != 0) {
+        json_decref(block);
+        block = NULL;
+    }
+    archive__put_document(self, BACKUP_KEYS, block);
+    archive__keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL)
+        (void)json_array_remove(self->key_lists, 0);
+    archive__send(self, &out, false);
+}
+
+bool archive__ask_keys(struct archive_writer *self)
+{
+    const json_t *list = json_array_get(self->key_lists, 0);
+    if (list == NULL)
+        return false;
+    const json_t *prefix = json_object_get(list, "prefix");
+    const bool complete = json_is_true(json_object_get(list, "complete"));
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = json_string_value(prefix),
+                                       .prefix_size = json_string_length(prefix),
+                                       .time_from_ns = complete ? 1 : self->plan.since + 1,
+                                       .time_to_ns = self->plan.at,
+                                       .limit = PAGE_VERSIONS,
+                                       .cursor = self->cursor,
+                                       .gaps = true,
+                                       .pool = self->plan.pool};
+    self->asking = true;
+    sluice__site_range(self->client, &range, !complete, 0, on_keys, self);
+    return true;
+}
+
+static void on_named_gaps(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    const struct plan *plan = &self->plan;
+    if (archive__over(self, answer))
+        return;
+    json_decref(self->key_lists);
+    self->key_lists = json_array();
+    for (size_t i = 0; i < answer->gap_count; i++) {
+        const struct sluice_gap *gap = &answer->gaps[i];
+        json_t *list = json_pack("{s:s, s:o, s:o, s:o, s:o, s:b}", "pool",
+                                 sluice__pool_prefix(self->client, plan->pool), "since_ns", time_json(plan->since),
+                                 "until_ns", time_json(MIN(plan->gap, plan->at)), "prefix", folder_json(gap->pool),
+                                 "except", shared_inside(host_of(self), gap->pool), "complete", gap->deletes);
+        self->notes.failed |= json_array_append_new(self->key_lists, list) != 0;
+    }
+    archive__ask_page(self);
+}
+
+bool archive__lists_keys(const struct archive_writer *self, const struct sluice_gap *gap)
+{
+    const struct map_pool *host = host_of(self);
+    /* Without the pin, a delete could vanish after its key has been listed. */
+    return self->plan.format_9 && host != NULL && host->shared_count > 0 && gap->cause == SLUICE_GAP_RETENTION &&
+           !gap->unheld;
+}
+
+void archive__begin_keys(struct archive_writer *self)
+{
+    const struct sluice_range range = {.call = self->call,
+                                       .prefix = "",
+                                       .time_from_ns = self->plan.since + 1,
+                                       .time_to_ns = self->plan.at,
+                                       .limit = 1,
+                                       .gaps = true,
+                                       .pool = self->plan.pool};
+    self->asking = true;
+    sluice__range_in(self->client, &range, &(struct read_cut){0}, on_named_gaps, self);
+}

@@ -1,0 +1,58 @@
+/* What a backup says about the event times of the versions that it leaves out. Frozen from RESTORED_ORDER_LEVEL on.
+ *
+ * A restored version is its key's reading only where no missing version can have been. Its *order* bounds the event
+ * times of the key's earlier versions. It is the top byte of the version's origin tag (protocol/lambda/restored.h),
+ * which the release of level 6 ignores. */
+#ifndef PROTOCOL_RESTORED_ORDER_H
+#define PROTOCOL_RESTORED_ORDER_H
+
+#include "protocol/wire.h"
+
+#define RESTORED_ORDER_LEVEL 7U
+
+/* In the `epoch` of a backup's range or listing: the records have orders, but no origin tags. */
+#define ORDER_WITHOUT_TAGS UINT64_MAX
+
+#define ORDER_UNKNOWN 0U /* the earlier event times are presumed not to be after the version's commit timestamp */
+#define ORDER_AFTER   1U /* they are all before its event time */
+#define ORDER_TIED    2U /* none is after its event time */
+/* Any higher value is a class C. Some earlier event times lead the commit timestamp, by less than 2^(C+1) ns. Unless
+ * ORDER_NEAR is set too, they lead it by at least 2^C ns. */
+#define ORDER_CLASS_MIN 3U
+#define ORDER_CLASS     63U
+#define ORDER_NEAR      64U
+/* Added by a restore, and not part of a backup: the version's pool had lost no key altogether. */
+#define ORDER_ALL_KEYS 128U
+
+#define ORDER_TAG_SHIFT 56
+#define ORDER_TAG_MASK  (UINT64_MAX << ORDER_TAG_SHIFT)
+
+static inline uint64_t order_tag(uint32_t order)
+{
+    return (uint64_t)order << ORDER_TAG_SHIFT;
+}
+
+/* Flags of wire_restored. A class is in the upper byte of the operation's `reserved`. */
+#define WIRE_RESTORED_IN_ORDER 32U
+#define WIRE_RESTORED_TIED     64U
+#define WIRE_RESTORED_ALL_KEYS 128U
+#define WIRE_RESTORED_CLASS    0x7f00U
+
+static inline void restored_set_order(struct wire_operation *operation, struct wire_restored *head, uint64_t tag)
+{
+    const uint32_t byte = (uint32_t)(tag >> ORDER_TAG_SHIFT);
+    const uint32_t order = byte & ~ORDER_ALL_KEYS;
+    head->flags |= (byte & ORDER_ALL_KEYS) != 0 ? WIRE_RESTORED_ALL_KEYS : 0;
+    if (order == ORDER_AFTER || order == ORDER_TIED)
+        head->flags |= WIRE_RESTORED_IN_ORDER | (order == ORDER_TIED ? WIRE_RESTORED_TIED : 0);
+    else
+        operation->reserved = (uint16_t)(order << 8);
+}
+
+/* The class with its flag ORDER_NEAR, or 0. */
+static inline uint32_t restored_lead(const struct wire_operation *operation)
+{
+    return (operation->reserved & WIRE_RESTORED_CLASS) >> 8;
+}
+
+#endif
