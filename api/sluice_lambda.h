@@ -392,6 +392,14 @@ struct sluice_host {
      * a write that the pool's lateness still allows could change it. In a visitor, it is about the visited object. The
      * manifest's `wait_for` makes reads up to the event's own time final. */
     int (*last_read_final)(struct sluice_context *context);
+    /* For adapters, whose libraries may write to memory that they should only read. Takes a pin from `pin` or from a
+     * loader, which stays the caller's, and returns another that keeps `*bytes`: the same bytes, but writing to them
+     * changes no stored value. Those of an output buffer fill it. A put stores what they are at the time of the call,
+     * and copies them only if they have changed since this call or their first put. The context of a loader is NULL.
+     * NULL if the store cannot do that for this value: copy it then. */
+    void *(*copy_on_write)(struct sluice_context *context, void *pin, void **bytes);
+    /* For adapters: the cluster level whose conventions for values and times the lambda keeps, 5 or 6. */
+    uint64_t conventions;
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

@@ -67,3 +67,13 @@ PyObject *python_event_times(PyObject *context, PyObject *none)
     return Py_BuildValue("KKi", (unsigned long long)event->time_ns, (unsigned long long)event->object_time_ns,
                          self->memory->relative_clock);
 }
+
+PyObject *python_keeps_level_5(PyObject *context, PyObject *none)
+{
+    const struct context *self = (const struct context *)context;
+    (void)none;
+    if (!python_usable(self))
+        return NULL;
+    return PyBool_FromLong(self->host->size > offsetof(struct sluice_host, conventions) &&
+                           self->host->conventions == 5);
+}

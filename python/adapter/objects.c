@@ -1,53 +1,10 @@
-/* What a function is given: objects, whose values are looked at in place, and the context of its run. */
+/* What a function is given: objects, and the context of its run. */
 #include "python/adapter/python__.h"
 
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <structmember.h>
-
-/* --- Memory of a run ------------------------------------------------------------------------------------------------
- */
-
-struct memory *memory_create(const struct sluice_host *host, struct sluice_context *context)
-{
-    struct memory *self = PyMem_Calloc(1, sizeof(*self));
-    if (self == NULL) {
-        PyErr_NoMemory();
-        return NULL;
-    }
-    self->refs = 1;
-    self->context = context;
-    self->host = host;
-    self->thread = PyThread_get_thread_ident();
-    if (host->size > offsetof(struct sluice_host, let_go) && host->keep != NULL && host->let_go != NULL) {
-        self->keep = host->keep;
-        self->let_go = host->let_go;
-    }
-    return self;
-}
-
-static void memory_unref(struct memory *self)
-{
-    if (--self->refs == 0)
-        PyMem_Free(self);
-}
-
-static void memory_settle(struct memory *self)
-{
-    if (!self->over || self->views > 0 || self->kept == NULL)
-        return;
-    void *kept = self->kept;
-    self->kept = NULL;
-    self->let_go(kept);
-}
-
-void memory_end(struct memory *self)
-{
-    self->over = true;
-    memory_settle(self);
-    memory_unref(self);
-}
 
 /* --- Object ---------------------------------------------------------------------------------------------------------
  */
@@ -57,6 +14,7 @@ struct object {
     PyObject *key, *content_type;
     struct sluice_lambda_object raw; /* its texts are gone with the run */
     void *block;                     /* of a query: holds the value, whatever becomes of the run */
+    struct value value;              /* without a block */
     uint32_t attempt;
     unsigned long long origin_time_ns, origin_object_time_ns, hops;
     PyObject *traceparent, *run_traceparent; /* NULL: none */
@@ -77,6 +35,7 @@ PyObject *python_object_create(const struct sluice_lambda_object *object, uint32
     self->raw = *object;
     python_note_event_time(memory, object->object_time_ns);
     self->block = NULL;
+    self->value = (struct value){0};
     self->attempt = attempt;
     self->origin_time_ns = self->origin_object_time_ns = self->hops = 0;
     self->traceparent = self->run_traceparent = self->labels = self->final = NULL;
@@ -142,6 +101,7 @@ static void object_free(PyObject *object)
     Py_XDECREF(self->labels);
     Py_XDECREF(self->final);
     free(self->block);
+    python_value_deinit(&self->value);
     memory_unref(self->memory);
     PyObject_Free(self);
 }
@@ -149,7 +109,6 @@ static void object_free(PyObject *object)
 static int object_view(PyObject *object, Py_buffer *view, int flags)
 {
     struct object *self = (struct object *)object;
-    struct memory *memory = self->memory;
     view->obj = NULL;
     if (self->raw.value == NULL && self->raw.size > 0) {
         PyErr_Format(PyExc_BufferError, "%U was listed without its value: get it", self->key);
@@ -159,41 +118,21 @@ static int object_view(PyObject *object, Py_buffer *view, int flags)
         void *own = self->raw.value == NULL ? self->block : (void *)(uintptr_t)self->raw.value;
         return PyBuffer_FillInfo(view, object, own, (Py_ssize_t)self->raw.size, 1, flags);
     }
-    if (memory->keep == NULL || (memory->over && memory->kept == NULL)) {
-        PyErr_SetString(PyExc_BufferError,
-                        memory->keep == NULL ? "values are copied here: use .value"
-                                             : "the run is over, and its values are gone: keep bytes(event.value), or "
-                                               "event.value itself");
+    void *bytes = python_value_view(&self->value, self->memory, &self->raw);
+    if (bytes == NULL)
         return -1;
-    }
-    if (memory->kept == NULL && (memory->kept = memory->keep(memory->context)) == NULL) {
-        PyErr_NoMemory();
-        return -1;
-    }
-    static const char nothing[] = "";
-    const void *value = self->raw.value == NULL ? nothing : self->raw.value;
-    if (PyBuffer_FillInfo(view, object, (void *)(uintptr_t)value, (Py_ssize_t)self->raw.size, 1, flags) != 0)
-        return -1;
-    memory->views++;
-    return 0;
+    if (PyBuffer_FillInfo(view, object, bytes, (Py_ssize_t)self->raw.size, 1, flags) == 0)
+        return 0;
+    python_value_unview(&self->value, self->memory);
+    return -1;
 }
 
 static void object_unview(PyObject *object, Py_buffer *view)
 {
-    struct memory *memory = ((struct object *)object)->memory;
+    struct object *self = (struct object *)object;
     (void)view;
-    if (((struct object *)object)->block != NULL)
-        return;
-    memory->views--;
-    memory_settle(memory);
-}
-
-PyObject *python_view_create(const void *bytes, uint64_t size)
-{
-    PyObject *copy = PyBytes_FromStringAndSize(bytes, (Py_ssize_t)size);
-    PyObject *view = copy == NULL ? NULL : PyMemoryView_FromObject(copy);
-    Py_XDECREF(copy);
-    return view;
+    if (self->block == NULL)
+        python_value_unview(&self->value, self->memory);
 }
 
 static PyObject *object_value(PyObject *object, void *closure)
@@ -202,13 +141,7 @@ static PyObject *object_value(PyObject *object, void *closure)
     (void)closure;
     if (self->raw.deleted != 0 || (self->raw.value == NULL && self->raw.size > 0))
         Py_RETURN_NONE;
-    if (self->block != NULL || self->memory->keep != NULL)
-        return PyMemoryView_FromObject(object);
-    if (self->memory->over) {
-        PyErr_SetString(PyExc_ValueError, "the run is over, and its values are gone: keep event.value");
-        return NULL;
-    }
-    return python_value_view(self->memory, self->raw.value, self->raw.size);
+    return PyMemoryView_FromObject(object);
 }
 
 static PyObject *object_deleted(PyObject *object, void *closure)
@@ -292,8 +225,7 @@ static PyMemberDef object_members[] = {
     {0},
 };
 static PyGetSetDef object_getters[] = {
-    {"value", object_value, NULL, "the bytes in place, as a memoryview; None if it is deleted, or was only listed",
-     NULL},
+    {"value", object_value, NULL, "the bytes, as a memoryview; None if it is deleted, or was only listed", NULL},
     {"time", object_datetime, NULL, "the commit timestamp, as a datetime", (char[]){"time_ns"}},
     {"event_time", object_datetime, NULL, "the event time, as a datetime", (char[]){"object_time_ns"}},
     {"deleted", object_deleted, NULL, NULL, NULL},
@@ -604,6 +536,7 @@ static PyMethodDef context_methods[] = {
     {"_sandboxed", context_sandboxed, METH_NOARGS, NULL},
     {"_extend_deadline", context_extend_deadline, METH_O, NULL},
     {"_event_times", python_event_times, METH_NOARGS, NULL},
+    {"_keeps_level_5", python_keeps_level_5, METH_NOARGS, NULL},
     {"_cut_ns", python_cut, METH_NOARGS, NULL},
     {"_timer_change", python_timer_change, METH_VARARGS, NULL},
     {"_timed_details", python_timed_details, METH_NOARGS, NULL},

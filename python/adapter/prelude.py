@@ -31,7 +31,7 @@ sys.modules["sluice_lambda._host"] = _sluice_lambda  # what the modules from pyt
 _handlers = _embedded("sluice_lambda._handlers")
 _decorator, _refuse_generator = _handlers.decorator, _handlers.refuse_generator
 _conversions = _extend("sluice_lambda._conversions")
-_holds, _decode = _conversions.holds, _conversions.decode
+_holds, _decode, _flatten = _conversions.holds, _conversions.decode, _conversions.flatten
 
 _count = 0
 _directory = None  # of the bundle that this process runs

@@ -230,7 +230,7 @@ static PyModuleDef prelude_module = {PyModuleDef_HEAD_INIT, .m_name = "_sluice_l
 
 PyObject *python_prelude_call(const char *function, PyObject *first, PyObject *second)
 {
-    return PyObject_CallMethod(prelude, function, "OO", first, second);
+    return PyObject_CallMethod(prelude, function, second != NULL ? "OO" : "(O)", first, second);
 }
 
 static PyObject *prelude_create(void)

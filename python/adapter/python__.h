@@ -26,30 +26,62 @@ struct watch {
     PyObject *function;
 };
 
-/* Calls a function of the prelude's with both; a new reference, or NULL with an exception set. */
+/* Calls a function of the prelude's with one or both; a new reference, or NULL with an exception set. */
 PyObject *python_prelude_call(const char *function, PyObject *first, PyObject *second);
 
-/* --- objects.c: Object and Context ----------------------------------------------------------------------------------
- */
+/* --- values.c: the bytes that Python sees ------------------------------------------------------------------------- */
 
-/* The values that one run was given. Python may hold on to them (a NumPy array keeps its buffer): then they are kept
- * beyond the run, until the last view is gone. */
+#define PYTHON_SHARED_BYTES_MIN 65536U /* the store shares no smaller value, and copies it at a put */
+
+/* Native libraries ignore that a buffer is read-only, so Python never sees the store's own bytes. */
+struct copy {
+    void *bytes; /* NULL: there is none */
+    void *pin;   /* NULL: `bytes` is from malloc */
+    void (*unpin)(void *pin);
+};
+/* Takes over `pin`, the value's or NULL. `context` is NULL for a loader. False with an exception set. */
+bool python_copy_init(struct copy *self, const struct sluice_host *host, struct sluice_context *context, void *pin,
+                      const void *stored, uint64_t size);
+void python_copy_deinit(struct copy *self);
+
+/* An object's copy of its value. It lasts from the first view until the run is over and the last view is gone. */
+struct value {
+    struct copy copy;
+    size_t views;
+    struct value *next, **link; /* in its run's list; `link` is NULL outside */
+};
+
+/* The values that one run was given. While a view of one of them exists, the others stay readable beyond the run, if
+ * the store can keep them. */
 struct memory {
     size_t refs;  /* of the run and of objects */
-    size_t views; /* buffers that look at it */
+    size_t views; /* of all its values */
     bool over;
     bool relative_clock; /* the run has met an event time below CALENDAR_MIN_NS */
     const struct sluice_host *host;
     unsigned long thread;                          /* of the run */
     struct sluice_context *context;                /* until then */
+    struct value *copied;                          /* until then */
     void *kept;                                    /* since the first view */
-    void *(*keep)(struct sluice_context *context); /* NULL: the store can't keep it, so values are copied */
+    void *(*keep)(struct sluice_context *context); /* NULL: the store can't keep it */
     void (*let_go)(void *kept);
 };
 /* NULL with an exception set. */
 struct memory *memory_create(const struct sluice_host *host, struct sluice_context *context);
+void memory_unref(struct memory *self);
 /* The run is over. */
 void memory_end(struct memory *self);
+
+/* Begins a view of the object's value, and returns its bytes. NULL with an exception set. */
+void *python_value_view(struct value *self, struct memory *memory, const struct sluice_lambda_object *object);
+void python_value_unview(struct value *self, struct memory *memory);
+void python_value_deinit(struct value *self);
+/* A copy as bytes, and a memoryview of one. NULL with an exception set. */
+PyObject *python_bytes_create(const void *bytes, uint64_t size);
+PyObject *python_view_create(const void *bytes, uint64_t size);
+
+/* --- objects.c: Object and Context ----------------------------------------------------------------------------------
+ */
 
 struct context {
     PyObject_HEAD const struct sluice_host *host;
@@ -83,17 +115,12 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
 PyObject *python_context_create(const struct sluice_host *host, struct sluice_context *context, struct memory *memory);
 /* No call is made through it any more. */
 void python_context_end(PyObject *context);
-/* A memoryview of a copy; NULL with an exception set. */
-PyObject *python_view_create(const void *bytes, uint64_t size);
 
 /* --- buffers.c ---------------------------------------------------------------------------------------------------- */
 
 extern PyTypeObject python_pinned_type;
-/* A memoryview of a value of the run that stays valid after it: in place if the value can be pinned. */
-PyObject *python_value_view(const struct memory *memory, const void *bytes, uint64_t size);
-/* A memoryview that takes over the pin, also on failure. */
-PyObject *python_pinned_view(const struct sluice_host *host, void *pin, const void *bytes, uint64_t size,
-                             bool writable);
+/* A memoryview that takes over the copy, also on failure. */
+PyObject *python_pinned_view(struct copy copy, uint64_t size, bool writable);
 PyObject *python_buffer(PyObject *context, PyObject *size);
 
 /* --- conversions.c ------------------------------------------------------------------------------------------------ */
@@ -107,6 +134,8 @@ PyObject *python_encode(PyObject *context, const char *call, PyObject **value, c
 void python_note_event_time(struct memory *memory, uint64_t time);
 /* Context._event_times(): the event's commit timestamp and event time, and memory.relative_clock. */
 PyObject *python_event_times(PyObject *context, PyObject *none);
+/* Context._keeps_level_5(): whether the lambda has the conventions of that cluster level. */
+PyObject *python_keeps_level_5(PyObject *context, PyObject *none);
 
 /* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------
  */
@@ -120,7 +149,8 @@ PyObject *python_remove(PyObject *context, PyObject *arguments, PyObject *names)
 PyObject *python_trigger(PyObject *context, PyObject *arguments, PyObject *names);
 extern PyTypeObject python_state_type;
 PyObject *python_state_create(PyObject *context, void *closure);
-/* The bytes of a text, or of anything with a buffer: bytes, memoryview, a NumPy array. False with an exception set. */
+/* The bytes of a text, or of anything with a buffer, in C order: bytes, memoryview, a NumPy array. False with an
+ * exception set, also for an array that its bytes would not represent. */
 bool python_bytes_borrow(PyObject *value, Py_buffer *view);
 
 /* --- queries.c ------------------------------------------------------------------------------------------------------

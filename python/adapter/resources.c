@@ -21,8 +21,10 @@ static __thread struct getting *getting;
 static PyObject *call_loader(const struct resource *self, struct sluice_load *load)
 {
     const struct sluice_lambda_object *object = &load->object;
-    PyObject *view = python_pinned_view(getting->host, load->pin, object->value, object->size, false);
+    struct copy copy;
+    const bool copied = python_copy_init(&copy, getting->host, NULL, load->pin, object->value, object->size);
     load->pin = NULL;
+    PyObject *view = copied ? python_pinned_view(copy, object->size, false) : NULL;
     if (view == NULL)
         return NULL;
     struct python_run run;

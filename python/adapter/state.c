@@ -44,7 +44,7 @@ static PyObject *state_get(PyObject *object, PyObject *arguments, PyObject *name
     PyEval_RestoreThread(thread);
     if (result == SLUICE_LAMBDA_NOT_FOUND)
         return Py_NewRef(fallback);
-    return result == 0 ? PyBytes_FromStringAndSize(value, (Py_ssize_t)size) : refuse(result, "state.get", name);
+    return result == 0 ? python_bytes_create(value, size) : refuse(result, "state.get", name);
 }
 
 static PyObject *state_put(PyObject *object, PyObject *arguments, PyObject *names)

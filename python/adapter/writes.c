@@ -3,10 +3,37 @@
 
 #define LARGE_BYTES 65536u /* to copy less takes no longer than to let others run Python meanwhile */
 
+/* A class that is written in Python may have more than its memory shows, as a masked array does. */
+static bool borrow_plain(PyObject *value, Py_buffer *view)
+{
+    if (PyType_HasFeature(Py_TYPE(value), Py_TPFLAGS_HEAPTYPE))
+        return false;
+    if (PyObject_GetBuffer(value, view, PyBUF_C_CONTIGUOUS | PyBUF_FORMAT) != 0) {
+        PyErr_Clear();
+        return false;
+    }
+    if (view->format == NULL || strchr(view->format, 'O') == NULL)
+        return true;
+    PyBuffer_Release(view);
+    return false;
+}
+
+static bool borrow_buffer(PyObject *value, Py_buffer *view)
+{
+    if (!PyObject_CheckBuffer(value))
+        return PyObject_GetBuffer(value, view, PyBUF_SIMPLE) == 0; /* for its error */
+    if (borrow_plain(value, view))
+        return true;
+    PyObject *flat = python_prelude_call("_flatten", value, NULL);
+    const bool borrowed = flat != NULL && PyObject_GetBuffer(flat, view, PyBUF_SIMPLE) == 0;
+    Py_XDECREF(flat);
+    return borrowed;
+}
+
 bool python_bytes_borrow(PyObject *value, Py_buffer *view)
 {
     if (!PyUnicode_Check(value))
-        return PyObject_GetBuffer(value, view, PyBUF_SIMPLE) == 0;
+        return borrow_buffer(value, view);
     Py_ssize_t size;
     const char *text = PyUnicode_AsUTF8AndSize(value, &size);
     return text != NULL && PyBuffer_FillInfo(view, value, (void *)(uintptr_t)text, size, 1, PyBUF_SIMPLE) == 0;

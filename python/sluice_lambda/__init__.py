@@ -46,7 +46,7 @@ class Object(Protocol):
     event_time: datetime
     """The time that the writer gave, or else the commit timestamp."""
     value: memoryview
-    """The bytes, without a copy. It is None if the object is deleted, or was read without its value."""
+    """The object's own copy of the bytes. It is None if the object is deleted, or was read without its value."""
     final: bool | None
     """Of a read by event time: whether no later write can change its result. Otherwise None."""
     id: str

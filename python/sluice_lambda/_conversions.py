@@ -60,12 +60,28 @@ def _has_buffer(value: Any) -> bool:
     return True
 
 
-def _is_raw(value: Any, content_type: str | None, call: str) -> bool:
+def flatten(value: Any) -> Any:
+    """Something with a buffer, as one whose memory is in C order. Raises if that memory would not represent it."""
+    numpy = sys.modules.get("numpy")
+    if numpy is not None and isinstance(value, (numpy.ndarray, numpy.void)):
+        if "numpy.ma" in sys.modules and isinstance(value, numpy.ma.MaskedArray) and any(numpy.ma.getmask(value).tobytes()):
+            raise TypeError("a masked array would lose its mask; store array.filled(...)")
+        has_objects, flat = value.dtype.hasobject, numpy.ascontiguousarray(value)
+    else:
+        view = memoryview(value)
+        has_objects = "O" in "".join(view.format.split(":")[::2])  # the names of fields stand between colons
+        flat = view if view.c_contiguous else memoryview(view.tobytes())
+    if has_objects:
+        raise TypeError("an array of Python objects cannot be stored as bytes; store array.tolist(), or use a numeric dtype")
+    return flat
+
+
+def _is_raw(context: Any, value: Any, content_type: str | None, call: str) -> bool:
     """Whether the value's own memory is stored. Patches and state have no content type that could tell a reader otherwise."""
     numpy = sys.modules.get("numpy")
     if numpy is None or not isinstance(value, (numpy.ndarray, numpy.number, numpy.bool_)):
         return isinstance(value, str) or _has_buffer(value)
-    if call not in ("put", "trigger"):
+    if call not in ("put", "trigger") or context._keeps_level_5():
         return True
     media = _media_type(content_type or "")
     if not isinstance(value, numpy.ndarray):
@@ -76,7 +92,7 @@ def _is_raw(value: Any, content_type: str | None, call: str) -> bool:
 
 def encode(context: Any, value: Any, content_type: str | None, call: str) -> tuple[Any, str | None]:
     """Text or a buffer, and its content type if it has one. `call` is put, trigger, state, merge or patch."""
-    if _is_raw(value, content_type, call):
+    if _is_raw(context, value, content_type, call):
         return value, content_type
     if hasattr(value, "encode") and hasattr(value, "type"):
         return value.encode(), value.type if content_type is None else content_type
@@ -140,7 +156,7 @@ def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bo
             return number
     if clock == "commit" and number in WRONG_UNIT:
         raise ValueError(f"commit timestamps are nanoseconds since 1970; {number} looks like seconds, milliseconds or microseconds")
-    if clock == "commit" or not 0 < number < WRONG_UNIT.stop:
+    if clock == "commit" or not 0 < number < WRONG_UNIT.stop or context._keeps_level_5():
         return number
     time = number * _unit(context, number, key, is_prefix)
     if time >= 2**63:
@@ -159,7 +175,8 @@ def read_time(context: Any, given: Any) -> int:
     """The argument `at`. 0 stands for the run's cut."""
     if given is None or _whole(given) == 0:
         return 0
-    time = time_ns(context, given, "commit")
+    number = _whole(given)
+    time = number if number is not None and context._keeps_level_5() else time_ns(context, given, "commit")
     if not 0 <= time < 2**64:
         raise ValueError(f"at must be a time between 1970 and the run's cut, not {given!r}")
     return max(time, 1)

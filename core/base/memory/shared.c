@@ -14,6 +14,7 @@
 struct view {
     struct buf *value; /* NULL: the file belongs to another process */
     size_t head_size;
+    shared__spare_copy copy; /* only of another process's file */
     struct buf buf;
 };
 
@@ -75,16 +76,17 @@ static void view_free(struct buf *buf)
 {
     const struct view *self = view_of(buf);
     struct buf *value = self->value;
+    shared__unmap(atomic_load(&self->copy), 0, buf->size);
     shared__unmap(buf->data + self->head_size, sizeof(*self) + self->head_size, buf->size - self->head_size);
     buf_unref(value);
     atomic_fetch_sub(&view_count, 1);
 }
 
-static struct view *view_create(int fd, uint32_t head_size, uint32_t size, int protection)
+static struct view *view_create(int fd, uint32_t head_size, uint32_t size, enum shared__access access)
 {
     uint8_t *start = NULL;
     if (atomic_fetch_add(&view_count, 1) < VIEWS_MAX)
-        start = shared__map(fd, sizeof(struct view) + head_size, size, protection);
+        start = shared__map(fd, sizeof(struct view) + head_size, size, access);
     if (start == NULL) {
         atomic_fetch_sub(&view_count, 1);
         return NULL;
@@ -100,7 +102,7 @@ static struct view *view_create(int fd, uint32_t head_size, uint32_t size, int p
 struct buf *shared_join(const void *head, uint32_t head_size, struct buf *value)
 {
     ASSERT(shared_is_value(value) && head_size % 8 == 0);
-    struct view *self = view_create(file_of(value)->fd, head_size, value->size, PROT_READ);
+    struct view *self = view_create(file_of(value)->fd, head_size, value->size, SHARED__READ);
     if (self == NULL)
         return NULL;
     self->value = buf_ref(value);
@@ -120,13 +122,21 @@ struct buf *shared_tail(const struct buf *buf)
 
 struct buf *shared_map(int fd, uint32_t size, bool writable)
 {
-    struct view *self = view_create(fd, 0, size, writable ? PROT_READ | PROT_WRITE : PROT_READ);
+    struct view *self = view_create(fd, 0, size, writable ? SHARED__WRITE : SHARED__READ);
     if (self == NULL)
         return NULL;
     /* Write faults map one page each. Read faults map many, and those of a memory file are writable at once. */
     if (writable)
         (void)madvise(self->buf.data, size, MADV_POPULATE_READ);
     return &self->buf;
+}
+
+struct shared__backing shared__backing_of(const struct buf *buf)
+{
+    if (shared_is_value(buf))
+        return (struct shared__backing){&file_of(buf)->copy, file_of(buf)->bytes, file_of(buf)->fd};
+    const bool mapped = buf->free == view_free && view_of(buf)->value == NULL;
+    return (struct shared__backing){mapped ? &view_of(buf)->copy : NULL, buf->size, -1};
 }
 
 /* The value that the buffer is or ends with; NULL: none. */

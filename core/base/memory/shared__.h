@@ -1,4 +1,5 @@
-/* Between shared.c (values, and buffers that map them) and shared_files.c (memory files and their reuse). */
+/* Between shared.c (values, and buffers that map them), shared_files.c (memory files and their reuse) and
+ * shared_copies.c (copy-on-write mappings). */
 #ifndef BASE_SHARED_INTERNAL_H
 #define BASE_SHARED_INTERNAL_H
 
@@ -6,12 +7,16 @@
 
 #define SHARED__UNUSED UINT64_MAX /* as a file's writer: it holds only zeros */
 
+/* A clean copy-on-write mapping of a whole file that nobody uses; NULL: none. It follows the file's contents. */
+typedef _Atomic(uint8_t *) shared__spare_copy;
+
 /* Lies at the end of a private page, so that `buf.data` is the start of the file's mapping. */
 struct shared__file {
     struct shared__file *next; /* among the spares, or the held files */
     size_t bytes;
     uint64_t writer;
     uint64_t spare_since_ns;
+    shared__spare_copy copy; /* a new mapping costs as much to fault in as the bytes to copy */
     int fd;
     _Atomic int read_fd;   /* -1: not opened yet */
     atomic_bool lent;      /* another process may have it */
@@ -28,9 +33,19 @@ void shared__give_back(struct shared__file *self);
 int shared__open(struct shared__file *self, int access);
 bool shared__reclaim(struct shared__file *self);
 
+/* The file behind a shared value, or behind a buffer from shared_map. */
+struct shared__backing {
+    shared__spare_copy *spare; /* NULL: it is another kind of buffer */
+    size_t bytes;
+    int fd; /* -1: the file belongs to another process */
+};
+struct shared__backing shared__backing_of(const struct buf *buf);
+
+enum shared__access { SHARED__READ, SHARED__WRITE, SHARED__COPY_ON_WRITE };
 /* Maps `bytes` of the file directly behind `front` bytes of private memory, and returns the address between the two.
  * NULL on failure. */
-uint8_t *shared__map(int fd, size_t front, size_t bytes, int protection);
+uint8_t *shared__map(int fd, size_t front, size_t bytes, enum shared__access access);
+/* Does nothing if `start` is NULL. */
 void shared__unmap(uint8_t *start, size_t front, size_t bytes);
 
 #endif

@@ -70,18 +70,23 @@ static size_t whole_pages(size_t size)
 
 /* ---- Mappings ---- */
 
-uint8_t *shared__map(int fd, size_t front, size_t bytes, int protection)
+uint8_t *shared__map(int fd, size_t front, size_t bytes, enum shared__access access)
 {
+    const int protection = access == SHARED__READ ? PROT_READ : PROT_READ | PROT_WRITE;
+    const int flags = access == SHARED__COPY_ON_WRITE ? MAP_PRIVATE | MAP_NORESERVE : MAP_SHARED;
     front = whole_pages(front);
     bytes = whole_pages(bytes);
     /* A huge page is mapped in one step only at an aligned address. */
     size_t slack = bytes >= HUGE_PAGE ? HUGE_PAGE : 0, total = front + slack + bytes;
-    uint8_t *area = mmap(NULL, total, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    uint8_t *area = total == bytes ? mmap(NULL, bytes, protection, flags, fd, 0) : NULL;
+    if (area != NULL)
+        return area == MAP_FAILED ? NULL : area;
+    area = mmap(NULL, total, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (area == MAP_FAILED)
         return NULL;
     size_t before = slack == 0 ? 0 : round_up((uintptr_t)area + front, HUGE_PAGE) - front - (uintptr_t)area;
     uint8_t *start = area + before + front;
-    if (mmap(start, bytes, protection, MAP_SHARED | MAP_FIXED, fd, 0) == MAP_FAILED) {
+    if (mmap(start, bytes, protection, flags | MAP_FIXED, fd, 0) == MAP_FAILED) {
         (void)munmap(area, total);
         return NULL;
     }
@@ -94,7 +99,8 @@ uint8_t *shared__map(int fd, size_t front, size_t bytes, int protection)
 
 void shared__unmap(uint8_t *start, size_t front, size_t bytes)
 {
-    (void)munmap(start - whole_pages(front), whole_pages(front) + whole_pages(bytes));
+    if (start != NULL)
+        (void)munmap(start - whole_pages(front), whole_pages(front) + whole_pages(bytes));
 }
 
 /* ---- Files ---- */
@@ -136,7 +142,7 @@ static struct shared__file *file_create(size_t bytes)
             return NULL;
     } while (!atomic_compare_exchange_weak(&pool.files_left, &left, left - 1));
     int fd = memory_file(bytes);
-    uint8_t *start = fd < 0 ? NULL : shared__map(fd, sizeof(struct shared__file), bytes, PROT_READ | PROT_WRITE);
+    uint8_t *start = fd < 0 ? NULL : shared__map(fd, sizeof(struct shared__file), bytes, SHARED__WRITE);
     if (start == NULL) {
         if (fd >= 0)
             close(fd);
@@ -162,6 +168,7 @@ static void file_destroy(struct shared__file *self)
 {
     int fd = self->fd;
     close_read_fd(self);
+    shared__unmap(atomic_load(&self->copy), 0, self->bytes);
     shared__unmap(self->buf.data, sizeof(*self), self->bytes);
     close(fd);
     atomic_fetch_add(&pool.files_left, 1);

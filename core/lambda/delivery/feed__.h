@@ -53,6 +53,7 @@ struct lambda__outbox {
     unsigned state_count;
     uint64_t covered;             /* as in struct run_commit */
     struct lambda__value *values; /* see values__.h */
+    struct lambda__copy *copies;  /* see copies__.h */
     unsigned values_given;
     uint64_t created_bytes;
     unsigned lost;                    /* effects of an earlier run's outbox that can no longer be sent */

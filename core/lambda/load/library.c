@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/lambda/run/copies__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
@@ -299,6 +300,8 @@ int lambda__library_call(const struct lambda__library *self, struct sluice_conte
     if (result == 0 && (event->timer != NULL || event->inputs != NULL))
         result = lambda__timed_call(self, context, event);
     lambda__running.library = NULL;
+    if (context->outbox.copies != NULL)
+        lambda__copies_release(context);
     return result == 0 && context->refused ? SLUICE_LAMBDA_FORBIDDEN : result;
 }
 

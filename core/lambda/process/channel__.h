@@ -120,6 +120,7 @@ struct channel {
     uint32_t offer_count;           /* of the node */
     _Atomic uint32_t offers_taken;  /* bit n: the run has used that offer */
     struct channel_offer offers[CHANNEL_OFFERS_MAX];
+    uint32_t conventions; /* of the node: as in struct sluice_host */
 } __attribute__((aligned(64)));
 _Static_assert(sizeof(struct channel) <= CHANNEL_HEAD_BYTES, "the head has an area of its own");
 

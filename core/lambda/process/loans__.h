@@ -24,8 +24,9 @@ int lambda__lend_output(struct lambda__process *self, struct sluice_context *con
 
 /* ---- The process ---- */
 
-/* Receives the channel's file; -1 on failure. */
-int child__loans_open(void);
+/* Receives the channel's file; -1 on failure. `copies`: the lambda will call host->copy_on_write, for which each loan
+ * needs a second mapping while its descriptor is open. */
+int child__loans_open(bool copies);
 /* Maps what the node has lent during its last turn. Returns the last of those values, or NULL. */
 struct lambda__value *child__loans_take(struct channel *channel, struct sluice_context *context);
 

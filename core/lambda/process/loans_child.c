@@ -5,12 +5,14 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "core/base/memory/shared.h"
+#include "core/base/memory/shared_copies.h"
 #include "core/lambda/process/child__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/run/values__.h"
 
 #define EXIT_NO_VALUE 3 /* user code has closed the socket, or has used up all descriptors */
+
+static bool prepares_copies;
 
 /* The descriptor with this serial number; -1: none. Earlier ones are of runs that never began. */
 static int receive(uint64_t wanted)
@@ -35,8 +37,9 @@ static int receive(uint64_t wanted)
     }
 }
 
-int child__loans_open(void)
+int child__loans_open(bool copies)
 {
+    prepares_copies = copies;
     return receive(1);
 }
 
@@ -50,6 +53,8 @@ static struct lambda__value *map(struct sluice_context *context, const struct ch
     if (value != NULL) {
         value->loan = loan->number;
         value->borrowed = true;
+        if (prepares_copies)
+            shared_copy_prepare(value->buf, fd);
     }
     return value;
 }

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "core/base/memory/shared_copies.h"
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/process/channel__.h"
 #include "core/lambda/process/child__.h"
@@ -345,6 +346,7 @@ static void offer(struct sluice_host *host)
     host->give = child_give;
     host->resource = child_resource;
     host->extend_deadline = child_extend_deadline;
+    host->conventions = self.channel->conventions;
     lambda__values_borrow_with(borrow_output);
     /* What a run is given lies where the next one's will. */
     host->keep = NULL;
@@ -475,7 +477,8 @@ int child__run(int argc, char **argv)
     (void)argc;
     bool good = lambda__library_read(&self.library, argv[2], error, sizeof(error)) == SLUICE_OK;
     int file = open(lambda__library_file(&self.library, argv[2]), O_RDONLY | O_CLOEXEC);
-    int channel = child__loans_open();
+    const bool has_adapter = self.library.source.text != NULL;
+    int channel = child__loans_open(has_adapter);
     void *memory = mmap(NULL, CHANNEL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, channel, 0);
     if (file < 0 || memory == MAP_FAILED)
         return 2;
@@ -483,6 +486,8 @@ int child__run(int argc, char **argv)
     self.channel = memory;
     notes.run_thread = pthread_self();
     step(CHILD_STEP_JAIL);
+    if (has_adapter && jail_hide_page_frames())
+        shared_copies_init();
     const struct lambda_limits limits = jail_limit_lambda(false);
     jail_enter(&limits, file, self.library.source.folders);
     if (getppid() != (pid_t)self.channel->node)

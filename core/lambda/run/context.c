@@ -9,6 +9,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/run/copies__.h"
 #include "core/lambda/run/large__.h"
 #include "core/lambda/run/lost_pools__.h"
 #include "core/lambda/run/permit__.h"
@@ -624,6 +625,8 @@ const struct sluice_host lambda__host_interface = {
     .resource = lambda__resource,
     .extend_deadline = context_extend_deadline,
     .last_read_final = lambda__last_read_final,
+    .copy_on_write = lambda__copy_on_write,
+    .conventions = 6,
 };
 
 void lambda__context_forget(struct sluice_context *self)

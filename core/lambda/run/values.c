@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "core/base/memory/shared.h"
+#include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/run/copies__.h"
 #include "core/lambda/run/large__.h"
 
 #define OVERHEAD_BYTES 128u /* charged for each created value, so that empty ones are bounded too */
@@ -30,7 +32,7 @@ struct lambda__value *lambda__value_add(struct sluice_context *context, struct b
     return value;
 }
 
-static struct lambda__value *listed(const struct sluice_context *context, const void *data)
+struct lambda__value *lambda__value_at(const struct sluice_context *context, const void *data)
 {
     struct lambda__value *value = context->outbox.values;
     while (value != NULL && value->buf->data != data)
@@ -42,7 +44,7 @@ struct lambda__value *lambda__value_note(struct sluice_context *context, struct 
                                          uint64_t size)
 {
     struct buf *shared = shared_find(owner, data, size);
-    struct lambda__value *value = shared == NULL ? NULL : listed(context, shared->data);
+    struct lambda__value *value = shared == NULL ? NULL : lambda__value_at(context, shared->data);
     if (shared == NULL || value != NULL || context->outbox.values_given >= LAMBDA__VALUES_GIVEN_MAX)
         return value;
     return lambda__value_add(context, buf_ref(shared), size, LAMBDA__VALUE_FINAL);
@@ -50,7 +52,7 @@ struct lambda__value *lambda__value_note(struct sluice_context *context, struct 
 
 struct lambda__value *lambda__value_find(struct sluice_context *context, const void *data, uint64_t size)
 {
-    struct lambda__value *value = listed(context, data);
+    struct lambda__value *value = lambda__value_at(context, data);
     if (value == NULL)
         value = lambda__value_note(context, context->event_value, data, size);
     return value != NULL && value->size == size ? value : NULL;
@@ -88,7 +90,7 @@ struct lambda__value *lambda__value_for_effect(struct sluice_context *context, c
 {
     if (size < SHARED_BYTES_MIN)
         return NULL;
-    struct lambda__value *value = lambda__value_find(context, data, size);
+    struct lambda__value *value = lambda__copies_value_for(context, data, size);
     if (value != NULL || !lambda__values_charge(context, size))
         return value;
     value = create_shared(context, size, 0);
@@ -112,13 +114,16 @@ void *lambda__buffer(struct sluice_context *context, uint64_t size)
 
 void *lambda__pin(struct sluice_context *context, const void *value)
 {
-    const struct lambda__value *found = listed(context, value);
+    const struct lambda__value *found = lambda__value_at(context, value);
     if (found == NULL)
         found = lambda__large_find(context, value);
     if (found != NULL)
         return buf_ref(found->buf);
-    bool of_event = shared_is_value(context->event_value) && context->event_value->data == value;
-    return of_event ? buf_ref(context->event_value) : NULL;
+    struct buf *owner = context->event_value;
+    for (uint32_t i = 0; context->batch != NULL && i < context->batch->count; i++)
+        if (context->batch->members[i].view.object.value == value)
+            owner = context->batch->members[i].owner;
+    return shared_is_value(owner) && owner->data == value ? buf_ref(owner) : NULL;
 }
 
 void lambda__unpin(void *pin)

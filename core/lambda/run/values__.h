@@ -30,6 +30,8 @@ struct lambda__value *lambda__value_add(struct sluice_context *context, struct b
 /* The run is given these bytes of `owner`. NULL unless they are a shared value. */
 struct lambda__value *lambda__value_note(struct sluice_context *context, struct buf *owner, const void *data,
                                          uint64_t size);
+/* The run's value that begins at this address; NULL: none. */
+struct lambda__value *lambda__value_at(const struct sluice_context *context, const void *data);
 /* The run's value that consists of exactly these bytes; NULL: none. */
 struct lambda__value *lambda__value_find(struct sluice_context *context, const void *data, uint64_t size);
 struct lambda__value *lambda__value_of_loan(const struct sluice_context *context, uint64_t loan);

@@ -101,6 +101,16 @@ static bool capable(uint32_t capabilities)
     return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & capabilities) == capabilities;
 }
 
+bool jail_hide_page_frames(void)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+    if (syscall(SYS_capget, &header, sets) != 0)
+        return false;
+    sets[0].effective &= ~(1u << CAP_SYS_ADMIN);
+    return syscall(SYS_capset, &header, sets) == 0;
+}
+
 /* Root may do too much, and no limit of threads holds for it. Where it can't become another user (a namespace that has
  * no others), the other rules must do. The node must still be allowed to kill it, and to remove its scratch folder. */
 static bool leave_root(const char *scratch)

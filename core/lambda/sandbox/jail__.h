@@ -15,6 +15,8 @@ void jail_limit(uint64_t memory, rlim_t file_bytes, rlim_t cpu_seconds);
 /* The same for a lambda, with the limits that the node has passed, which are returned. A `temporary` process also gets
  * a limit of CPU time. */
 struct lambda_limits jail_limit_lambda(bool temporary);
+/* Before the limits: afterward, /proc/self/pagemap opens without physical addresses. False: it may still have them. */
+bool jail_hide_page_frames(void);
 /* From here on the process can compute, have threads, know the time, use its scratch folder, and read what is installed
  * on the machine and what it has open. It may also read `file`, and below `folders` (absolute paths and a NULL, or
  * NULL), and do what its limits add. Any other system call fails. */

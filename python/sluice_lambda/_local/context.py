@@ -32,13 +32,11 @@ def _is_key(text: str) -> bool:
     return len(text.encode()) <= KEY_BYTES_MAX and not {"", ".", ".."} & {*text.split("/")} and not re.search(r"[\0-\x1f\x7f-\x9f]", text)
 
 
-def _encode(value: Any, content_type: str | None, call: str) -> tuple[bytes, str]:
-    value, content_type = _conversions.encode(None, value, content_type, call)
+def _encode(context: Context, value: Any, content_type: str | None, call: str) -> tuple[bytes, str]:
+    value, content_type = _conversions.encode(context, value, content_type, call)
     if isinstance(value, str):
         return value.encode(), _values.TEXT if content_type is None else content_type
-    if not memoryview(value).c_contiguous:
-        raise ValueError(f"{type(value).__name__} is not C-contiguous")
-    return memoryview(value).tobytes(), _values.BYTES if content_type is None else content_type
+    return _conversions.flatten(value).tobytes(), _values.BYTES if content_type is None else content_type
 
 
 class State:
@@ -47,7 +45,7 @@ class State:
     def __init__(self, context: Context, given: Mapping[str, Any] | None) -> None:
         self._context, self._run = context, context._run
         self._prefix = context._settings.state_prefix if given is None else None
-        self._run.state = {name: _encode(value, None, "state")[0] for name, value in (given or {}).items()}
+        self._run.state = {name: _encode(context, value, None, "state")[0] for name, value in (given or {}).items()}
 
     def _check(self, name: str, size: int = 0) -> None:
         self._context._check_writable("state", name)
@@ -68,7 +66,7 @@ class State:
         return self._run.state.get(name, default)
 
     def put(self, name: str, value: Any) -> None:
-        data = _encode(value, None, "state")[0]
+        data = _encode(self._context, value, None, "state")[0]
         self._check(name, len(data))
         self._run.state[name] = self._run.state_changes[name] = data
 
@@ -232,15 +230,15 @@ class Context:
             writes.append(Write(kind, key, value, content_type, time, {} if labels is None else _labels.checked(labels), if_version, bool(if_absent)))
 
     def put(self, key: str, value: Any, content_type: str | None = None, **options: Any) -> None:
-        self._record("put", key, *_encode(value, content_type, "put"), **options)
+        self._record("put", key, *_encode(self, value, content_type, "put"), **options)
 
     def trigger(self, key: str, value: Any, content_type: str | None = None, *, labels: _labels.Labels | None = None) -> None:
-        self._record("trigger", key, *_encode(value, content_type, "trigger"), labels=labels)
+        self._record("trigger", key, *_encode(self, value, content_type, "trigger"), labels=labels)
 
     def patch(self, key: str, patch: Any, format: str, **options: Any) -> None:
         if format not in _writes.PATCH_TYPES:
             raise ValueError(f"patch {key}: the format is append, merge, zstd or custom, not {format}")
-        data = _encode(patch, None, "merge" if format == "merge" else "patch")[0]
+        data = _encode(self, patch, None, "merge" if format == "merge" else "patch")[0]
         self._record("patch", key, data, _writes.PATCH_TYPES[format], if_absent=False, **options)
 
     def remove(self, key: str, *, if_version: int | None = None) -> None:
@@ -270,6 +268,9 @@ class Context:
 
     def _cut_ns(self) -> int:
         return self._cut.until
+
+    def _keeps_level_5(self) -> bool:
+        return self._settings.options.get("conventions") == "level-5"
 
     def _event_times(self) -> tuple[int, int, bool]:
         return self._event.object.time_ns, self._event.object.object_time_ns, self._relative_clock

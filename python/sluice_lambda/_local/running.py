@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import inspect
 import os
 import types
@@ -21,7 +22,9 @@ from .objects import Run
 def _call(code: loading.Lambda, event: Event, context: Context) -> None:
     __tracebackhide__ = True
     for handler in event.handlers:
-        result = handler.function([event.object] if handler.kind == "batch" else event.object, context)
+        own = copy.copy(event.object)  # a library may write to the value
+        own.value = own.value and memoryview(bytes(own.value))
+        result = handler.function([own] if handler.kind == "batch" else own, context)
         _handlers.refuse_generator_result(result)
         if inspect.isawaitable(result):
             from .. import _coroutines

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/crc.h"
-#include "core/base/memory/shared.h"
+#include "core/base/memory/shared_copies.h"
 #include "core/base/random.h"
 
 #define SIZE 300001u /* not a multiple of 8 */
@@ -188,4 +188,77 @@ Test(shared, values_leave_most_descriptors_to_others)
     while (count > 0)
         buf_unref(values[--count]);
     buf_unref(filled(SIZE, 0, 'v'));
+}
+
+static struct buf *copy_of(struct buf *value, bool fills, uint8_t **bytes)
+{
+    struct buf *copy = shared_copy_create(value, fills, (void **)bytes);
+    cr_assert_not_null(copy);
+    return copy;
+}
+
+Test(shared, a_write_to_any_page_of_a_copy_is_noticed_and_stays_there)
+{
+    const uint32_t size = (5U << 20) + 1;
+    struct buf *value = filled(size, 0, 'a');
+    for (uint32_t at = 0; at < size; at += 1U << 19) {
+        uint8_t *bytes = NULL;
+        struct buf *copy = copy_of(value, false, &bytes);
+        cr_assert_eq(memcmp(bytes, value->data, size), 0);
+        cr_assert(shared_copy_equals_value(copy));
+        bytes[at] = 'b';
+        cr_assert_not(shared_copy_equals_value(copy), "at %u", at);
+        buf_unref(copy);
+    }
+    cr_assert_not(contains(value->data, size, 'b'));
+    buf_unref(value);
+}
+
+Test(shared, a_write_by_a_system_call_is_noticed)
+{
+    uint8_t *bytes = NULL;
+    struct buf *value = filled(SIZE, 0, 'a'), *copy = copy_of(value, false, &bytes);
+    const int fd = open("/dev/zero", O_RDONLY);
+    cr_assert_eq(read(fd, bytes + SIZE - 1, 1), 1);
+    close(fd);
+    cr_assert_not(shared_copy_equals_value(copy));
+    cr_assert_eq(value->data[SIZE - 1], 'a');
+    buf_unref(copy);
+    buf_unref(value);
+}
+
+Test(shared, a_reused_copy_shows_the_next_value_of_its_file)
+{
+    for (int round = 0; round < 40; round++) {
+        uint8_t *bytes = NULL;
+        struct buf *value = filled(SIZE, 0, round), *copy = copy_of(value, false, &bytes);
+        cr_assert_eq(memcmp(bytes, value->data, SIZE), 0, "round %d", round);
+        if (round % 7 == 0)
+            bytes[5000] = (uint8_t)round; /* the same byte, but the page no longer follows the file */
+        buf_unref(copy);
+        buf_unref(value);
+    }
+}
+
+Test(shared, a_copy_fills_its_value_until_it_is_compared)
+{
+    for (int mapped = 0; mapped < 2; mapped++) {
+        uint8_t *bytes = NULL;
+        struct buf *value = shared_create(SIZE, 1);
+        const int fd = shared_open_to_write(value);
+        struct buf *own = mapped ? shared_map(fd, SIZE, true) : buf_ref(value);
+        if (mapped)
+            shared_copy_prepare(own, fd);
+        close(fd);
+        struct buf *copy = copy_of(own, true, &bytes);
+        memset(bytes, 'a', SIZE);
+        cr_assert(shared_copy_equals_value(copy) && shared_copy_equals_value(copy));
+        bytes[1] = 'b';
+        cr_assert_not(shared_copy_equals_value(copy));
+        cr_assert(memcmp(bytes, "aba", 3) == 0 && memcmp(value->data, "aaa", 3) == 0 && bytes[SIZE - 1] == 'a');
+        buf_unref(copy);
+        buf_unref(own);
+        cr_assert(shared_is_private(value), "a mapping is left");
+        buf_unref(value);
+    }
 }

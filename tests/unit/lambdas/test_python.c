@@ -144,7 +144,7 @@ Test(python, an_upload_that_does_not_run_is_refused_in_pythons_words)
     cr_assert_not_null(strstr(stage_error(), "upload your Python source"));
 }
 
-Test(python, values_are_not_copied_and_live_as_long_as_somebody_looks_at_them)
+Test(python, values_live_as_long_as_somebody_looks_at_them)
 {
     struct stage *stage = python("from sluice_lambda import on_prefix\n"
                                  "held = []\n"

@@ -76,7 +76,7 @@ def test_a_frame_that_is_handed_on_stays_in_one_buffer(cluster, isolation):
         put(client, f"{name}/frame/0", frame(size, size))
         seen = [result(cluster, name, f"{name}/seen/{stage}") for stage in range(4)]
         assert seen[0] is not None and seen == [seen[0]] * 4
-        assert isolation == "inprocess" or seen[0][1] == "r--s"
+        assert seen[0][1] == "rw-p"
         assert client.get(f"{name}/frame/3").body == frame(size, size)
 
 
@@ -139,14 +139,26 @@ def refused(call):
         return True
     return False
 
+def page_frames(buffer):
+    '''The physical addresses that its open descriptors reveal of the buffer's first page.'''
+    assert buffer[0] >= 0
+    found = []
+    for fd in range(256):
+        if not refused(lambda: os.pread(fd, 8, 0)) and os.fstat(fd).st_dev == os.stat("/proc/self").st_dev:
+            found.append(int.from_bytes(os.pread(fd, 8, address_of(buffer) // os.sysconf("SC_PAGESIZE") * 8), "little") % 2**55)
+    return found
+
 @on_key(NAME + "/in")
 def look(event, context):
+    frames = page_frames(event.value)
     with open("/proc/self/maps") as file:
         direct = refused(lambda: fcntl.fcntl(file, fcntl.F_SETFL, os.O_DIRECT))
         nonblocking = refused(lambda: fcntl.fcntl(file, fcntl.F_SETFL, os.O_NONBLOCK))
     context.put(f"{NAME}/seen/{event.version}", json.dumps({
-        "mapped": len(list(mappings())),
-        "writable": libc.mprotect(ctypes.c_void_p(address_of(event.value)), 4096, 3) == 0,
+        "mapped": sorted(permissions for _, permissions, _ in mappings()),
+        "files": len({inode for _, _, inode in mappings()}),
+        "writable": any(libc.mprotect(ctypes.c_void_p(low), 4096, 3) == 0 for (low, _), permissions, _ in mappings() if permissions[3] == "s"),
+        "frames": frames,
         "refused": [direct, refused(lambda: os.open("/usr", os.O_PATH)), nonblocking],
         "foreign": bool(context.array(event.size).any()),
     }))
@@ -154,7 +166,8 @@ def look(event, context):
     for number in range(1, 4):
         put(cluster.http(), f"{name}/other", frame(0))
         put(cluster.http(), f"{name}/in", frame(number))
-        assert result(cluster, name, f"{name}/seen/{number}") == {"mapped": 1, "writable": False, "refused": [True, True, False], "foreign": False}
+        assert result(cluster, name, f"{name}/seen/{number}") == {
+            "mapped": ["r--s", "rw-p"], "files": 1, "writable": False, "frames": [0], "refused": [True, True, False], "foreign": False}
 
 
 @pytest.mark.parametrize("isolation", ISOLATIONS)
