@@ -67,7 +67,10 @@ static int plan_stage(struct site *site, struct site_entry *entry, const struct 
     graph_stage_options(graph, vertex, &options);
     out->keeps_backfill = running != NULL && graph_check_same_backfill(entry->current, vertex);
     out->batches = options.batch > 1;
-    if (!lambda_options_write(&options, true, wanted))
+    /* A gateway of an earlier release does not know all options. */
+    json_auto_t *all = cli_must(json_object());
+    if (!lambda_options_write(&options, true, all) || json_object_update_existing(wanted, all) != 0 ||
+        !lambda_options_write(&options, false, wanted))
         cli_must(NULL);
     json_object_set_new(wanted, "config", cli_must(json_loads(vertex->config, 0, NULL)));
     json_object_set(wanted, "order", json_object_get(vertex->json, "order"));

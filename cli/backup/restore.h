@@ -9,6 +9,10 @@
 /* A copy of a BEGIN document, with or without the selectors of its pools, lambdas and graphs. */
 json_t *restore_begin_dup(const json_t *begin, bool selectors);
 
+/* Sets the member "conventions" of each of the backup's lambdas to what its upload has to name. Returns an exit code.
+ */
+int restore_conventions(const struct cli_common *common, const struct backup_lambdas *backup);
+
 /* The store's pools in the form of a BEGIN document. */
 int restore_pools_get(const struct cli_common *common, json_t **out);
 /* Creates the missing pools that will store the versions of a backup, without retention so that nothing expires during

@@ -129,6 +129,8 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
     struct lambda_options options = options_of(lambda);
     if (!lambda_options_write(&options, false, manifest))
         cli_must(NULL);
+    /* Without the default, the upload would keep the conventions of the same file in service. */
+    json_object_set(manifest, "conventions", json_object_get(lambda, "conventions"));
     if (share != 0) {
         json_object_set_new(manifest, "canary", json_real((double)share / MAP_SHARE_WHOLE));
         return manifest;
@@ -328,6 +330,7 @@ int restore_lambdas(const struct cli_common *common, const struct backup_lambdas
     const char *key;
     json_t *item;
     size_t i;
+    self.code = restore_conventions(common, backup);
     json_array_foreach(backup_lambdas_list(backup, "keys"), i, item) install_key(&self, item);
     if (self.code != CLI_OK) {
         json_decref(self.stored);

@@ -364,6 +364,7 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     add_settings(self, manifest);
     if (!lambda_options_write(&self->options, false, manifest))
         cli_must(NULL);
+    json_object_set(manifest, "conventions", json_object_get(self->given, "conventions")); /* the default too */
     if (bundle_is(file->data, file->size) && self->given != NULL)
         json_object_update(manifest, self->given); /* a default value replaces the bundle's too */
     if (self->canary > 0)

@@ -6,6 +6,7 @@
 #include "api/sluice_backup.h"
 #include "client/admin/restore_clock.h"
 #include "client/control__.h"
+#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/signature.h"
 
 struct backup_job {
@@ -50,7 +51,9 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
                   "placement", lambda->placement, "isolation", lambda->isolation, "order", map_lambda_order(lambda),
                   "enabled", lambda->enabled, "for_graphs", lambda->watch_count == 0, "share",
                   (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary", canary);
-    if (lambda_options_write(&lambda->options, false, version) && add_backfills(version, map, lambda) &&
+    const struct lambda_options recorded = {.conventions = lambda_conventions_of(map, lambda)};
+    if (lambda_options_write(&lambda->options, false, version) &&
+        lambda_options_write_conventions(&recorded, version) && add_backfills(version, map, lambda) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&
         json_object_set_new(version, "registered_ns", time_json(lambda->registered_ns)) == 0 &&
         (map->level < MAP_LEVEL_OPTIONS || json_object_set_new(version, "identity", time_json(lambda->identity)) == 0))

@@ -661,6 +661,17 @@ static void choose_validator(struct lambda_job *self)
         gather_statuses(self, validators_known);
 }
 
+/* A script that uploads the same file again must not change what it writes. A changed option or a rollback names the
+ * conventions anyway, unless it resets them. */
+static void keep_conventions(struct lambda_job *self)
+{
+    const struct map_lambda *serving = map_lambda_find(self->job.client->map, self->job.name);
+    if (self->made_of != NULL || json_object_get(self->manifest, "conventions") != NULL)
+        return;
+    const bool same = serving != NULL && strcmp(serving->sha256, self->sha256) == 0;
+    self->options.conventions = same ? serving->options.conventions : LAMBDA_CONVENTIONS_LEVEL_6;
+}
+
 /* Nodes judge the signature too, and the map what may come now; who sends what they would refuse is told at once. */
 void lambda_job__validate(struct lambda_job *self)
 {
@@ -671,6 +682,7 @@ void lambda_job__validate(struct lambda_job *self)
         const bool known = self->job.client->map->level >= lambda_option_level("profile");
         self->options.profile = known ? LAMBDA_PROFILE_MODEL : LAMBDA_PROFILE_STANDARD;
     }
+    keep_conventions(self);
     /* The file is stored under the name before the map judges the change. */
     if (((self->job.grants != NULL || self->dry_run || self->job.client->map->lambda_count > 0) &&
          change__renew(&self->change, &self->job, upload_go)) ||

@@ -57,7 +57,7 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
                   "placement", json_object_get(before, "placement"), "isolation", json_object_get(before, "isolation"),
                   "enabled", json_object_get(before, "enabled"), "signature", json_object_get(before, "signature"),
                   "order", json_object_get(before, "order"), "permissions", json_object_get(before, "permissions"));
-    struct lambda_options options = {0};
+    struct lambda_options options = {.conventions = lambda->options.conventions}; /* unless `before` has its own */
     bool good = lambda_options_read(&options, before, NULL, 0) && lambda_options_write(&options, true, manifest);
     json_decref(before);
     if (good)

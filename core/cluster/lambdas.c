@@ -8,6 +8,7 @@
 #include "core/cluster/backfills__.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
+#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/kept_files.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
@@ -17,13 +18,15 @@
 
 #define LAMBDAS_MAX 256u
 
-static char *lambda_text(const struct map_lambda *lambda)
+/* It names even the default conventions, because a text from below their level has those of the lambda. */
+static char *lambda_text(const struct map *map, const struct map_lambda *lambda)
 {
     json_t *before = json_pack("{s:I, s:s, s:s, s:s, s:b, s:s*, s:s*, s:O*}", "version", (json_int_t)lambda->version,
                                "config", lambda->config, "placement", lambda->placement, "isolation", lambda->isolation,
                                "enabled", lambda->watch_count > 0, "signature", lambda->signature, "order",
                                lambda->order, "permissions", lambda->permissions);
-    bool good = before != NULL && lambda_options_write(&lambda->options, false, before);
+    bool good = before != NULL && lambda_options_write(&lambda->options, false, before) &&
+                (map->level < LAMBDA_CONVENTIONS_LEVEL || lambda_options_write_conventions(&lambda->options, before));
     char *text = good ? json_dumps(before, JSON_COMPACT) : NULL;
     json_decref(before);
     return text;
@@ -32,7 +35,7 @@ static char *lambda_text(const struct map_lambda *lambda)
 char *change__lambda_rollback(const struct map *map, const struct map_lambda *old, const struct map_lambda *fresh)
 {
     if (map->level < KEEPS_ROLLBACK_LEVEL || old->before == NULL || strcmp(old->sha256, fresh->sha256) != 0)
-        return lambda_text(old);
+        return lambda_text(map, old);
     json_error_t old_error = {0}, error = {0};
     json_auto_t *old_config = json_loads(old->config, 0, &old_error), *config = json_loads(fresh->config, 0, &error);
     if ((old_config == NULL && json_error_code(&old_error) <= json_error_out_of_memory) ||
@@ -47,7 +50,7 @@ char *change__lambda_rollback(const struct map *map, const struct map_lambda *ol
                       strcmp(map_lambda_order(old), map_lambda_order(fresh)) == 0 &&
                       (old->watch_count > 0) == (fresh->watch_count > 0) &&
                       permissions_equal(old->permissions, fresh->permissions) && json_equal(old_options, options);
-    return same ? strdup(old->before) : lambda_text(old);
+    return same ? strdup(old->before) : lambda_text(map, old);
 }
 
 static enum sluice_status lambda_watches(struct map_lambda *lambda, const json_t *list)

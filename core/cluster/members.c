@@ -7,6 +7,7 @@
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/topology.h"
+#include "protocol/lambda/conventions.h"
 
 #define NODE_ID_MAX      63u
 #define ADDRESSES_MAX    8u
@@ -41,6 +42,9 @@ static void raise_level(struct map *map)
         map->heals_by_default = true;
     if (map->level == 1 && level >= MAP_LEVEL_BALANCE)
         map->balancing = true;
+    for (size_t i = 0; level >= LAMBDA_CONVENTIONS_LEVEL && i < map->lambda_count; i++)
+        for (struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
+            lambda->options.conventions = lambda_conventions_of(map, lambda);
     map->level = level;
 }
 

@@ -48,6 +48,9 @@
            "Default limits. model selects a sandbox with 120 s to load, 60 s for a run and 4096 MiB (default: model "  \
            "for a bundle with Python packages or an environment)")                                                     \
     OPTION(sample, "sample", FLAG, 6, 1, NULL,                                                                         \
-           "With --order latest: let a backfill skip to each key's newest version too (default: it handles all)")
+           "With --order latest: let a backfill skip to each key's newest version too (default: it handles all)")      \
+    OPTION(conventions, "conventions", CHOICE, 7, 1, "level-6|level-5",                                                \
+           "How a Python lambda stores NumPy values and reads whole event times. level-5 keeps raw bytes and "         \
+           "nanoseconds (default: level-6, unless the same file is in service with level-5)")
 
 #endif

@@ -207,6 +207,12 @@ bool lambda_options_write(const struct lambda_options *self, bool all, json_t *o
     return true;
 }
 
+bool lambda_options_write_conventions(const struct lambda_options *self, json_t *object)
+{
+    const struct lambda_option *option = &lambda_option_table[LAMBDA_OPTION_INDEX_conventions];
+    return json_object_set_new(object, option->name, value_json(self, option)) == 0;
+}
+
 const char *lambda_options_used(const struct lambda_options *self, const char *other)
 {
     for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {

@@ -29,6 +29,10 @@ enum lambda_profile { LAMBDA_PROFILE_STANDARD, LAMBDA_PROFILE_MODEL };
 /* In WIRE_LAMBDA_CHECK, from level 6 on: the upload has LAMBDA_PROFILE_MODEL. */
 #define WIRE_FLAG_MODEL (1U << 21)
 
+/* What a lambda's values and times mean. The meaning of each is frozen: a release that changes one adds another, and
+ * names it in new uploads. */
+enum lambda_conventions { LAMBDA_CONVENTIONS_LEVEL_6, LAMBDA_CONVENTIONS_LEVEL_5 };
+
 #define LAMBDA_MEMBER_FLAG(name)                    uint32_t name;
 #define LAMBDA_MEMBER_CHOICE(name)                  uint32_t name; /* the index of the value */
 #define LAMBDA_MEMBER_NUMBER(name)                  uint32_t name;
@@ -82,6 +86,8 @@ bool lambda_options_read_at(struct lambda_options *self, const struct json_t *ob
                             size_t size);
 /* Adds the options to the object: all of them, or those that differ from the default. False: out of memory. */
 bool lambda_options_write(const struct lambda_options *self, bool all, struct json_t *object);
+/* Adds the conventions alone, also if they are the default. */
+bool lambda_options_write_conventions(const struct lambda_options *self, struct json_t *object);
 /* Of `other` (may be NULL) and the options that differ from their defaults, the first that needs the highest level. */
 const char *lambda_options_used(const struct lambda_options *self, const char *other);
 /* The cluster level that a manifest field needs, at least MAP_LEVEL_OPTIONS. Accepts NULL. */

@@ -22,6 +22,7 @@
 #include "core/lambda/slots/slots__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/hex.h"
+#include "protocol/lambda/conventions.h"
 
 #define FETCH_PAUSE_NS    (500 * NS_PER_MS) /* the shard that holds the file may have no leader yet */
 #define LOADING_PAUSE_NS  (20 * NS_PER_MS)  /* its first process is still loading it */
@@ -63,6 +64,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->placement = lambda__placed(entry);
     self->order = lambda__ordered(entry);
     self->options = entry->options;
+    self->options.conventions = lambda_conventions_of(map, entry);
     self->permissions = json_incref(entry->permissions);
     self->selects = entry->options.selector[0] != '\0';
     self->absent = !map_loads(entry->options.selector, host->options.compute, host->options.labels);
@@ -266,6 +268,7 @@ static enum sluice_status load(struct lambda_host *host, struct lambda *self, ch
     if (status != SLUICE_OK)
         goto fail;
     self->library.slot = self->slot;
+    self->library.host.conventions = lambda_conventions_level(self->options.conventions);
     lambda__crash_watch_exit();
     lambda__work_begin(self, 0, 0);
     status = lambda__library_initialize(&self->library, self->config, error, error_size);

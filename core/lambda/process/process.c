@@ -19,6 +19,7 @@
 #include "core/lambda/process/loans__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/permit__.h"
+#include "protocol/lambda/conventions.h"
 
 #define LINES_MAX      1024u            /* of a run */
 #define TEXT_BYTES_MAX (2u << 20)       /* of as many keys as a snapshot may have */
@@ -234,6 +235,7 @@ static enum sluice_status process_launch(struct lambda *lambda, struct lambda__p
         goto fail;
     self->channel->node = (uint32_t)getpid();
     self->channel->reads_only = lambda->placement == LAMBDA_ALL;
+    self->channel->conventions = lambda_conventions_level(lambda->options.conventions);
     int child_socket = lambda__loans_open(self, fd);
     close(fd);
     if (child_socket < 0)
