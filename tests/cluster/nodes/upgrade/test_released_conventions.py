@@ -107,6 +107,7 @@ def test_an_upload_chooses_the_conventions_and_other_code_gets_the_current_ones(
     with Cluster(nodes=1) as cluster:
         install(cluster, "score", conventions="level-5")
         assert results(cluster, "score") == [LEVEL_5]
+        assert "conventions level-5\n" in cli(cluster, "lambda", "get", "score", "--summary").stdout
         response = upload_lambda(cluster, "score", SCORE + "# edited", config={"into": "score"}, **OPTIONS)
         assert response.json["reset"] == {"conventions": "level-5"}
         assert results(cluster, "score") == [LEVEL_6]
