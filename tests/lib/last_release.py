@@ -9,7 +9,7 @@ from folders import ROOT
 
 SETTINGS = "tests/released/exceptions.toml"
 FOLDERS = ("tests/cluster", "tests/site")
-KINDS = ("tests", "files", "constants")
+KINDS = ("tests", "long", "files", "constants")
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess:

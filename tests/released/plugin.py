@@ -55,6 +55,9 @@ def pytest_collection_modifyitems(config, items):
             raise pytest.UsageError(f"tests/released/exceptions.toml: {pattern} matches no test")
         for item in matching:
             item.add_marker(pytest.mark.skip(reason=PREFIX + reason))
+    for item in items:
+        if item.nodeid.startswith(tuple(EXCEPTIONS["long"])):
+            item.add_marker("long")
 
 
 @pytest.hookimpl(hookwrapper=True)

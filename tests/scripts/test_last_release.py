@@ -99,10 +99,18 @@ def test_an_exception_counts_as_a_skip_with_its_reason(checkout, pattern, count)
 
 
 @pytest.mark.deep
+def test_a_folder_can_be_left_to_the_long_suite(checkout):
+    exception = "reason = 'slow'\nlong = ['tests/cluster/group/']"
+    assert checkout.run("scripts/test", "--deep", exception=exception)[:2] == (0, "0 passed, 0 failed, 0 skipped")
+    assert checkout.run("scripts/test", "--long", exception=exception)[:2] == (0, "5 passed, 0 failed, 1 skipped")
+
+
+@pytest.mark.deep
 @pytest.mark.parametrize("exception, message", [
     (f"reason = 'x'\ntests = ['{FILE}::test_none']", "test_none matches no test"),
     (f"reason = 'x'\ntests = ['{FILE}::test_level[3]']", "test_level[3] matches no test"),
     ("reason = 'x'\ntests = ['tests/cluster/test_none.py::*']", "has no such test file"),
+    ("reason = 'x'\nlong = ['tests/cluster/none/']", "has no such test file or folder"),
     ("reason = 'x'\nfiles = ['none']", "none must exist"),
     (f"tests = ['{FILE}']", "needs a reason"),
     (f"reason = 'x'\nrelease = 'earlier'\ntests = ['{FILE}']", "delete the exceptions for earlier"),
