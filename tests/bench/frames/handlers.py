@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Python handlers on large values, beside a released commit: what it costs that each handler has its own copy.
 
-One client calls a lambda in `sluice up`, in a closed loop on volatile pools. The builds take turns. The table shows the
-medians of the rounds' p50, and of the ratios within each round, for the call and for the handler alone."""
+A value passes through ten stages of one lambda in `sluice up`, on a volatile pool. The figure is the time from one
+stage's write to the next one's. The builds take turns; the table shows the medians of the rounds' p50, and of the ratios
+within each round."""
 
 import argparse
 import contextlib
@@ -23,23 +24,27 @@ from sluice_cli import run_cli
 from waiting import wait_for
 
 READ_RATIO_MAX = 1.1
+# What a stage passes on. With a get, that is a small value.
 HANDLERS = {
-    "reads a header": "event.value[0]",
-    "reads all": "numpy.frombuffer(event.value, numpy.uint8).sum()",
-    "reads all of a get": "numpy.frombuffer(context.get('fixed').value, numpy.uint8).sum()",
-    "hands on": "context.put('kept/frame', event.value)",
-    "fills a buffer": "context.put('kept/frame', numpy.invert(numpy.frombuffer(event.value, numpy.uint8), out=context.array(event.size)))",
+    "Reads all of a get": "str(read(context.get('fixed')).sum())",
+    "Reads one byte of a get": "str(read(context.get('fixed'))[0])",
+    "Reads all of its event, and hands it on": "(read(event).sum(), event.value)[1]",
+    "Hands its event on": "event.value",
+    "Fills an output buffer": "numpy.invert(read(event), out=context.array(event.size))",
 }
 SOURCE = """
-import time, numpy
-from sluice_lambda import on_key
+import numpy
+from sluice_lambda import on_prefix
 
-@on_key("in/frame")
+def read(found):
+    return numpy.frombuffer(found.value, numpy.uint8)
+
+@on_prefix("chain/stage/")
 def handle(event, context):
-    began = time.perf_counter_ns()
-    %s
-    del event
-    context.put("out/took", str(time.perf_counter_ns() - began))
+    if event.hops < 10:
+        context.put(f"chain/stage/{event.hops + 1}", %s)
+    else:
+        context.put("chain/took", str((event.time_ns - event.origin_time_ns) / 10e3))
 """
 
 
@@ -52,26 +57,24 @@ def store(build: pathlib.Path, folder: pathlib.Path) -> Iterator[int]:
     process.start()
     try:
         wait_for(lambda: Http(port).call("GET", "/v1/cluster").json["level"] > 1, 30, "the store does not start")
-        for prefix in "in", "kept", "out":
-            run_cli("pool", "put", prefix, "--kind", "volatile", "--history-count", "1", url=f"http://127.0.0.1:{port}", build=build)
+        run_cli("pool", "put", "chain", "--kind", "volatile", "--history-age", "1s", url=f"http://127.0.0.1:{port}", build=build)
         yield port
     finally:
         process.kill()
 
 
-def measure(port: int, frame: bytes, seconds: float) -> tuple[float, float]:
-    """The p50 of the calls and of the handler, in microseconds."""
-    link, calls, runs, end = http.client.HTTPConnection("127.0.0.1", port), [], [], time.monotonic() + seconds
-    while (began := time.monotonic()) < end:
-        link.request("POST", "/v1/call/in/frame?result=out/", frame)
+def measure(port: int, frame: bytes, seconds: float) -> float:
+    """The p50 of a stage, in microseconds."""
+    link, stages, end = http.client.HTTPConnection("127.0.0.1", port), [], time.monotonic() + seconds
+    while time.monotonic() < end:
+        link.request("POST", "/v1/call/chain/stage/0?result=chain/took", frame)
         response = link.getresponse()
         body = response.read()
         assert response.status == 200, body
-        calls.append((time.monotonic() - began) * 1e6)
-        runs.append(int(body) / 1e3)
-        time.sleep(0.002)  # within what retention frees
+        stages.append(float(body))
+        time.sleep(0.02)  # within what retention frees
     link.close()
-    return statistics.median(calls), statistics.median(runs)
+    return statistics.median(stages)
 
 
 def main() -> None:
@@ -85,7 +88,7 @@ def main() -> None:
     if given.against is None:
         subprocess.run([ROOT / "scripts/released", "--optimized", given.release], env=os.environ | {"BUILD": str(BUILD)}, check=True)
     builds, frame = (BUILD, given.against or BUILD / f"released-optimized-{given.release}/build"), os.urandom(given.bytes)
-    print("| Handler | Isolation | Call, µs | Release | Ratio | Handler, µs | Release |\n|---|---|---|---|---|---|---|")
+    print("| Handler | Isolation | Stage | Release | Ratio |\n|---|---|---|---|---|")
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
         folder = pathlib.Path(name)
         ports = [stack.enter_context(store(build, folder / str(number))) for number, build in enumerate(builds)]
@@ -97,11 +100,11 @@ def main() -> None:
                     run_cli("lambda", "put", folder / "handle.py", "--isolation", isolation, url=f"http://127.0.0.1:{port}", build=build)
                     measure(port, frame, 2)
                 rounds = [[measure(port, frame, given.seconds) for port in ports] for _ in range(given.rounds)]
-                ratios = [ours[0] / theirs[0] for ours, theirs in rounds]
-                (call, run), (old_call, old_run) = ([statistics.median(each[side][part] for each in rounds) for part in (0, 1)] for side in (0, 1))
-                missed = " **missed**" * (what != "fills a buffer" and statistics.median(ratios) > READ_RATIO_MAX)
-                print(f"| {what} | {isolation} | {call:.0f} | {old_call:.0f} | {statistics.median(ratios):.2f} ({min(ratios):.2f}–{max(ratios):.2f}){missed} "
-                      f"| {run:.0f} | {old_run:.0f} |", flush=True)
+                ratios = [ours / theirs for ours, theirs in rounds]
+                stage, released = (statistics.median(side) for side in zip(*rounds, strict=True))
+                missed = " **missed**" * (what.startswith("Reads") and statistics.median(ratios) > READ_RATIO_MAX)
+                print(f"| {what} | {isolation} | {stage:.0f} µs | {released:.0f} µs "
+                      f"| {statistics.median(ratios):.2f} ({min(ratios):.2f}–{max(ratios):.2f}){missed} |", flush=True)
 
 
 if __name__ == "__main__":
