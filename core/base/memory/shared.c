@@ -14,7 +14,7 @@
 struct view {
     struct buf *value; /* NULL: the file belongs to another process */
     size_t head_size;
-    shared__spare_copy copy; /* only of another process's file */
+    struct shared__spare_mappings mappings; /* only of another process's file */
     struct buf buf;
 };
 
@@ -74,9 +74,9 @@ void shared_filled(struct buf *value, uint32_t size)
 
 static void view_free(struct buf *buf)
 {
-    const struct view *self = view_of(buf);
+    struct view *self = view_of(buf);
     struct buf *value = self->value;
-    shared__unmap(atomic_load(&self->copy), 0, buf->size);
+    shared__spare_mappings_deinit(&self->mappings, buf->size);
     shared__unmap(buf->data + self->head_size, sizeof(*self) + self->head_size, buf->size - self->head_size);
     buf_unref(value);
     atomic_fetch_sub(&view_count, 1);
@@ -134,9 +134,9 @@ struct buf *shared_map(int fd, uint32_t size, bool writable)
 struct shared__backing shared__backing_of(const struct buf *buf)
 {
     if (shared_is_value(buf))
-        return (struct shared__backing){&file_of(buf)->copy, file_of(buf)->bytes, file_of(buf)->fd};
+        return (struct shared__backing){&file_of(buf)->mappings, file_of(buf)->bytes, file_of(buf)->fd};
     const bool mapped = buf->free == view_free && view_of(buf)->value == NULL;
-    return (struct shared__backing){mapped ? &view_of(buf)->copy : NULL, buf->size, -1};
+    return (struct shared__backing){mapped ? &view_of(buf)->mappings : NULL, buf->size, -1};
 }
 
 /* The value that the buffer is or ends with; NULL: none. */

@@ -7,8 +7,13 @@
 
 #define SHARED__UNUSED UINT64_MAX /* as a file's writer: it holds only zeros */
 
-/* A clean copy-on-write mapping of a whole file that nobody uses; NULL: none. It follows the file's contents. */
-typedef _Atomic(uint8_t *) shared__spare_copy;
+/* Further mappings of a whole file that nobody uses, or NULL. They follow the file's contents. Faulting in a new one
+ * costs more than copying the bytes. */
+struct shared__spare_mappings {
+    _Atomic(uint8_t *) copy; /* copy-on-write, and clean */
+    _Atomic(uint8_t *) fill; /* shared and writable */
+};
+void shared__spare_mappings_deinit(struct shared__spare_mappings *self, size_t bytes);
 
 /* Lies at the end of a private page, so that `buf.data` is the start of the file's mapping. */
 struct shared__file {
@@ -16,7 +21,7 @@ struct shared__file {
     size_t bytes;
     uint64_t writer;
     uint64_t spare_since_ns;
-    shared__spare_copy copy; /* a new mapping costs as much to fault in as the bytes to copy */
+    struct shared__spare_mappings mappings;
     int fd;
     _Atomic int read_fd;   /* -1: not opened yet */
     atomic_bool lent;      /* another process may have it */
@@ -35,7 +40,7 @@ bool shared__reclaim(struct shared__file *self);
 
 /* The file behind a shared value, or behind a buffer from shared_map. */
 struct shared__backing {
-    shared__spare_copy *spare; /* NULL: it is another kind of buffer */
+    struct shared__spare_mappings *spares; /* NULL: it is another kind of buffer */
     size_t bytes;
     int fd; /* -1: the file belongs to another process */
 };

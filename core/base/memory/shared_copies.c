@@ -55,25 +55,34 @@ static bool is_clean(const uint8_t *mapping, size_t bytes)
     return true;
 }
 
-static uint8_t *mapping_take(struct shared__backing file)
+static uint8_t *take_private(struct shared__backing file)
 {
-    uint8_t *spare = atomic_exchange(file.spare, NULL);
+    uint8_t *spare = atomic_exchange(&file.spares->copy, NULL);
     return spare != NULL || file.fd < 0 ? spare : shared__map(file.fd, 0, file.bytes, SHARED__COPY_ON_WRITE);
 }
 
-static void mapping_keep(struct shared__backing file, uint8_t *clean)
+/* The node's own mapping of a value must stay shared, so it cannot be the one that becomes private. */
+static uint8_t *take_to_fill(struct shared__backing file, struct buf *value)
+{
+    uint8_t *mapping = file.fd < 0 ? value->data : atomic_exchange(&file.spares->fill, NULL);
+    if (mapping == NULL && (mapping = shared__map(file.fd, 0, file.bytes, SHARED__WRITE)) != NULL)
+        (void)madvise(mapping, value->size, MADV_POPULATE_READ); /* as in shared_map */
+    return mapping;
+}
+
+static void keep(_Atomic(uint8_t *) *spare, uint8_t *mapping, size_t bytes)
 {
     uint8_t *none = NULL;
-    if (!atomic_compare_exchange_strong(file.spare, &none, clean))
-        shared__unmap(clean, 0, file.bytes);
+    if (!atomic_compare_exchange_strong(spare, &none, mapping))
+        shared__unmap(mapping, 0, bytes);
 }
 
 void shared_copy_prepare(struct buf *mapped, int fd)
 {
     const struct shared__backing file = shared__backing_of(mapped);
-    ASSERT(file.spare != NULL && file.fd < 0);
-    if (atomic_load(file.spare) == NULL)
-        mapping_keep(file, shared__map(fd, 0, file.bytes, SHARED__COPY_ON_WRITE));
+    ASSERT(file.spares != NULL && file.fd < 0);
+    if (atomic_load(&file.spares->copy) == NULL)
+        keep(&file.spares->copy, shared__map(fd, 0, file.bytes, SHARED__COPY_ON_WRITE), file.bytes);
 }
 
 static struct copy *copy_of(struct buf *buf)
@@ -87,7 +96,9 @@ static void copy_free(struct buf *buf)
     const struct shared__backing file = shared__backing_of(self->value);
     uint8_t *own = self->bytes == self->value->data ? NULL : self->bytes;
     if (own != NULL && self->state == COPY_PRIVATE && is_clean(own, file.bytes))
-        mapping_keep(file, own);
+        keep(&file.spares->copy, own, file.bytes);
+    else if (own != NULL && self->state == COPY_FILLING)
+        keep(&file.spares->fill, own, file.bytes);
     else
         shared__unmap(own, 0, file.bytes);
     buf_unref(self->value);
@@ -95,22 +106,13 @@ static void copy_free(struct buf *buf)
     atomic_fetch_sub(&copy_count, 1);
 }
 
-/* The node's own mapping of a value must stay shared, so it cannot be the one that becomes private. */
-static uint8_t *mapping_to_fill(struct buf *value, struct shared__backing file)
-{
-    uint8_t *mapping = file.fd < 0 ? value->data : shared__map(file.fd, 0, file.bytes, SHARED__WRITE);
-    if (mapping != NULL && mapping != value->data)
-        (void)madvise(mapping, value->size, MADV_POPULATE_READ); /* as in shared_map */
-    return mapping;
-}
-
 struct buf *shared_copy_create(struct buf *value, bool fills, void **bytes)
 {
     const struct shared__backing file = shared__backing_of(value);
-    if (file.spare == NULL)
+    if (file.spares == NULL)
         return NULL;
     struct copy *self = atomic_fetch_add(&copy_count, 1) < COPIES_MAX ? malloc(sizeof(*self)) : NULL;
-    uint8_t *mapping = self == NULL ? NULL : fills ? mapping_to_fill(value, file) : mapping_take(file);
+    uint8_t *mapping = self == NULL ? NULL : fills ? take_to_fill(file, value) : take_private(file);
     if (mapping == NULL) {
         free(self);
         atomic_fetch_sub(&copy_count, 1);
@@ -125,11 +127,24 @@ struct buf *shared_copy_create(struct buf *value, bool fills, void **bytes)
     return &self->buf;
 }
 
+/* Keeps the page table of a mapping that is about to be replaced. The mapping stays valid. Needs Linux 5.13. */
+static void save_to_fill(struct shared__backing file, uint8_t *mapping)
+{
+    uint8_t *spare = shared__map(file.fd, 0, file.bytes, SHARED__WRITE);
+    if (spare != NULL &&
+        mremap(mapping, file.bytes, file.bytes, MREMAP_MAYMOVE | MREMAP_FIXED | MREMAP_DONTUNMAP, spare) != MAP_FAILED)
+        keep(&file.spares->fill, spare, file.bytes);
+    else
+        shared__unmap(spare, 0, file.bytes);
+}
+
 /* Moves a private mapping over the shared one in one step, so that other threads can go on using the address. */
 static bool make_private(const struct copy *self)
 {
     const struct shared__backing file = shared__backing_of(self->value);
-    uint8_t *mapping = mapping_take(file);
+    uint8_t *mapping = take_private(file);
+    if (file.fd >= 0)
+        save_to_fill(file, self->bytes);
     if (mapping != NULL &&
         mremap(mapping, file.bytes, file.bytes, MREMAP_MAYMOVE | MREMAP_FIXED, self->bytes) != MAP_FAILED)
         return true;

@@ -103,6 +103,12 @@ void shared__unmap(uint8_t *start, size_t front, size_t bytes)
         (void)munmap(start - whole_pages(front), whole_pages(front) + whole_pages(bytes));
 }
 
+void shared__spare_mappings_deinit(struct shared__spare_mappings *self, size_t bytes)
+{
+    shared__unmap(atomic_load(&self->copy), 0, bytes);
+    shared__unmap(atomic_load(&self->fill), 0, bytes);
+}
+
 /* ---- Files ---- */
 
 static int reopen(int fd, int access)
@@ -168,7 +174,7 @@ static void file_destroy(struct shared__file *self)
 {
     int fd = self->fd;
     close_read_fd(self);
-    shared__unmap(atomic_load(&self->copy), 0, self->bytes);
+    shared__spare_mappings_deinit(&self->mappings, self->bytes);
     shared__unmap(self->buf.data, sizeof(*self), self->bytes);
     close(fd);
     atomic_fetch_add(&pool.files_left, 1);
