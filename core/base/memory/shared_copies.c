@@ -64,7 +64,9 @@ static uint8_t *take_private(struct shared__backing file)
 /* The node's own mapping of a value must stay shared, so it cannot be the one that becomes private. */
 static uint8_t *take_to_fill(struct shared__backing file, struct buf *value)
 {
-    uint8_t *mapping = file.fd < 0 ? value->data : atomic_exchange(&file.spares->fill, NULL);
+    if (file.fd < 0)
+        return value->data;
+    uint8_t *mapping = atomic_exchange(&file.spares->fill, NULL);
     if (mapping == NULL && (mapping = shared__map(file.fd, 0, file.bytes, SHARED__WRITE)) != NULL)
         (void)madvise(mapping, value->size, MADV_POPULATE_READ); /* as in shared_map */
     return mapping;
