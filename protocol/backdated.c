@@ -69,7 +69,7 @@ const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labe
     return scratch->text;
 }
 
-static bool mark(const char *labels, size_t size, const char *name, const char *value, struct sluice_labels *out)
+bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct sluice_labels *out)
 {
     struct sluice_labels scratch;
     const char *others = labels_unmarked(labels, &size, &scratch);
@@ -82,7 +82,7 @@ bool labels_mark(const char *labels, size_t size, const char *name, uint64_t val
     char digits[24] = "";
     if (value != 0)
         (void)snprintf(digits, sizeof(digits), "%" PRIu64, value);
-    return mark(labels, size, name, digits, out);
+    return labels_mark_text(labels, size, name, digits, out);
 }
 
 bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out)
@@ -94,8 +94,8 @@ bool labels_backdate(const char *labels, size_t size, const struct coverage *cov
     (void)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64,
                    coverage->span_end, coverage->end, coverage->flags, coverage->lead, coverage->since, coverage->fall);
     /* A record with long labels covers no time of its own, and says only whether it precedes the key's history. */
-    return mark(labels, size, BACKDATED_LABEL, text, out) ||
-           mark(labels, size, BACKDATED_LABEL, coverage->span_end != 0 ? "1-" : "", out);
+    return labels_mark_text(labels, size, BACKDATED_LABEL, text, out) ||
+           labels_mark_text(labels, size, BACKDATED_LABEL, coverage->span_end != 0 ? "1-" : "", out);
 }
 
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time)

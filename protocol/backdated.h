@@ -41,6 +41,8 @@ bool labels_restated(const char *labels, size_t size, uint64_t event_time);
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch);
 /* The labels with only this one of them, which is empty for the value 0. False: it does not fit. */
 bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out);
+/* The same with any value. */
+bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct sluice_labels *out);
 /* The same for BACKDATED_LABEL. */
 bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out);
 

@@ -2,7 +2,11 @@
  *
  * A restored version is its key's reading only where no missing version can have been. Its *order* bounds the event
  * times of the key's earlier versions. It is the top byte of the version's origin tag (protocol/lambda/restored.h),
- * which the release of level 6 ignores. */
+ * which the release of level 6 ignores.
+ *
+ * A listed version that is late or out of order is not its key's last reading, so a backup *carries* that reading with
+ * it. A key's numbers have no gaps. Unless the reading directly precedes the listed version, the backup therefore has a
+ * *renumbered copy*: it takes the preceding number, and is backdated, so that it is never the key's current value. */
 #ifndef PROTOCOL_RESTORED_ORDER_H
 #define PROTOCOL_RESTORED_ORDER_H
 
@@ -13,8 +17,15 @@
 /* In the `epoch` of a backup's range or listing: the records have orders, but no origin tags. */
 #define ORDER_WITHOUT_TAGS UINT64_MAX
 
+/* In the `length` of a backup's listing: a key's record can follow a carried one, which is always in the same page. */
+#define LIST_CARRIES_READINGS 1U
+/* In the `from` of a get by version: the number comes from a read by event time, so a renumbered copy is wanted. */
+#define GET_TAKES_RENUMBERED 1U
+/* The value of a renumbered copy's BACKDATED_LABEL is this letter and the original's number. */
+#define RENUMBERED_LETTER 'v'
+
 #define ORDER_UNKNOWN 0U /* the earlier event times are presumed not to be after the version's commit timestamp */
-#define ORDER_AFTER   1U /* they are all before its event time */
+#define ORDER_AFTER   1U /* they are all before its event time; if it is late or a withdrawal, there are none */
 #define ORDER_TIED    2U /* none is after its event time */
 /* Any higher value is a class C. Some earlier event times lead the commit timestamp, by less than 2^(C+1) ns. Unless
  * ORDER_NEAR is set too, they lead it by at least 2^C ns. */

@@ -8,6 +8,7 @@
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
 #include "protocol/backdated.h"
+#include "protocol/restored_order.h"
 #include "protocol/stored_type.h"
 
 /* --- One version --- */
@@ -164,7 +165,7 @@ void sluice__get_known(struct sluice_client *client, const struct sluice_get *re
     self->query->length = request->length == 0 ? UINT64_MAX : request->length;
     bool whole = request->since == 0 || request->head || request->offset != 0 || request->length != 0;
     self->since = whole ? 0 : request->since;
-    self->query->from = self->since;
+    self->query->from = whole && request->version != 0 && request->by_object_time ? GET_TAKES_RENUMBERED : self->since;
     self->query->epoch = self->since == 0 ? 0 : request->since_epoch;
     job__ask(&self->job, &self->ask, whole ? WIRE_GET : WIRE_DIFFERENCE, got);
     self->ask.detaches = whole;

@@ -237,6 +237,12 @@ static bool take(struct list_job *self, struct scan_shard *shard)
     return true;
 }
 
+/* A cursor names a key, so a page cannot end between a carried record and its key's own. */
+static bool follows_carried(const struct list_job *self, const struct wire_record_view *view)
+{
+    return view->record->key_size == self->after_size && memcmp(view->key, self->after, self->after_size) == 0;
+}
+
 static void merge(struct scan *scan)
 {
     struct list_job *self = LIST__OF(scan, struct list_job, scan);
@@ -247,7 +253,8 @@ static void merge(struct scan *scan)
             job__fail(&self->job, SLUICE_INTERNAL, "a node's response cannot be read");
             return;
         }
-        if (first == NULL || count >= self->limit || self->pages.bytes >= BYTES_MAX) {
+        const bool full = count >= self->limit || self->pages.bytes >= BYTES_MAX;
+        if (first == NULL || (full && !follows_carried(self, &first->view))) {
             answer(self, first != NULL);
             return;
         }
@@ -461,6 +468,7 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
     self->scan.written_from = site.written_from;
     self->scan.replaced_by = site.replaced_by;
     self->scan.tags_from = site.tags_from;
+    self->scan.carries = site.carries;
     list_begin(self, request);
 }
 

@@ -5,6 +5,7 @@
 
 #include "client/objects/objects__.h"
 #include "protocol/list_progress.h"
+#include "protocol/restored_order.h"
 
 #define SKIP_ROUNDS 4u /* after which a node reports its progress, if that extends the deadline */
 
@@ -198,6 +199,8 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
         shard->query->time_from = self->written_from;
         shard->query->object_version = self->replaced_by;
         shard->query->epoch = self->tags_from;
+        if (self->carries)
+            shard->query->length = LIST_CARRIES_READINGS;
         if (self->known != 0) {
             shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
             shard->query->to = self->known;

@@ -1,9 +1,27 @@
 #include "core/versions/order.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <sys/param.h>
 
+#include "core/versions/backdated.h"
 #include "core/versions/corrections.h"
+#include "core/versions/step.h"
 #include "core/versions/ties.h"
+
+/* --- Orders --- */
+
+static bool is_reading(const struct version *version)
+{
+    const bool withdrawn = (version->flags & VERSION_TOMBSTONE) != 0 && version->object_time == WITHDRAWAL_TIME;
+    return (version->flags & VERSION_LATE) == 0 && !withdrawn;
+}
+
+/* Neither missing history nor a corrupt index or value must keep a key's current value out of the backup. */
+static bool is_unavailable(enum sluice_status status)
+{
+    return status == SLUICE_GONE || status == SLUICE_NOT_FOUND || status == SLUICE_CORRUPT;
+}
 
 static uint32_t class_of(uint64_t lead)
 {
@@ -20,7 +38,10 @@ static enum sluice_status search(struct versions *self, const struct version *ve
     if (status != SLUICE_OK)
         return status;
     const uint64_t highest = MAX(all.time, all.gone);
-    if (all.number == version->version && highest == version->object_time)
+    /* A restored tombstone can stand for a withdrawal, and is then in the index. */
+    if (!is_reading(version) && (highest == 0 || (highest == WITHDRAWAL_TIME && all.number == version->version)))
+        *out = ORDER_AFTER;
+    else if (is_reading(version) && all.number != 0 && highest == version->object_time)
         *out = ORDER_TIED;
     /* A search that has stopped can stand at a later version, whose lead is not in this one's flags. */
     if (highest <= own || (all.number == 0 && version_ahead_class(version->flags) == 0))
@@ -35,21 +56,20 @@ static enum sluice_status search(struct versions *self, const struct version *ve
 enum sluice_status versions_order_of(struct versions *self, const struct version *version, bool is_first, uint32_t *out)
 {
     const bool timed = (version->flags & VERSION_OBJECT_TIME) != 0;
-    const bool withdrawn = (version->flags & VERSION_TOMBSTONE) != 0 && version->object_time == WITHDRAWAL_TIME;
     *out = ORDER_UNKNOWN;
-    if (version->version == 1 || withdrawn)
+    if (version->version == 1)
         return SLUICE_OK;
-    if (!timed) { /* its times differ if it stands for a backdated version; see versions_current_as */
+    if (!timed &&
+        is_reading(version)) { /* its times differ if it stands for a backdated version; see versions_current_as */
         *out = version->object_time != version->time ? ORDER_AFTER : ORDER_UNKNOWN;
         return SLUICE_OK;
     }
-    if (version_is_in_order(version->flags)) {
+    if (version_is_in_order(version->flags) && is_reading(version)) {
         *out = (version->flags & VERSION_TIED) != 0 ? ORDER_TIED : ORDER_AFTER;
         return SLUICE_OK;
     }
     const enum sluice_status status = is_first ? search(self, version, out) : SLUICE_OK;
-    /* A corrupt index must not keep the version out of the backup. */
-    return status == SLUICE_GONE || status == SLUICE_NOT_FOUND || status == SLUICE_CORRUPT ? SLUICE_OK : status;
+    return is_unavailable(status) ? SLUICE_OK : status;
 }
 
 enum sluice_status versions_restore_order(struct versions *self, const struct version *latest, struct version *next,
@@ -58,7 +78,9 @@ enum sluice_status versions_restore_order(struct versions *self, const struct ve
     uint64_t later = 0;
     uint32_t count = 0;
     const bool follows_reading = latest->version != 0 && (latest->flags & VERSION_LATE) == 0;
-    if ((next->flags & VERSION_LATE) != 0 || (follows_reading && next->object_time < latest->object_time))
+    if (!is_reading(next) && latest->version == 0 && !version_is_delayed(next->flags))
+        next->flags = (next->flags & ~VERSION_IN_ORDER) | VERSION_REIMPORTED;
+    if (!is_reading(next) || (follows_reading && next->object_time < latest->object_time))
         return SLUICE_OK;
     if (latest->version != 0 && !version_is_in_order(latest->flags) && !version_is_in_order(next->flags) &&
         next->object_time != UINT64_MAX) {
@@ -71,4 +93,78 @@ enum sluice_status versions_restore_order(struct versions *self, const struct ve
     if (count == 0)
         next->flags = (next->flags & ~VERSION_TIED) | VERSION_IN_ORDER | (tied ? VERSION_TIED : 0);
     return SLUICE_OK;
+}
+
+/* --- Carried readings --- */
+
+bool version_is_renumbered(const struct version *version)
+{
+    struct sluice_label label;
+    if ((version->flags & VERSION_RESTORED) == 0)
+        return false;
+    const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    return sluice_labels_find(type.labels, type.labels_size, BACKDATED_LABEL, &label) && label.value_size > 0 &&
+           label.value[0] == RENUMBERED_LETTER;
+}
+
+/* False: the labels have no room for the mark. */
+static bool renumber(struct carried *self, uint64_t number)
+{
+    struct version *version = &self->version;
+    struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    struct sluice_labels labels;
+    char value[24];
+    (void)snprintf(value, sizeof(value), "%c%" PRIu64, RENUMBERED_LETTER, version->version);
+    if (!labels_mark_text(type.labels, type.labels_size, BACKDATED_LABEL, value, &labels))
+        return false;
+    type.labels = labels.text;
+    type.labels_size = labels.size;
+    stored_type_put(&type, self->field);
+    version->content_type = self->field;
+    version->content_type_size = (uint32_t)stored_type_size(&type);
+    version->version = number;
+    return true;
+}
+
+/* A large value has chunks between the records of a backup, and both records must fit into one response. */
+static bool fits(const struct version *carried, const struct version *listed)
+{
+    return large_find(carried->content_type, carried->content_type_size) == NULL &&
+           large_find(listed->content_type, listed->content_type_size) == NULL &&
+           (uint64_t)carried->value_size + listed->value_size <= WIRE_VALUE_BYTES_MAX;
+}
+
+static enum sluice_status find_carried(struct versions *self, const struct version *listed, uint64_t at,
+                                       struct carried *out)
+{
+    const struct slice key = {listed->key, listed->key_size};
+    struct order_reach last;
+    enum sluice_status status = order__reach(self, key, UINT64_MAX, listed->time, &last);
+    if (status != SLUICE_OK)
+        return status;
+    /* A reading in the future says nothing about the present. The listed version's order covers that case. */
+    if (last.number == 0 || last.number >= listed->version || last.time < last.gone || last.time > at)
+        return SLUICE_NOT_FOUND;
+    status = versions_by_version(self, key, last.number, true, &out->version);
+    if (status != SLUICE_OK)
+        return status;
+    const uint32_t flags = out->version.flags;
+    const bool is_alone =
+        (flags & VERSION_OBJECT_TIME) == 0 || (version_is_in_order(flags) && (flags & VERSION_TIED) == 0);
+    out->order = is_alone ? ORDER_AFTER : ORDER_TIED;
+    if (fits(&out->version, listed) && (last.number == listed->version - 1 || renumber(out, listed->version - 1)))
+        return SLUICE_OK;
+    version_release(&out->version);
+    return SLUICE_NOT_FOUND;
+}
+
+enum sluice_status versions_find_carried(struct versions *self, const struct version *listed, uint64_t at,
+                                         struct carried *out)
+{
+    if ((listed->flags & VERSION_OBJECT_TIME) == 0 || listed->version == 1)
+        return SLUICE_NOT_FOUND;
+    const enum sluice_status status = find_carried(self, listed, at, out);
+    if (!is_unavailable(status))
+        return status;
+    return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_NOT_FOUND;
 }

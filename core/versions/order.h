@@ -10,9 +10,20 @@
 enum sluice_status versions_order_of(struct versions *self, const struct version *version, bool is_first,
                                      uint32_t *out) SLUICE_MUST_CHECK;
 /* For a restored version that was in order at its source, and is about to follow `latest` (number 0: there is none).
- * Adds VERSION_IN_ORDER unless a stored version contradicts it. */
+ * Adds VERSION_IN_ORDER unless a stored version contradicts it, or VERSION_REIMPORTED if the key has no reading. */
 enum sluice_status versions_restore_order(struct versions *self, const struct version *latest, struct version *next,
                                           bool tied) SLUICE_MUST_CHECK;
+
+/* The version that a backup carries before a listed one. */
+struct carried {
+    struct version version; /* with its value; the caller releases it */
+    uint32_t order;
+    char field[WIRE_STORED_TYPE_BYTES_MAX]; /* the content type of a renumbered copy */
+};
+/* For a listing at `at`, and a version whose order is neither ORDER_AFTER nor ORDER_TIED. NOT_FOUND: there is none. */
+enum sluice_status versions_find_carried(struct versions *self, const struct version *listed, uint64_t at,
+                                         struct carried *out) SLUICE_MUST_CHECK;
+bool version_is_renumbered(const struct version *version);
 
 /* --- Between order.c and object_time.c --- */
 

@@ -385,9 +385,11 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
     struct sluice_answer *answers[LOCAL_BATCH] = {NULL};
     const size_t asked = *count;
     bool good = true;
+    /* Without by_object_time, a restored store withholds its renumbered copies (protocol/restored_order.h). */
     for (size_t i = 0; i < asked; i++)
         if (choices[i] == SEND && objects[i].size > 0)
-            local__get(self->store, &objects[i], (struct sluice_get){.version = objects[i].version}, &answers[i]);
+            local__get(self->store, &objects[i],
+                       (struct sluice_get){.version = objects[i].version, .by_object_time = true}, &answers[i]);
     for (size_t i = 0; i < asked; i++) {
         struct sluice_object object = objects[i];
         enum sluice_status status = SLUICE_OK;

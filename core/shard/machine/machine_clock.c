@@ -109,12 +109,28 @@ static uint64_t after(uint64_t time, uint64_t span)
     return time > UINT64_MAX - span ? UINT64_MAX : time + span;
 }
 
+/* The versions that a cut lacks may have led their commit timestamps too, up to the event time of one in order. A later
+ * version with an earlier event time must not pass for the reading there. */
+static bool note_order(struct machine *self, const struct wire_operation_view *view)
+{
+    const struct wire_restored *head = wire_restored(view);
+    const struct version version = {.time = head->time, .object_time = view->operation->object_time};
+    const uint32_t class = ahead_class(&version);
+    uint64_t *first = &self->ahead.classes[class].first;
+    if (class == 0 || (head->flags & WIRE_RESTORED_IN_ORDER) == 0 || version.object_time > head->cut ||
+        *first <= head->time)
+        return false;
+    *first = head->time;
+    return true;
+}
+
 void machine__ahead_restore(struct machine *self, const struct wire_command *command, struct facts *facts)
 {
     struct wire_operation_view view;
     bool changed = false;
     for (size_t offset = 0; self->tracks_ahead && wire_operation_next(command, &offset, &view);) {
         const uint32_t lead = restored_lead(view.operation), class = lead & ORDER_CLASS;
+        changed = note_order(self, &view) || changed;
         if (class == 0)
             continue;
         const uint64_t time = wire_restored(&view)->time, least = UINT64_C(1) << class;

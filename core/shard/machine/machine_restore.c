@@ -259,8 +259,8 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     if (status == SLUICE_OK && !skips) /* the missing versions may have had any event time */
         status = machine__mark_order(self, NULL, &latest, version);
     if (status == SLUICE_OK && (taking->head->flags & WIRE_RESTORED_IN_ORDER) != 0)
-        status =
-            versions_restore_order(self->versions, &latest, version, (taking->head->flags & WIRE_RESTORED_TIED) != 0);
+        status = versions_restore_order(self->versions, skips ? &(struct version){0} : &latest, version,
+                                        (taking->head->flags & WIRE_RESTORED_TIED) != 0);
     version_release(&latest);
     return status;
 }

@@ -24,7 +24,7 @@ struct page {
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
     bool replaced_only;        /* see protocol/retained.h */
-    bool orders;               /* see protocol/restored_order.h */
+    bool orders, carries;      /* see protocol/restored_order.h */
     struct entry_reader *tags; /* not NULL: a listing with origin tags */
     uint64_t tag;              /* of the version that is being visited */
     enum sluice_status status;
@@ -64,6 +64,39 @@ static bool page_omits(const struct page *page, const struct version *version)
             purged__left_behind(page->replica, version->key, version->key_size));
 }
 
+static enum sluice_status append_tagged(struct page *page, const struct version *version, uint64_t tag)
+{
+    const size_t at = page->body.size;
+    const enum sluice_status status =
+        serve__append(&page->body, page->replica, version, page->flags, page->with_values);
+    if (status == SLUICE_OK)
+        ((struct wire_record *)(void *)(page->body.data + at))->epoch = tag;
+    return status;
+}
+
+/* Appends what a backup carries before the version. `page->more` is set if the page has no room for both. */
+static enum sluice_status append_carried(struct page *page, const struct version *version, size_t size)
+{
+    struct carried carried;
+    enum sluice_status status = versions_find_carried(page->replica->versions, version, page->query->at, &carried);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    page->more = page->body.size > 0 && page->body.size + size + carried.version.value_size > WIRE_PAGE_BYTES;
+    if (!page->more)
+        status = append_tagged(page, &carried.version, order_tag(carried.order));
+    version_release(&carried.version);
+    return status;
+}
+
+static enum sluice_status append_ordered(struct page *page, const struct version *version, size_t size)
+{
+    uint32_t order;
+    enum sluice_status status = versions_order_of(page->replica->versions, version, true, &order);
+    if (status == SLUICE_OK && page->carries && order != ORDER_AFTER && order != ORDER_TIED)
+        status = append_carried(page, version, size);
+    return status == SLUICE_OK && !page->more ? append_tagged(page, version, page->tag | order_tag(order)) : status;
+}
+
 static bool page_visit(void *arg, const struct version *version)
 {
     struct page *page = arg;
@@ -75,15 +108,10 @@ static bool page_visit(void *arg, const struct version *version)
         page->more = true;
         return false;
     }
-    const size_t at = page->body.size;
-    uint32_t order = ORDER_UNKNOWN;
-    page->status = page->orders ? versions_order_of(page->replica->versions, version, true, &order) : SLUICE_OK;
-    if (page->status == SLUICE_OK)
-        page->status = serve__append(&page->body, page->replica, version, page->flags, page->with_values);
-    if (page->orders && page->status == SLUICE_OK)
-        ((struct wire_record *)(void *)(page->body.data + at))->epoch = page->tag | order_tag(order);
+    page->status = page->orders ? append_ordered(page, version, size)
+                                : serve__append(&page->body, page->replica, version, page->flags, page->with_values);
     page->left = host__now(page->replica->host) < page->until_ns ? page->left - 1 : 0;
-    return page->status == SLUICE_OK;
+    return page->status == SLUICE_OK && !page->more;
 }
 
 static enum sluice_status append_hidden(struct bytes *out, struct replica *replica, const struct version *version)
@@ -256,6 +284,8 @@ static bool reading_visit(void *arg, const struct version *version)
     const struct wire_query *query = page->query;
     char field[WIRE_STORED_TYPE_BYTES_MAX];
     bool repeats = false, hidden = (query->flags & WIRE_QUERY_AT) != 0 && version->time > query->at;
+    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 && version_is_renumbered(version))
+        return true;
     if (version_is_restated(version) && !asks_for_state(page->query))
         page->status = versions_repeats(page->replica->versions, version, &repeats);
     if (page->status == SLUICE_OK && !hidden && page->corrections != NULL)
@@ -306,6 +336,7 @@ static void page_restart(struct page *page)
     page->left = page->query->limit == 0 ? UINT32_MAX : page->query->limit;
     page->until_ns = host__now(page->replica->host) + HOST__PAGE_NS;
     page->passed_size = 0;
+    page->more = false;
     page->hidden.size = 0;
 }
 
@@ -358,6 +389,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .waited = tries > 0,
                         .replaced_only = query->object_version != 0,
                         .orders = causes__orders_wanted(query),
+                        .carries = query->length == LIST_CARRIES_READINGS,
                         .tags = causes__wanted(query) ? &log : NULL,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     const bool sparse =

@@ -11,6 +11,7 @@
 #include "core/shard/write/delivered.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/backdated.h"
+#include "core/versions/order.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/retained.h"
@@ -232,14 +233,23 @@ static bool is_missing_time(const struct replica *self, const struct wire_query 
            read__before_restored(self, query);
 }
 
+/* The version that had a renumbered copy's number, or was the latest at its commit timestamp, is missing. */
+static bool is_missing_version(const struct wire_query *query, const struct version *found)
+{
+    const bool asks_for_original = (query->flags & WIRE_QUERY_VERSION) != 0
+                                       ? query->from != GET_TAKES_RENUMBERED
+                                       : (query->flags & (WIRE_QUERY_AT | WIRE_QUERY_OBJECT_CLOCK)) == WIRE_QUERY_AT;
+    return asks_for_original && version_is_renumbered(found);
+}
+
 static enum sluice_status find_version(struct replica *self, const struct wire_query *query, bool with_value,
                                        struct version *version)
 {
     struct slice key = {wire_query_key(query), query->key_size};
     enum sluice_status status;
-    if (query->flags & WIRE_QUERY_VERSION)
-        return versions_by_version(self->versions, key, query->object_version, with_value, version);
-    if (query->flags & WIRE_QUERY_OBJECT_CLOCK) {
+    if (query->flags & WIRE_QUERY_VERSION) {
+        status = versions_by_version(self->versions, key, query->object_version, with_value, version);
+    } else if (query->flags & WIRE_QUERY_OBJECT_CLOCK) {
         uint64_t at = (query->flags & WIRE_QUERY_AT) ? query->at : host_time(self->host);
         status = versions_by_object_time(self->versions, key, at, query->to, with_value, version);
     } else if (query->flags & WIRE_QUERY_AT) {
@@ -247,10 +257,12 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
     } else {
         status = versions_latest(self->versions, key, with_value, version);
     }
-    if (status == SLUICE_OK && is_missing_time(self, query, version)) {
+    if (status == SLUICE_OK && (is_missing_time(self, query, version) || is_missing_version(query, version))) {
         version_release(version);
         return SLUICE_GONE;
     }
+    if (query->flags & WIRE_QUERY_VERSION)
+        return status;
     if (status == SLUICE_OK && (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0)
         return versions_to_current(self->versions, key, with_value, version);
     return status == SLUICE_NOT_FOUND && read__before_restored(self, query) ? SLUICE_GONE : status;

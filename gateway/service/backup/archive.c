@@ -196,19 +196,22 @@ static void ask_chunk(struct archive_writer *self, const struct backup_view *vie
                       on_chunk, self);
 }
 
-/* Sends the next chunk, or else the records up to the next one that has chunks. */
+/* Sends the next chunk, or else the records up to the next one that has chunks. A mark does not count carried readings,
+ * because retention may remove one before the stream resumes. */
 static void send_held(struct archive_writer *self)
 {
     struct held_page *page = &self->page;
     struct emit out = {0};
     struct backup_view view;
     size_t next, first = page->offset;
-    uint32_t count = 0;
+    uint32_t count = 0, counted = 0;
     while (held_record(page, &view, &next) && (page->skip > 0 || page->chunk == chunks_of(&view))) {
         bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
         page->chunk = whole ? 0 : page->chunk + 1;
         page->offset = whole ? next : page->offset;
-        page->skip -= skipped;
+        const bool counts = self->plan.phase != PHASE_CUT || !archive__is_carried(&page->records, &view, next);
+        page->skip -= skipped && counts;
+        counted += !skipped && counts;
         first = skipped ? page->offset : first;
         count += !skipped;
     }
@@ -223,7 +226,7 @@ static void send_held(struct archive_writer *self)
         archive__block_close(self, &out, at, BACKUP_RECORDS, count);
     }
     /* A page that is read again may end sooner than it did. */
-    self->plan.sent = ends ? page->skip : self->plan.sent + count;
+    self->plan.sent = ends ? page->skip : self->plan.sent + counted;
     if (ends) {
         free(self->cursor);
         self->cursor = page->cursor;
@@ -273,10 +276,38 @@ static bool passes_lost(struct archive_writer *self, const struct sluice_answer 
     return true;
 }
 
+static void send_page(struct archive_writer *self, const struct sluice_answer *answer, bool in_parts)
+{
+    struct emit out = {0};
+    if (in_parts) {
+        hold_page(self, answer);
+        return;
+    }
+    archive__put_objects(self, answer, BACKUP_RECORDS, &out);
+    archive__keep_cursor(self, answer, &out);
+    if (answer->cursor == NULL)
+        next_phase(self);
+    archive__put_mark(self, &out);
+    archive__send(self, &out, false);
+}
+
+static void send_listed(struct archive_writer *self, const struct sluice_answer *answer, bool in_parts)
+{
+    struct sluice_object *objects = calloc(answer->object_count + 1, sizeof(*objects));
+    struct sluice_answer arranged = *answer;
+    if (objects == NULL) {
+        fail(self, SLUICE_MEMORY);
+        return;
+    }
+    arranged.objects = objects;
+    arranged.object_count = archive__arrange_carried(self, answer, in_parts, objects);
+    send_page(self, &arranged, in_parts);
+    free(objects);
+}
+
 static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    struct emit out = {0};
     static const struct sluice_answer empty = {.status = SLUICE_OK};
     if (archive__skips_pool(self, answer->status))
         answer = &empty;
@@ -292,16 +323,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         }
         in_parts = in_parts || object->large != NULL;
     }
-    if (in_parts) {
-        hold_page(self, answer);
-        return;
-    }
-    archive__put_objects(self, answer, BACKUP_RECORDS, &out);
-    archive__keep_cursor(self, answer, &out);
-    if (answer->cursor == NULL)
-        next_phase(self);
-    archive__put_mark(self, &out);
-    archive__send(self, &out, false);
+    (self->plan.phase == PHASE_CUT ? send_listed : send_page)(self, answer, in_parts);
 }
 
 static void on_pool(void *arg, const struct sluice_answer *answer)
@@ -359,7 +381,8 @@ void archive__ask_page(struct archive_writer *self)
                                          .deleted = true,
                                          .gaps = plan->by_pool && plan->notes,
                                          .pool = plan->pool};
-        struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from)};
+        struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from),
+                                 .carries = plan->format_9 && plan->phase == PHASE_CUT};
         if (plan->phase == PHASE_HELD) {
             site.written_from = plan->site.listed + 1;
             site.replaced_by = cut;

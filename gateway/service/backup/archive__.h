@@ -142,7 +142,16 @@ void archive__begin_keys(struct archive_writer *self);
 /* Asks for the next KEYS block. False: there is none. */
 bool archive__ask_keys(struct archive_writer *self);
 
+/* archive_carried.c */
+/* Copies a listing's objects to `out`, which has room for all, without the carried ones that a restore could not take.
+ * Returns their number. `in_parts`: each carried one stays directly before its key's own. */
+size_t archive__arrange_carried(const struct archive_writer *self, const struct sluice_answer *page, bool in_parts,
+                                struct sluice_object *out);
+/* Is this record carried by the one at the offset `next`? */
+bool archive__is_carried(const struct bytes *records, const struct backup_view *view, size_t next);
+
 /* archive_site.c */
+bool archive__has_hold(const struct archive_writer *self, uint64_t before);
 void archive__plan_holds(struct archive_writer *self);
 /* Without its hold, a key's delete can vanish after the backup has read the held value. */
 bool archive__holds_changed(const struct archive_writer *self);

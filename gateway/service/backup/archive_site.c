@@ -35,6 +35,11 @@ static uint64_t count_holds(const struct archive_writer *self, uint64_t before)
     return count;
 }
 
+bool archive__has_hold(const struct archive_writer *self, uint64_t before)
+{
+    return self->plan.site.holds != 0 && count_holds(self, before) != 0;
+}
+
 void archive__plan_holds(struct archive_writer *self)
 {
     const struct map *map = sluice__map(self->client);
@@ -52,7 +57,7 @@ bool archive__holds_changed(const struct archive_writer *self)
 
 void archive__note_unheld(struct archive_writer *self, uint64_t before)
 {
-    if (self->plan.site.holds != 0 && count_holds(self, before) != 0)
+    if (archive__has_hold(self, before))
         archive__note(self,
                       json_pack("{s:s, s:s, s:o}", "note", "unheld", "prefix",
                                 sluice__pool_prefix(self->client, self->plan.pool), "time_ns", time_json(before)));

@@ -99,8 +99,10 @@ def test_a_current_value_that_an_earlier_version_overtakes_is_never_the_wrong_re
     source.cli("backup", tmp_path)
     target.cli("restore", tmp_path)
     now = target.now()
-    for key, at in ("late/k", now), ("swapped/k", now), ("jumped/k", now + 1001 * HOUR), ("fast/k", now + HOUR // 3), ("fast/k", now + 9 * HOUR):
+    for key, at in ("jumped/k", now + 1001 * HOUR), ("fast/k", now + HOUR // 3), ("fast/k", now + 9 * HOUR):
         assert reading(target, key, at) == 410, key
+    for key in "late/k", "swapped/k":
+        assert reading(target, key, now) == reading(source, key, now), key
     assert reading(target, "jumped/k", now) == reading(source, "jumped/k", now) == b"0"
     report(target, "swapped/k", now)
     assert isinstance(reading(target, "swapped/k", now), bytes)

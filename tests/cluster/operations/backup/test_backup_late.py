@@ -1,0 +1,266 @@
+"""A backup without history has the last reading of each key whose latest version is late or out of order."""
+
+import json
+import os
+import random
+import time
+
+import pytest
+import sluice
+from backup_tools import blocks
+from history_kit import hasty, pool, use_programs, wait_until_trimmed
+from lambda_upload import install_lambda
+from mirror_sites import Mirror, Site
+from waiting import wait_for
+
+SECOND = 10**9
+HOUR = 3600 * SECOND
+RECORDS, MARK = 2, 3
+PAST = time.time_ns() - 24 * HOUR
+STARTS = PAST, PAST + 23 * HOUR + HOUR // 2  # one is late, and one in time
+
+JOIN = b"""
+import json
+from sluice_lambda import on_key
+
+@on_key("cams/gate")
+def join(frame, context):
+    at = frame.object_time_ns
+    found = [context.get("late/door", event_time=at), context.nearest("late/door", at, 48 * 3600 * 10**9)]
+    context.put("pairs/" + bytes(frame.value).decode(), json.dumps([bytes(each.value).decode() for each in found]))
+"""
+
+
+def report(site, key, *times):
+    """Writes a distinct value for each event time; None gives it none. Returns the commit timestamps."""
+    return [site.put(key, str(random.getrandbits(48)), **({"Sluice_Object_Time": str(at)} if at else {})) for at in times]
+
+
+def read(site, key, query="", **headers):
+    answer = site.ask("GET", f"objects/{key}?{query}", **headers)
+    assert answer.status in (200, 206, 404, 410), answer.body
+    return answer.body if answer.status < 400 else answer.status
+
+
+def reading(site, key, at):
+    return read(site, key, f"clock=event&at={at}")
+
+
+def listing(site, prefix, at):
+    return [(each["key"], each["object_time_ns"]) for each in site.pages(f"objects?prefix={prefix}&clock=event&at={at}")]
+
+
+def check_present(source, target, keys):
+    now = target.now()
+    for key in keys:
+        assert (read(target, key), reading(target, key, now)) == (read(source, key), reading(source, key, now)), key
+
+
+def restored(site, *arguments):
+    return int(site.cli("restore", *arguments).stdout.split()[0])
+
+
+@pytest.fixture
+def stores():
+    with hasty("--root-shards", "2") as source, hasty("--root-shards", "1") as target:
+        pool(source, "late", lateness="1h")
+        yield source, target
+
+
+def test_a_backup_has_one_more_version_for_a_key_that_needs_it(stores, tmp_path):
+    source, target = stores
+    now = source.now()
+    report(source, "late/ordered", now - 1, now)
+    report(source, "late/once", now - 1, now, PAST)
+    times = report(source, "late/plain", None, None, PAST, PAST + 1)
+    report(source, "late/flushed", now - 1, now)
+    for number in range(300):
+        report(source, "late/flushed", PAST + number)
+    report(source, "late/only", PAST, PAST + 1, PAST + 2)
+    report(source, "late/deleted", now)
+    deleted = source.delete("late/deleted")
+    report(source, "late/deleted", PAST, PAST + 1)
+    report(source, "late/hidden", now, PAST)
+    assert source.ask("DELETE", "objects/late/hidden", Sluice_Object_Time=str(PAST + 1)).status < 300
+    report(source, "swapped/k", PAST, PAST + 9, PAST + 5, PAST + 2)
+    source.cli("backup", tmp_path)
+    assert restored(target, tmp_path) == 8 + 6
+
+    check_present(source, target, [f"late/{key}" for key in ("ordered", "once", "plain", "flushed", "only", "deleted", "hidden")] + ["swapped/k"])
+    now = target.now()
+    for prefix in "late/", "swapped/":
+        assert listing(target, prefix, now) == listing(source, prefix, now) != []
+    assert [reading(target, "swapped/k", PAST + after) for after in (3, 5, 8)] == [410] * 3
+    assert read(target, "late/once", "version=2") == read(source, "late/once", "version=2")
+
+    # A renumbered copy is a reading, but stands for no other version or commit timestamp.
+    assert [read(target, "late/plain", query) for query in ("version=2", "version=3", f"at={times[1]}", f"at={times[2]}")] == [410] * 4
+    assert read(target, "late/deleted", f"at={deleted}") == 410
+    assert [each["version"] for each in target.ok("GET", "history/late/plain")["versions"]] == [4]
+    assert read(target, "late/plain", f"clock=event&at={now}", Range="bytes=0-3") == reading(source, "late/plain", now)[:4]
+
+    for site in source, target:
+        for key in "late/only", "late/flushed":
+            site.put(key, b"new", Sluice_Object_Time=str(now))
+    assert listing(target, "late/", now) == listing(source, "late/", now)
+
+
+def test_a_reading_that_led_its_commit_hides_the_times_before_it(stores, tmp_path):
+    source, target = stores
+    ahead = source.now() + SECOND
+    report(source, "fast/k", ahead - 10, ahead, ahead - 20)
+    wait_for(lambda: source.now() > ahead)
+    source.cli("backup", tmp_path)
+    target.cli("restore", tmp_path)
+    assert [reading(target, "fast/k", at) for at in (ahead - 5, ahead)] == [410, reading(source, "fast/k", ahead)]
+
+
+def test_readings_stay_with_their_keys_across_pages(stores, tmp_path):
+    source, target = stores
+    keys = [f"swapped/{number:04}" for number in range(1100)]
+    with sluice.Client(source.url) as client:
+        client.put("swapped/0", 0)  # makes a page's limit fall within a key
+        for at in 9, 5, 7:
+            client.put_many([(key, at, at) for key in keys])
+    source.cli("backup", tmp_path)
+    assert restored(target, tmp_path) == 2 * len(keys) + 1
+    assert target.values("swapped/") == source.values("swapped/")
+    assert listing(target, "swapped/", 9) == [(key, "9") for key in keys]
+
+
+@pytest.mark.deep
+def test_a_join_reads_a_door_after_its_bridge_has_flushed_a_queue(stores, tmp_path):
+    source, target = stores
+    for state in "open", "shut":
+        source.put("late/door", state, Sluice_Object_Time=str(source.now()))
+    report(source, "late/door", PAST, PAST + 1, PAST + 2)
+    install_lambda(source, "join", JOIN, ".py")
+    source.cli("backup", tmp_path)
+    target.cli("restore", tmp_path)
+    target.put("cams/gate", "new")
+    wait_for(lambda: target.ask("GET", "objects/pairs/new").status == 200)
+    assert target.ask("GET", "objects/pairs/new").json == ["shut", "shut"]
+
+
+@pytest.mark.deep
+def test_readings_survive_retention_a_chain_a_restart_a_mirror_and_a_second_backup(stores, tmp_path):
+    source, target = stores
+    pool(source, "counted", lateness="1h", retention={"count": 4})
+    keys = ["late/quiet", "late/more", "late/recovered", "counted/kept", "counted/lost"]
+    for key in keys:
+        report(source, key, None, None, None, None, source.now(), PAST, PAST + 1)
+    report(source, "counted/lost", PAST + 2, PAST + 3)
+    report(source, "late/only", PAST, PAST + 1)
+    keys.append("late/only")
+    wait_until_trimmed(source, {"counted/kept": 4, "counted/lost": 4})
+    source.cli("backup", tmp_path / "first")
+    report(source, "late/more", PAST + 2)
+    report(source, "late/recovered", source.now(), PAST + 2)
+    source.cli("backup", "--since", tmp_path / "first", tmp_path / "first")
+    source.cli("backup", "--verify", tmp_path / "first")
+    for _ in range(2):
+        target.cli("restore", tmp_path / "first")
+    target.nodes[1].kill()
+    target.nodes[1].start()
+    target.wait_ready(60)
+    check_present(source, target, keys)
+    assert reading(target, "counted/lost", target.now()) == 410
+    for options in (), ("--history",):
+        target.cli("backup", *options, tmp_path / f"second{len(options)}")
+        with Site() as second:
+            second.cli("restore", tmp_path / f"second{len(options)}")
+            check_present(source, second, keys)
+            assert read(second, "late/quiet", "version=6") == 410
+    with Mirror("late", target, source, "to") as mirror:
+        mirror.add()
+        wait_for(lambda: all(read(source, f"copy/{key}") == read(source, key) for key in keys if key.startswith("late/")))
+
+
+def change(site, client, draw, key):
+    """A live write, a delete, an import, a correction or a withdrawal."""
+    at = draw.choice(STARTS) + draw.randrange(12) * SECOND
+    rows = [(key, draw.getrandbits(32), at - number * SECOND) for number in range(draw.randint(1, 3))]
+    kind = draw.choice(["put"] * 6 + ["plain", "delete", "import", "replace", "withdraw"])
+    try:
+        if kind in ("put", "plain"):
+            report(site, key, at if kind == "put" else None)
+        elif kind == "delete":
+            site.ask("DELETE", f"objects/{key}", **draw.choice([{}, {"Sluice_Object_Time": str(at)}]))
+        elif kind == "withdraw":
+            client.withdraw(key, draw.choice([at, PAST - HOUR]), draw.choice([at + SECOND, site.now()]), backfill=True)
+        else:
+            client.put_many(rows, replace=kind == "replace", backfill=draw.random() < 0.7)
+    except (sluice.NotFound, sluice.Unprocessable):  # no such key, or too late
+        pass
+
+
+@pytest.mark.deep
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("holds", [0, 3])
+def test_random_histories_have_their_readings_and_no_wrong_past(stores, tmp_path, holds):
+    source, target = stores
+    seed = int(os.environ.get("SLUICE_SEED", "1"))
+    print(f"SLUICE_SEED={seed}")
+    draw, keys, times, held = random.Random(seed), [f"{prefix}/{number}" for prefix in ("late", "any") for number in range(30)], [], []
+
+    def write(rounds):
+        with sluice.Client(source.url) as client:
+            for _ in range(rounds):
+                for key in draw.sample(keys, 45):
+                    change(source, client, draw, key)
+                times.append(source.now())
+                if len(times) in (2, 5, 6)[:holds]:
+                    held.append(source.ok("PUT", f"holds/h{len(times)}", {})["at_ns"])
+
+    def compare():
+        for at in None, *held:
+            assert target.values("", at) == source.values("", at)
+        queries = [f"clock=event&at={start + number * SECOND}" for start in STARTS for number in range(0, 12, 2)]
+        queries += [f"{clock}at={at}" for at in (*times, target.now()) for clock in ("", "clock=event&")]
+        for key in keys:
+            for query in queries:
+                assert read(target, key, query) in (410, read(source, key, query)), (key, query, json.dumps(source.ok("GET", f"history/{key}")))
+
+    write(8)
+    source.cli("backup", tmp_path)
+    target.cli("restore", tmp_path)
+    compare()
+    if not holds:
+        check_present(source, target, keys)
+        assert listing(target, "", times[-1]) == listing(source, "", times[-1])
+    write(2)
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    target.cli("restore", tmp_path)
+    compare()
+
+
+@pytest.mark.deep
+def test_a_broken_stream_resumes_within_a_page_that_has_a_large_value(stores, tmp_path):
+    source, target = stores
+    keys = ["late/a", "late/b", "late/y", "late/z"]
+    for key in keys:
+        report(source, key, None, PAST, PAST + 1)
+    source.put("late/large", bytes(65 << 20))
+    source.cli("backup", tmp_path)
+    target.cli("restore", tmp_path)
+    check_present(source, target, keys)
+
+    def stream(query):
+        return [(kind, block[64:]) for kind, block in blocks(memoryview(source.ask("GET", f"backup?{query}").body))]
+
+    whole = stream("whole_site=true")
+    first, last = (index for index, (kind, _) in enumerate(whole) if kind == RECORDS)
+    for index in first + 1, last - 1:
+        assert whole[index][0] == MARK
+        rest = stream(f"whole_site=true&cursor={bytes(whole[index][1]).decode()}")
+        assert [bytes(body) for kind, body in rest if kind == RECORDS] == [bytes(whole[last][1])]
+        assert len(rest) == len(whole) - index - 1
+
+
+def test_level_6_restores_the_current_values(released_6, tmp_path):
+    with Site() as source, use_programs(Site(), released_6) as target:
+        times = report(source, "swapped/k", PAST + 9, PAST + 5, PAST + 2)
+        source.cli("backup", tmp_path)
+        target.cli("restore", tmp_path, build=released_6)
+        assert target.values("swapped/") == source.values("swapped/")
+        assert read(target, "swapped/k", f"at={times[1]}") == 410
