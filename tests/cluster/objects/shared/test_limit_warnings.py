@@ -4,7 +4,6 @@ import json
 import os
 import pty
 import select
-import time
 
 import pytest
 
@@ -32,7 +31,12 @@ def has_pool(site, prefix):
 def test_a_terminal_is_asked_before_a_ttl_deletes_objects(site):
     for key in "asked/a", "asked/b":
         site.put(key, b"x")
-    time.sleep(0.2)
+
+    def youngest_age_ns():  # a new store's timestamps lead the clock
+        page = site.ask("GET", "objects?prefix=asked/").json
+        return int(page["at_ns"]) - max(int(each["time_ns"]) for each in page["objects"])
+
+    site.wait_for(lambda: youngest_age_ns() > 10**8, 20, "the store's time does not advance")
     command = "pool", "put", "/asked/", "--ttl", "100ms"
     for typed in b"\n", b"n\n", b"\x04":
         shown = on_terminal(site, typed, *command, status=1)
