@@ -1,7 +1,7 @@
 /* Graphs: what of them is tried and kept, the one change that names all of it, and what is refused before that. */
 #include "tests/unit/client/fake.h"
 
-static char steps[32][600];
+static char steps[32][1024];
 static unsigned step_count;
 static const char *refuse_config; /* the check of such a configuration fails */
 static const char *node_says[3];  /* what each node says of lambdas */
