@@ -144,17 +144,29 @@ static int64_t lag_of(const struct capture_clock *self, const struct capture_sam
     return samples[i].arrival - self->cadence - (self->run + 1 + i) * self->interval;
 }
 
+/* How much of a fall in lateness from frame i - 1 to frame i is the network's. A link that catches up is hardly idle,
+ * unlike that of a camera whose frame rate has risen above the one of its timestamps. A longer pause is a stall. */
+static int64_t caught_up(const struct capture_clock *self, const struct capture_sample *samples, int i, int64_t fall)
+{
+    const int64_t idle = samples[i].arrival - samples[i - 1].arrival - samples[i - 1].transfer;
+    return fall - MIN(MAX(idle, 0), self->interval) / 2;
+}
+
 /* Subtracts from each frame as much as later frames have caught up, by both the timestamps and the rhythm. The
  * timestamps are more exact, but may be wrong. */
 static void subtract_delay(const struct capture_clock *self, struct capture_sample *samples, int count,
                            int64_t interval)
 {
-    int64_t least = INT64_MAX, earliest = INT64_MAX;
+    int64_t delay = 0, earliest = INT64_MAX;
     for (int i = count - 1; i >= 0; i--) {
-        const int64_t lateness = MAX(capture_clock__lateness(self, &samples[i]), 0);
-        least = MIN(least, lateness);
         earliest = MIN(earliest - interval, samples[i].arrival);
-        samples[i].arrival = MAX(earliest, samples[i].arrival - (lateness - least));
+        const int64_t arrival = MAX(earliest, samples[i].arrival - delay);
+        if (i > 0) {
+            const int64_t fall = MAX(capture_clock__lateness(self, &samples[i - 1]), 0) -
+                                 MAX(capture_clock__lateness(self, &samples[i]), 0);
+            delay = MAX(delay + caught_up(self, samples, i, fall), 0);
+        }
+        samples[i].arrival = arrival;
     }
 }
 
@@ -175,7 +187,8 @@ static int release_burst(const struct capture_clock *self, struct capture_sample
         worst = MAX(worst, MAX(lag, before));
         lateness = capture_clock__lateness(self, &samples[last]);
         /* A camera that could not send for a while drops frames, so its timestamps can end the burst with a jump. */
-        regained = MAX(regained + (is_regular(self, samples, last) ? before - lateness : 0), 0);
+        if (is_regular(self, samples, last))
+            regained = MAX(regained + caught_up(self, samples, last, before - lateness), 0);
         if (lateness > CAPTURE_JITTER)
             continue;
         const bool bursts =

@@ -196,6 +196,21 @@ Test(capture_clock, times_are_true_on_a_steady_link_whatever_the_camera_stamps)
     }
 }
 
+Test(capture_clock, a_frame_rate_that_falls_and_rises_around_that_of_the_timestamps_is_no_delay)
+{
+    for (int camera = 0; camera < 300; camera++) {
+        struct world world = make_world();
+        world.latency = 0;
+        world.interval = SECOND / 15;
+        run(&world, 1 + camera % 3, 0);
+        const int64_t early_error = world.worst_error;
+        world.interval = SECOND / 30;
+        run(&world, 30, 0);
+        cr_assert(larger(early_error, world.worst_error) < PROMISE, "camera %d: %ld ms", camera,
+                  world.worst_error / MS);
+    }
+}
+
 Test(capture_clock, times_follow_a_step_of_this_machines_clock)
 {
     struct world world = make_world();
