@@ -241,7 +241,7 @@ def test_processes_map_one_buffer_also_of_a_model_from_disk():
         found = [probe.result(probe.send())]
         own.wait_for(lambda: found.extend(map(probe.result, [probe.send() for _ in range(3)])) or len({each[0] for each in found}) > 1,
                      PATIENCE_S, "no second process starts")
-        assert {json.dumps(each[1:]) for each in found} == {json.dumps(["/memfd:value", "r--s", found[0][3], 8 << 20])}
+        assert {json.dumps(each[1:]) for each in found} == {json.dumps(["/memfd:value", "rw-p", found[0][3], 8 << 20])}
 
 
 @pytest.mark.deep
