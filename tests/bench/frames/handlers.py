@@ -24,8 +24,10 @@ from sluice_cli import run_cli
 from waiting import wait_for
 
 READ_RATIO_MAX = 1.1
-# What a stage passes on. With a get, that is a small value.
+# What a stage passes on. With a get, that is a small value. "early" is put before the node has a lambda, so it is not in
+# shared memory.
 HANDLERS = {
+    "Reads all of a get that is not shared": "str(read(context.get('early')).sum())",
     "Reads all of a get": "str(read(context.get('fixed')).sum())",
     "Reads one byte of a get": "str(read(context.get('fixed'))[0])",
     "Reads all of its event, and hands it on": "(read(event).sum(), event.value)[1]",
@@ -82,8 +84,8 @@ def main() -> None:
     parser.add_argument("--release", default="dc834382", help="the released commit to compare with")
     parser.add_argument("--against", type=pathlib.Path, help="a build folder to use instead of building that commit")
     parser.add_argument("--bytes", type=int, default=1_000_000)
-    parser.add_argument("--rounds", type=int, default=7)
-    parser.add_argument("--seconds", type=float, default=0.7)
+    parser.add_argument("--rounds", type=int, default=21)
+    parser.add_argument("--seconds", type=float, default=0.3)
     given = parser.parse_args()
     if given.against is None:
         subprocess.run([ROOT / "scripts/released", "--optimized", given.release], env=os.environ | {"BUILD": str(BUILD)}, check=True)
@@ -92,12 +94,13 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
         folder = pathlib.Path(name)
         ports = [stack.enter_context(store(build, folder / str(number))) for number, build in enumerate(builds)]
+        assert all(Http(port).put("early", frame).status < 300 for port in ports)
         for isolation in "inprocess", "process":
             for what, line in HANDLERS.items():
                 (folder / "handle.py").write_text(SOURCE % line)
                 for port, build in zip(ports, builds, strict=True):
-                    assert Http(port).put("fixed", frame).status < 300
                     run_cli("lambda", "put", folder / "handle.py", "--isolation", isolation, url=f"http://127.0.0.1:{port}", build=build)
+                    assert Http(port).put("fixed", frame).status < 300
                     measure(port, frame, 2)
                 rounds = [[measure(port, frame, given.seconds) for port in ports] for _ in range(given.rounds)]
                 ratios = [ours / theirs for ours, theirs in rounds]
