@@ -174,6 +174,7 @@ static void peer_up(struct node *self, struct fabric_link *link)
     member->dialing = NULL;
     member->link = link;
     member->heard_ns = 0;
+    member->linked_ns = self->round_ns;
     member->reach_heard = member->reach_told = false;
     self->ready_at_ns = 0;
     fabric_link_set_context(link, member);
@@ -235,7 +236,7 @@ void links__event(void *arg, const struct fabric_event *event)
         struct node__member *member = fabric_link_context(event->link);
         if (member != NULL)
             member->heard_ns = self->round_ns;
-        if (member != NULL && (ready__message(member, event->data, event->size) ||
+        if (member != NULL && (ready__message(self, member, event->data, event->size) ||
                                participant_message(self->participant, member->id, event->data, event->size) ||
                                self->failed || participant_refuses(self->participant, member->id)))
             break;

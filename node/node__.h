@@ -50,6 +50,7 @@ struct node__member {
     uint64_t heard_ns; /* of the round in which `link` last brought a message; 0: it has brought none */
     struct node__reach reach;
     bool reach_heard, reach_told; /* on this link */
+    uint64_t linked_ns;           /* monotonic: when it came up */
     uint32_t losses;              /* of links that had worked; what is logged once is logged again after each */
     /* lanes.c */
     struct fabric_link *lane_in, *lane_out; /* up, or NULL */
@@ -174,7 +175,7 @@ void rebuild__recover(struct node *self, struct fabric_link *link, const struct 
 
 /* ready.c: once a round; and a peer's message, false where it is of another kind. */
 void ready__look(struct node *self);
-bool ready__message(struct node__member *member, const void *data, size_t size);
+bool ready__message(struct node *self, struct node__member *member, const void *data, size_t size);
 
 /* And what a client sees of the cluster that has nodes at these addresses: sluice_cluster's answer, to be released.
  * `why`: why there is none. Any thread; blocks. */

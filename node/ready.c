@@ -1,6 +1,6 @@
 /* Readiness. A node is ready when its disk responds and its replicas have caught up, and, once after its start, when
  * everybody who reaches its peers has reached it too. A rolling restart then cannot stop the next node while gateways
- * still resolve the old address of this one. Nor do its peers hand it leadership before that. For both, nodes tell each
+ * still resolve the old address of this one. Until then it is also a last choice as leader. For both, nodes tell each
  * other whom they are connected to. */
 #include <string.h>
 
@@ -41,20 +41,6 @@ static void tell_peers(struct node *self, const struct node__reach *reach)
     }
 }
 
-bool ready__message(struct node__member *member, const void *data, size_t size)
-{
-    struct peer_header header;
-    if (size != sizeof(header) + sizeof(member->reach))
-        return false;
-    memcpy(&header, data, sizeof(header));
-    const uint8_t *body = (const uint8_t *)data + sizeof(header);
-    if (header.kind != PEER_KIND_REACH || peer_header_check(&header, body, sizeof(member->reach)) != SLUICE_OK)
-        return false;
-    memcpy(&member->reach, body, sizeof(member->reach));
-    member->reach_heard = true;
-    return true;
-}
-
 static bool lacks_clients(const struct node__reach *reach, const struct node__reach *other)
 {
     for (size_t k = 0; k < NODE_REACH_WORDS; k++)
@@ -78,6 +64,38 @@ static const char *unreached(const struct node *self)
     return NULL;
 }
 
+/* As a mask. Only nodes that have recently started or connected count. */
+static uint64_t nodes_lacking_clients(const struct node *self, uint64_t now)
+{
+    const bool starting = !self->reached && now < self->started_ns + REACH_WAIT_NS;
+    uint64_t nodes = 0;
+    for (size_t i = 0; i < self->member_count; i++) {
+        const struct node__member *member = &self->members[i];
+        if (member->link == NULL || !member->reach_heard)
+            continue;
+        if (now < member->linked_ns + REACH_WAIT_NS && lacks_clients(&member->reach, &self->reach))
+            nodes |= UINT64_C(1) << member->id;
+        if (starting && lacks_clients(&self->reach, &member->reach))
+            nodes |= UINT64_C(1) << self->options.id;
+    }
+    return nodes;
+}
+
+bool ready__message(struct node *self, struct node__member *member, const void *data, size_t size)
+{
+    struct peer_header header;
+    if (size != sizeof(header) + sizeof(member->reach))
+        return false;
+    memcpy(&header, data, sizeof(header));
+    const uint8_t *body = (const uint8_t *)data + sizeof(header);
+    if (header.kind != PEER_KIND_REACH || peer_header_check(&header, body, sizeof(member->reach)) != SLUICE_OK)
+        return false;
+    memcpy(&member->reach, body, sizeof(member->reach));
+    member->reach_heard = true;
+    host_set_unreached(self->host, nodes_lacking_clients(self, self->round_ns));
+    return true;
+}
+
 void ready__look(struct node *self)
 {
     uint64_t now = clock_monotonic_ns();
@@ -87,11 +105,7 @@ void ready__look(struct node *self)
     tell_peers(self, &reach);
     spread__look(self);
     orphans_collect(self->host);
-    for (size_t i = 0; i < self->member_count; i++) {
-        const struct node__member *member = &self->members[i];
-        bool lacks = member->reach_heard && lacks_clients(&member->reach, &reach);
-        participant_withhold_lead(self->participant, member->id, lacks ? REACH_WAIT_NS : 0);
-    }
+    host_set_unreached(self->host, nodes_lacking_clients(self, now));
     const char *why = participant_unready(self->participant, node_ready(self));
     if (why == NULL && !self->reached) {
         why = unreached(self);

@@ -192,6 +192,12 @@ static bool has_room(const struct leading *leading, uint16_t node)
     return node < PARTICIPANT_NODES && leading->participant->peers[node].full_until_ns <= leading->now;
 }
 
+/* The node, unless some clients cannot reach it and there is another. */
+static uint16_t prefer_reached(const struct leading *leading, uint16_t node, uint16_t other)
+{
+    return other != 0 && host_unreached(leading->participant->host, node) ? other : node;
+}
+
 /* Who is to lead instead of this node, whose disk is full or damaged; 0: nobody. Writes go on only where a quorum has
  * room for them: else they would fill what is left. */
 static uint16_t who_has_room(const struct leading *leading, const struct map_shard *shard, uint64_t members)
@@ -203,7 +209,7 @@ static uint16_t who_has_room(const struct leading *leading, const struct map_sha
         if (node == leading->participant->options.node || !has_room(leading, node) ||
             !leading->participant->peers[node].up || (members >> node & 1) == 0)
             continue;
-        found = node;
+        found = prefer_reached(leading, node, found);
         count++;
     }
     bool enough = count >= quorum_size((uint32_t)__builtin_popcountll(members));
@@ -222,7 +228,7 @@ static bool leave_to_faster(struct leading *leading, const struct host_group_sta
         const uint16_t node = shard->replicas[i].node;
         if ((status->members >> node & 1) != 0 && has_room(leading, node) && host_peer_alive(self->host, node) &&
             sync_times_lags(self->host, self->options.node, node)) {
-            found = node;
+            found = prefer_reached(leading, node, found);
             count++;
         }
     }
@@ -270,7 +276,7 @@ static void offer_lead(void *arg, const struct host_group_status *status)
         return;
     }
     if (!peer->up || (status->members >> preferred & 1) == 0 || leading->now < peer->up_at_ns + LEAD_AFTER_NS ||
-        leading->now < peer->up_at_ns + peer->withheld_ns || leading->now < peer->lead_at_ns)
+        host_unreached(self->host, preferred) || leading->now < peer->lead_at_ns)
         return;
     if (!host_peer_alive(self->host, preferred)) /* the shard would have no leader until an election */
         return;
@@ -283,12 +289,6 @@ static void offer_lead(void *arg, const struct host_group_status *status)
         return; /* counts as a failed offer, so that the measurements become rare */
     LOG_DEBUG("cluster", "group=%u node %u may lead it again", status->group, preferred);
     host_group_transfer(self->host, status->group, preferred);
-}
-
-void participant_withhold_lead(struct participant *self, uint16_t node, uint64_t for_ns)
-{
-    if (node < PARTICIPANT_NODES)
-        self->peers[node].withheld_ns = for_ns;
 }
 
 void arrival__offer_leads(struct participant *self, const struct map *map, uint64_t now)

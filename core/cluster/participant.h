@@ -77,8 +77,6 @@ enum sluice_status participant_open(struct participant *self, char *error, size_
 void participant_link_up(struct participant *self, uint16_t node);
 /* The same for a peer that reports the state of its data directory first. It is ignored until that is accepted. */
 void participant_link_up_checked(struct participant *self, uint16_t node);
-/* Offers the peer no leadership until its link has been up for so long, unless this node's disk is damaged. */
-void participant_withhold_lead(struct participant *self, uint16_t node, uint64_t for_ns);
 /* The incarnation of the connected peer whose directory was accepted; 0: there is none. */
 uint64_t participant_checked(const struct participant *self, uint16_t node);
 void participant_link_down(struct participant *self, uint16_t node);

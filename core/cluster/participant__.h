@@ -31,7 +31,6 @@ struct participant__peer {
     bool greeted, holds_map;
     uint32_t level_max;
     uint64_t map_epoch;                                /* that it has, or that was sent to it */
-    uint64_t withheld_ns;                              /* see participant_withhold_lead */
     uint64_t up_at_ns;                                 /* monotonic */
     uint64_t lead_at_ns;                               /* the lead of a shard is not offered to it before */
     uint32_t lead_offers, lead_held, lead_held_before; /* shards offered in this round; led here that are its own */

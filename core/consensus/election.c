@@ -159,13 +159,17 @@ static void ask_all(struct step *step)
 
 /* A node whose clock is in doubt leaves the election to the others. If a quorum would still follow it after several
  * election time-outs, no other replica can win, and a leader with a wrong clock is better than none: its timestamps do
- * not come from that clock. A transfer is never declined, since the former leader has already stepped down. */
+ * not come from that clock. A transfer is never declined, since the former leader has already stepped down.
+ *
+ * A node that some clients cannot reach abstains too, except in a group's first election: the clients of a new cluster
+ * reach its nodes one by one, and the first would lead everything. */
 #define ABSTAIN_ELECTIONS 8U
 
 static bool abstains(struct paxos *self, uint64_t now)
 {
     uint64_t patience = ABSTAIN_ELECTIONS * self->options.election_ns;
-    if (!self->pairs->abstains || (self->released != 0 && self->released == self->promised))
+    const bool unreached = self->promised != 0 && (self->pairs->unreached & paxos_mask(self->options.node)) != 0;
+    if (!(self->pairs->abstains || unreached) || (self->released != 0 && self->released == self->promised))
         return false;
     if (self->abstained_last_ns == 0 || now - self->abstained_last_ns > patience)
         self->abstained_first_ns = now;

@@ -4,6 +4,12 @@
  * have ended: the leader read nothing after it said so, and leads under that ballot never again. */
 #include "core/consensus/paxos__.h"
 
+/* Lower is better. */
+static unsigned handicap(const struct paxos *self, uint16_t node)
+{
+    return self->pairs->peers[node].skewed ? 2 : (self->pairs->unreached & paxos_mask(node)) != 0;
+}
+
 static uint16_t successor(const struct paxos *self, uint64_t now)
 {
     uint16_t best = 0;
@@ -14,8 +20,8 @@ static uint16_t successor(const struct paxos *self, uint64_t now)
                     pairs_alive(self->pairs, node, follower->incarnation, now);
         if (!fits || (self->wanted != 0 && (self->wanted & paxos_mask(node)) == 0))
             continue;
-        bool skewed = self->pairs->peers[node].skewed, best_skewed = self->pairs->peers[best].skewed;
-        if (best == 0 || (skewed == best_skewed ? follower->match > self->followers[best].match : best_skewed))
+        const unsigned its = handicap(self, node), least = handicap(self, best);
+        if (best == 0 || (its == least ? follower->match > self->followers[best].match : its < least))
             best = node;
     }
     return best;

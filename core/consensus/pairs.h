@@ -103,6 +103,7 @@ struct pairs {
     uint64_t timeout_ns;      /* the current peer timeout; at least options.lease_ns */
     uint64_t outage_ended_ns; /* delays that began earlier were part of an outage, and are ignored */
     uint64_t bystanders;      /* a mask of peers that vote nowhere, so their delays are ignored; set by the caller */
+    uint64_t unreached; /* a mask of nodes, this one included, that some clients cannot reach; set by the caller */
     struct delays delays;
     struct pairs_peer peers[PAIRS_NODES_MAX];
     uint64_t sync_longest_ns;                           /* of sync_times */

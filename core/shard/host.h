@@ -263,6 +263,9 @@ void host_peer_up(struct host *self, uint16_t node, bool elsewhere);
 uint8_t host_peer_version(const struct host *self, uint16_t node);
 /* Whether its heartbeats arrive. The links of a frozen or cut-off node stay up. */
 bool host_peer_alive(const struct host *self, uint16_t node);
+/* A mask of the nodes that some clients cannot reach, which may include this one. They are a last choice as leaders. */
+void host_set_unreached(struct host *self, uint64_t nodes);
+bool host_unreached(const struct host *self, uint16_t node);
 /* The highest that was heard of it; 0: none. */
 uint64_t host_peer_incarnation(const struct host *self, uint16_t node);
 /* The process of that incarnation: its connection closed, or (`proof`) the operating system says that it has ended. */

@@ -227,6 +227,8 @@ static void fault_tick(struct sim_event *event)
             sim_store_damage(node);
         if (node->up && sim.now >= node->paused_until && sim.now / FAULT_TICK_NS % 64 == id)
             sim_check_cuts(node);
+        if (node->up && sim.seed % 19 == 12) /* each set of nodes in turn */
+            host_set_unreached(node->host, sim.healing ? 0 : sim.now / (2 * NS_PER_S) << 1);
         if (sim_fault(sim.faults.full)) {
             node->full_until = sim.now + random_below(&sim.random, NS_PER_S);
             sim.totals.full_disks++;

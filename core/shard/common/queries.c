@@ -56,6 +56,11 @@ bool host_peer_alive(const struct host *self, uint16_t node)
     return pairs_alive(&self->pairs, node, 0, host__now(self));
 }
 
+bool host_unreached(const struct host *self, uint16_t node)
+{
+    return (self->pairs.unreached & paxos_mask(node)) != 0;
+}
+
 bool host_unsound(const struct host *self)
 {
     return self->figures.unreadable > 0;

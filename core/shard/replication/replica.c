@@ -529,6 +529,11 @@ void host_group_transfer(struct host *self, uint32_t group, uint16_t node)
         replica__step(replica, &event, NULL, NULL);
 }
 
+void host_set_unreached(struct host *self, uint64_t nodes)
+{
+    self->pairs.unreached = nodes;
+}
+
 void host_transfer_all(struct host *self)
 {
     for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next)

@@ -23,9 +23,10 @@ def test_a_restarted_node_is_not_ready_until_the_gateway_has_reached_it():
         assert "ready, although" not in site.log(3)
 
 
-@pytest.mark.deep
-def test_a_restarted_node_gets_no_leadership_until_the_gateway_has_reached_it():
-    with Site() as site:
+@pytest.fixture
+def unreached():
+    """A site whose gateway has not reached the restarted node 3, and a function that returns the shards' leaders."""
+    with Site(options=["--root-shards", 24]) as site:
         site.until_caught_up()
         port, grpc_port = free_ports(2)
         command = [site.gateway.command[0], "--listen", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc_port}"]
@@ -40,13 +41,30 @@ def test_a_restarted_node_gets_no_leadership_until_the_gateway_has_reached_it():
             site.halt(3)
             site.until(lambda: leaders() <= {1, 2}, "the other nodes do not take over")
             site.resume(3)
-            time.sleep(7)  # leadership normally returns after 3 s
-            assert 3 not in leaders()
-            site.gateway.kill(signal.SIGCONT)
-            site.until(lambda: 3 in leaders(), "leadership does not return")
+            yield site, leaders
         finally:
             site.gateway.kill(signal.SIGCONT)
             observer.kill()
+
+
+@pytest.mark.deep
+def test_a_restarted_node_gets_no_leadership_until_the_gateway_has_reached_it(unreached):
+    site, leaders = unreached
+    time.sleep(7)  # leadership normally returns after 3 s
+    assert 3 not in leaders()
+    site.gateway.kill(signal.SIGCONT)
+    site.until(lambda: 3 in leaders(), "leadership does not return")
+
+
+@pytest.mark.deep
+@pytest.mark.alone  # the node stands after all if no other has won within about a second
+def test_a_node_that_the_gateway_has_reached_takes_over_from_a_dead_leader(unreached):
+    site, leaders = unreached
+    site.until(lambda: b"a gateway or client" in site.readiness(3).body, "node 3 does not catch up")
+    gone = min(leaders())
+    site.halt(gone)
+    site.until(lambda: leaders() <= {1, 2, 3} - {gone}, "no node takes over")
+    assert 3 not in leaders()
 
 
 @pytest.mark.deep
