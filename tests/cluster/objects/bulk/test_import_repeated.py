@@ -57,6 +57,20 @@ def test_a_row_keeps_its_value_when_later_rows_or_options_change_the_guess(log, 
     assert log.values() == replaced
 
 
+def test_the_least_token_that_may_import_also_compares(tmp_path):
+    tokens = tmp_path / "tokens.json"
+    tokens.write_text(json.dumps({"tokens": [{"token": "a" * 32, "role": "write", "prefix": "meters", "subject": "logger"}]}))
+    tokens.chmod(0o600)
+    with Cluster(nodes=1) as cluster:
+        cluster.gateway.kill()
+        cluster.gateway.command += ["--tokens", str(tokens)]
+        cluster.gateway.start()
+        cluster.wait_for(lambda: cluster.http().call("GET", "/readyz").status == 200, 60, "the gateway is not ready")
+        log, env = Log(cluster, "meters/a"), {"SLUICE_TOKEN": "a" * 32}
+        log.load(table(["007", "008"]), env=env)
+        assert json.loads(log.load(table(["007", "008", "-05"]), env=env).stdout) == {"stored": 1, "skipped": 2, "ignored": 0}
+
+
 def test_thousands_that_turn_out_to_be_decimals_count_once(log):
     content = f"t;v;u\n{START};3.301;1,5\n"
     log.load(content)
@@ -124,6 +138,15 @@ def test_the_first_rows_of_the_next_file_supersede_nothing(log):
     log.load(f"t,v\n{START + 1},15\n{START + 2},2\n")
     log.load(f"t,v\n{START + 2},30\n{START + 2},25\n")
     assert log.values() == [7, 1, 15, 2, 30, 25]
+
+
+def test_a_half_written_first_row_gets_a_warning_whose_remedy_works(log):
+    content = f"t,v\n{START},215\n{START + 1},3\n"
+    log.load(content[:content.index("215") + 2])
+    warning = log.load(content).stderr
+    assert "both count" in warning and "--replace" in warning
+    log.load(content, "--replace")
+    assert log.values() == [215, 3]
 
 
 def test_a_half_written_row_that_cannot_be_replaced_stops_the_import(cluster):
