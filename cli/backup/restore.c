@@ -20,7 +20,8 @@ enum {
     OPTION_NO_SELECTORS,
     OPTION_NO_HOLDS,
     OPTION_NO_TOKENS,
-    OPTION_NO_MIRRORS
+    OPTION_NO_MIRRORS,
+    OPTION_CONVENTIONS
 };
 
 struct restore {
@@ -28,6 +29,7 @@ struct restore {
     char at_text[CLI_TIME_BYTES];
     uint64_t at; /* 0: everything */
     bool no_lambdas, only_lambdas, no_selectors;
+    const char *conventions;
     char **paths;
     size_t path_count;
 
@@ -59,6 +61,8 @@ static const struct argp_option restore_options[] = {
     {"no-holds", OPTION_NO_HOLDS, NULL, 0, "Leave out holds, and the versions that only they keep", 0},
     {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the tokens of a backup that has them", 0},
     {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors of a backup that has them", 0},
+    {"conventions", OPTION_CONVENTIONS, "level-6|level-5", 0,
+     "The conventions of Python lambdas, for a backup from before 0.7.0 (default: inferred from the backup)", 0},
     {0},
 };
 
@@ -86,6 +90,11 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_NO_MIRRORS:
         self->site.no_mirrors = true;
+        return 0;
+    case OPTION_CONVENTIONS:
+        if (strcmp(arg, "level-5") != 0 && strcmp(arg, "level-6") != 0)
+            argp_error(state, "--conventions must be level-6 or level-5, not \"%s\"", arg);
+        self->conventions = arg;
         return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
@@ -356,6 +365,8 @@ static int take_blocks(struct restore *self)
             code = take_begin(self, file->begin);
         else if (backup_chain_note(&self->chain) != NULL && (!self->only_lambdas || self->finishing))
             code = take_note(self, file->note);
+        else if (file->block.kind == BACKUP_MARK && file->body.size > 0)
+            self->lambdas.mark = (char)file->body.data[0];
         else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
             backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
         else if ((file->block.count > 0 || self->chain.chunk_wanted) && !self->only_lambdas)
@@ -402,7 +413,9 @@ static int install_lambdas(struct restore *self)
     if (self->at != 0 && self->at != backup_time(chosen->begin, "at_ns") && json_object_size(chosen->state) > 0)
         cli_complain(&self->common, "the state of lambdas is that of the backup of %s, not that of the restored time",
                      backup_text(chosen->begin, "at"));
-    int code = restore_timers_suspend(&self->site, chosen, self->only_lambdas, &state);
+    int code = restore_conventions(&self->common, chosen, self->conventions);
+    if (code == CLI_OK)
+        code = restore_timers_suspend(&self->site, chosen, self->only_lambdas, &state);
     if (code == CLI_OK)
         code = restore_state(&self->common, state, self->only_lambdas);
     if (code == CLI_OK) {
@@ -502,6 +515,7 @@ static int finish(struct restore *self, bool deferred)
     printf("%llu versions are restored\n", (unsigned long long)self->progress.versions);
     bool lacks_history = restore_holds_check(&self->site, self->begins) != CLI_OK;
     lacks_history |= restore_report_trimmed(&self->site, self->trimmed);
+    restore_joins_check(&self->site, chosen_lambdas(self));
     int code = restore_site_finish(&self->site, self->begins);
     json_auto_t *deferral = cli_must(json_pack("{s:o, s:O*, s:b}", "of", deferral_of(self), "left_out",
                                                self->site.left_out, "lacks_history", lacks_history));

@@ -330,7 +330,6 @@ int restore_lambdas(const struct cli_common *common, const struct backup_lambdas
     const char *key;
     json_t *item;
     size_t i;
-    self.code = restore_conventions(common, backup);
     json_array_foreach(backup_lambdas_list(backup, "keys"), i, item) install_key(&self, item);
     if (self.code != CLI_OK) {
         json_decref(self.stored);

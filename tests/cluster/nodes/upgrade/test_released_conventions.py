@@ -45,11 +45,11 @@ def cli(cluster, *words, build=BUILD):
     return run_cli(*words, url=cluster.url, build=build)
 
 
-def deploy(cluster):
-    install(cluster, "plain", SCORE + "# first")
-    install(cluster, "plain")
-    install(cluster, "boxed", isolation="process")
-    install_lambda(cluster, "image", SCORE, enabled=False, **OPTIONS)
+def deploy(cluster, **manifest):
+    install(cluster, "plain", SCORE + "# first", **manifest)
+    install(cluster, "plain", **manifest)
+    install(cluster, "boxed", isolation="process", **manifest)
+    install_lambda(cluster, "image", SCORE, enabled=False, **OPTIONS, **manifest)
     graph = {"vertices": [{"name": "stage", "prefix": "in/", "lambda": "image", "config": {"into": "stage"}}]}
     assert cluster.http(90).call("PUT", "/v1/graphs/graph", json.dumps(graph), Content_Type="application/json").status < 300
     return "plain", "boxed", "stage"
@@ -85,6 +85,42 @@ def test_lambdas_keep_their_results_through_an_upgrade_and_a_restore(released_5,
         with Empty(nodes=1) as target:
             cli(target, "restore", tmp_path / file)
             assert results(target, *names) == [expected] * 3
+
+
+@pytest.mark.parametrize(("release", "by_cli", "by_rest"), [
+    ("67483e2b", ("level-5", False), ("level-5", False)),
+    ("502ddcb5", ("level-5", True), ("level-6", True)),
+    ("dc834382", ("level-6", False), ("level-6", True)),
+], indirect=["release"], ids=["level 4", "level 5", "level 6"])
+def test_a_restore_infers_the_conventions_and_says_when_it_is_not_sure(release, by_cli, by_rest, tmp_path):
+    with Mixed(nodes_from=release.build, gateway_from=release.build, nodes=1) as cluster:
+        cluster.wait_level(release.level)
+        names = deploy(cluster, placement="leader")
+        install_lambda(cluster, "native", (release.build / "lambdas/peak.so").read_bytes(), placement="leader")
+        original = results(cluster, *names)
+        cli(cluster, "backup", "--at", "now", tmp_path / "cli.sluice", build=release.build)
+        (tmp_path / "rest.sluice").write_bytes(cluster.http().call("GET", "/v1/backup?lambdas=true").body)
+
+    right = "level-6" if release.level == 6 else "level-5"
+    for file, (conventions, warns) in ("cli.sluice", by_cli), ("rest.sluice", by_rest):
+        with Empty(nodes=1) as target:
+            said = cli(target, "restore", tmp_path / file).stderr
+            assert lambda_status(target, "plain")["conventions"] == conventions
+            assert ("conventions" in said, "plain" in said, "native" in said) == (warns, warns, False), said
+            if conventions != right:
+                remedy = ["--only-lambdas", "--conventions", right]
+                assert " ".join(remedy) in said
+                assert "conventions" not in cli(target, "restore", *remedy, tmp_path / file).stderr
+            assert results(target, *names) == original
+
+
+def test_a_restore_keeps_the_conventions_that_a_backup_names(tmp_path):
+    with Cluster(nodes=1) as source, Empty(nodes=1) as target:
+        install(source, "score")
+        cli(source, "backup", tmp_path)
+        assert "level-6 or level-5" in target.cli("restore", "--conventions", "5", tmp_path, status=range(1, 256)).stderr
+        cli(target, "restore", "--conventions", "level-5", tmp_path)
+        assert results(target, "score") == [LEVEL_6]
 
 
 def test_upgraded_nodes_keep_the_conventions_while_the_cluster_is_at_level_5(released_5):

@@ -143,6 +143,26 @@ def test_a_join_reads_a_door_after_its_bridge_has_flushed_a_queue(stores, tmp_pa
 
 
 @pytest.mark.deep
+def test_a_restore_names_the_joins_that_lack_a_reading(stores, tmp_path):
+    source, target = stores
+    with sluice.Client(source.url) as client:
+        client.put_many([(f"late/a/{number}", 0) for number in range(1100)])  # more than a page
+    report(source, "late/door", source.now())
+    source.ok("PUT", "holds/audit", {})
+    report(source, "late/door", PAST, PAST + 1)
+    install_lambda(source, "doors", JOIN, "py", wait_for=["late/"])
+    install_lambda(source, "others", JOIN, "py", wait_for=["late/a/"])
+    source.cli("backup", tmp_path / "latest")
+    said = target.cli("restore", tmp_path / "latest").stderr
+    assert 'under "late/": the lambda doors gets 410' in said and "others" not in said
+    assert reading(target, "late/door", target.now()) == 410
+    source.cli("backup", "--history", tmp_path / "history")
+    with Site() as second:
+        assert "gets 410" not in second.cli("restore", tmp_path / "history").stderr
+        check_present(source, second, ["late/door"])
+
+
+@pytest.mark.deep
 def test_readings_survive_retention_a_chain_a_restart_a_mirror_and_a_second_backup(stores, tmp_path):
     source, target = stores
     pool(source, "counted", lateness="1h", retention={"count": 4})
