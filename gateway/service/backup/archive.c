@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "api/sluice_backup.h"
-#include "api/sluice_large.h"
 #include "client/admin/mirror.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
@@ -20,7 +19,6 @@
 #include "gateway/text/parse.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/run.h"
-#include "protocol/large.h"
 #include "protocol/restored_order.h"
 
 #define PAGE_RECORDS     1000u
@@ -60,7 +58,7 @@ void archive_writer_destroy(struct archive_writer *self)
 }
 
 /* Whoever gets a part may destroy the writer: the last thing that is done with it. */
-static void fail(struct archive_writer *self, enum sluice_status status)
+void archive__fail(struct archive_writer *self, enum sluice_status status)
 {
     const struct sluice_answer failure = {.status = status};
     self->part(self->arg, NULL, false, &failure);
@@ -76,7 +74,7 @@ void archive__send(struct archive_writer *self, struct emit *out, bool last)
         self->notes = (struct emit){0};
     }
     if (out->failed)
-        fail(self, SLUICE_MEMORY);
+        archive__fail(self, SLUICE_MEMORY);
     else
         self->part(self->arg, &out->out, last, NULL);
     emit_free(out);
@@ -94,7 +92,7 @@ bool archive__over(struct archive_writer *self, const struct sluice_answer *answ
     return true;
 }
 
-static void next_phase(struct archive_writer *self)
+void archive__next_phase(struct archive_writer *self)
 {
     struct plan *plan = &self->plan;
     if (plan->phase == PHASE_HELD) {
@@ -115,143 +113,6 @@ void archive__keep_cursor(struct archive_writer *self, const struct sluice_answe
     free(self->cursor);
     self->cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL;
     out->failed |= answer->cursor != NULL && self->cursor == NULL;
-}
-
-/* --- Pages with large versions --- */
-
-/* The page's next record, and where the one behind it begins. False: there is none. */
-static bool held_record(const struct held_page *page, struct backup_view *view, size_t *next)
-{
-    *next = page->offset;
-    return backup_record_next(page->records.data, page->records.size, next, view);
-}
-
-static uint64_t chunks_of(const struct backup_view *view)
-{
-    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
-    return large == NULL ? 0 : (large_size(large) + SLUICE_CHUNK_BYTES - 1) / SLUICE_CHUNK_BYTES;
-}
-
-static void send_held(struct archive_writer *self);
-
-/* A chunk of the page's next version is lost. Its record becomes a placeholder, and its other chunks count as sent. */
-static void give_up_large(struct archive_writer *self)
-{
-    struct held_page *page = &self->page;
-    struct emit records = {0};
-    struct backup_view view;
-    size_t next;
-    (void)held_record(page, &view, &next);
-    const struct sluice_object lost = {.key = view.key,
-                                       .key_size = view.record.key_size,
-                                       .version = view.record.version,
-                                       .time_ns = view.record.time,
-                                       .object_time_ns = view.record.object_time,
-                                       .late = (view.record.flags & BACKUP_LATE) != 0,
-                                       .lost = true};
-    archive__note_unreadable(self, &lost);
-    archive__put_record(&lost, view.record.flags & (BACKUP_CUT | BACKUP_HELD), view.tag, &records);
-    emit_bytes(&records, page->records.data + next, page->records.size - next);
-    self->plan.sent += chunks_of(&view) - page->chunk;
-    bytes_free(&page->records);
-    *page = (struct held_page){.records = records.out, .cursor = page->cursor};
-    self->asking = false;
-    if (records.failed)
-        fail(self, SLUICE_MEMORY);
-    else
-        send_held(self);
-}
-
-static void on_chunk(void *arg, const struct sluice_answer *answer)
-{
-    struct archive_writer *self = arg;
-    struct emit out = {0};
-    struct backup_view view;
-    size_t next;
-    if (sluice__value_lost(answer) && self->plan.notes && !self->given_up) {
-        give_up_large(self);
-        return;
-    }
-    if (archive__over(self, answer))
-        return;
-    (void)held_record(&self->page, &view, &next);
-    view.record.flags &= BACKUP_HELD;
-    view.record.version = ++self->page.chunk;
-    view.record.value_size = (uint32_t)answer->objects[0].data_size;
-    view.value = answer->objects[0].data;
-    size_t at = archive__block_open(&out);
-    out.failed = out.failed || backup_record_append(&out.out, &view) != SLUICE_OK;
-    archive__block_close(self, &out, at, BACKUP_CHUNK, 0);
-    self->plan.sent++;
-    archive__put_mark(self, &out);
-    archive__send(self, &out, false);
-}
-
-static void ask_chunk(struct archive_writer *self, const struct backup_view *view)
-{
-    const struct sluice_large *large = large_find(view->content_type, view->record.content_type_size);
-    const struct sluice_object object = {.key = "", .content_type = "", .size = large_size(large), .large = large};
-    self->asking = true;
-    sluice_large_read(self->client, &self->call, &object, self->page.chunk * SLUICE_CHUNK_BYTES, SLUICE_CHUNK_BYTES,
-                      on_chunk, self);
-}
-
-/* Sends the next chunk, or else the records up to the next one that has chunks. A mark does not count carried readings,
- * because retention may remove one before the stream resumes. */
-static void send_held(struct archive_writer *self)
-{
-    struct held_page *page = &self->page;
-    struct emit out = {0};
-    struct backup_view view;
-    size_t next, first = page->offset;
-    uint32_t count = 0, counted = 0;
-    while (held_record(page, &view, &next) && (page->skip > 0 || page->chunk == chunks_of(&view))) {
-        bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
-        page->chunk = whole ? 0 : page->chunk + 1;
-        page->offset = whole ? next : page->offset;
-        const bool counts = self->plan.phase != PHASE_CUT || !archive__is_carried(&page->records, &view, next);
-        page->skip -= skipped && counts;
-        counted += !skipped && counts;
-        first = skipped ? page->offset : first;
-        count += !skipped;
-    }
-    bool ends = page->offset == page->records.size;
-    if (count == 0 && !ends) {
-        ask_chunk(self, &view);
-        return;
-    }
-    if (count > 0) {
-        size_t at = archive__block_open(&out);
-        emit_bytes(&out, page->records.data + first, page->offset - first);
-        archive__block_close(self, &out, at, BACKUP_RECORDS, count);
-    }
-    /* A page that is read again may end sooner than it did. */
-    self->plan.sent = ends ? page->skip : self->plan.sent + counted;
-    if (ends) {
-        free(self->cursor);
-        self->cursor = page->cursor;
-        bytes_free(&page->records);
-        *page = (struct held_page){0};
-        if (self->cursor == NULL)
-            next_phase(self);
-    }
-    archive__put_mark(self, &out);
-    archive__send(self, &out, false);
-}
-
-static void hold_page(struct archive_writer *self, const struct sluice_answer *answer)
-{
-    struct emit records = {0};
-    for (size_t i = 0; i < answer->object_count; i++)
-        archive__put_record(&answer->objects[i], archive__record_flags(&self->plan),
-                            archive__tag(&self->plan, &answer->objects[i]), &records);
-    self->page = (struct held_page){.records = records.out,
-                                    .skip = self->plan.sent,
-                                    .cursor = answer->cursor != NULL ? strdup(answer->cursor) : NULL};
-    if (records.failed || (answer->cursor != NULL && self->page.cursor == NULL))
-        fail(self, SLUICE_MEMORY);
-    else
-        send_held(self);
 }
 
 /* --- Pages --- */
@@ -280,13 +141,13 @@ static void send_page(struct archive_writer *self, const struct sluice_answer *a
 {
     struct emit out = {0};
     if (in_parts) {
-        hold_page(self, answer);
+        archive__hold_page(self, answer);
         return;
     }
     archive__put_objects(self, answer, BACKUP_RECORDS, &out);
     archive__keep_cursor(self, answer, &out);
     if (answer->cursor == NULL)
-        next_phase(self);
+        archive__next_phase(self);
     archive__put_mark(self, &out);
     archive__send(self, &out, false);
 }
@@ -296,7 +157,7 @@ static void send_listed(struct archive_writer *self, const struct sluice_answer 
     struct sluice_object *objects = calloc(answer->object_count + 1, sizeof(*objects));
     struct sluice_answer arranged = *answer;
     if (objects == NULL) {
-        fail(self, SLUICE_MEMORY);
+        archive__fail(self, SLUICE_MEMORY);
         return;
     }
     arranged.objects = objects;
@@ -318,7 +179,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     for (size_t i = 0; i < answer->object_count; i++) {
         const struct sluice_object *object = &answer->objects[i];
         if (object->large == NULL && !object->lost && object->data_size != object->size) {
-            fail(self, SLUICE_INTERNAL);
+            archive__fail(self, SLUICE_INTERNAL);
             return;
         }
         in_parts = in_parts || object->large != NULL;
@@ -539,7 +400,7 @@ static void on_state_again(void *arg, const struct sluice_answer *answer)
     json_decref(state);
     self->unchecked = false;
     if (!read) {
-        fail(self, SLUICE_MEMORY);
+        archive__fail(self, SLUICE_MEMORY);
     } else if (self->plan.changed != 0 ? time != self->plan.changed : time > self->plan.at) {
         self->part(self->arg, NULL, false, &changed);
     } else if (archive__holds_changed(self)) {
@@ -683,7 +544,7 @@ static void on_state(void *arg, const struct sluice_answer *answer)
         return;
     json_t *state = json_loads(answer->json, 0, NULL);
     if (state == NULL) {
-        fail(self, SLUICE_MEMORY);
+        archive__fail(self, SLUICE_MEMORY);
         return;
     }
     self->plan.history = archive_time(state, "history");
@@ -801,7 +662,7 @@ void archive_writer_next(struct archive_writer *self)
     else if (self->preface)
         ask_preface(self);
     else if (self->page.records.size > 0)
-        send_held(self);
+        archive__send_held(self);
     else if (self->plan.phase == PHASE_END || self->unchecked)
         ask_state(self, (struct sluice_backup_state){0}, on_state_again);
     else

@@ -100,11 +100,17 @@ struct archive_writer {
 bool archive__over(struct archive_writer *self, const struct sluice_answer *answer);
 /* Frees `out`. The writer may be gone afterwards. */
 void archive__send(struct archive_writer *self, struct emit *out, bool last);
+void archive__fail(struct archive_writer *self, enum sluice_status status);
+void archive__next_phase(struct archive_writer *self);
 void archive__keep_cursor(struct archive_writer *self, const struct sluice_answer *answer, struct emit *out);
 void archive__on_time(void *arg, const struct sluice_answer *answer);
 void archive__ask_pools(struct archive_writer *self);
 void archive__ask_page(struct archive_writer *self);
 void archive__begin_stream(struct archive_writer *self);
+
+/* archive_large.c. The first takes a page and sends its first part, and the second sends the next. */
+void archive__hold_page(struct archive_writer *self, const struct sluice_answer *answer);
+void archive__send_held(struct archive_writer *self);
 
 /* archive_waiting.c. The first continues with archive__pin, the second with archive__begin_stream. */
 void archive__prepare_waiting(struct archive_writer *writer);
@@ -166,6 +172,11 @@ void archive__find_windows(struct archive_writer *self, const struct sluice_answ
 void archive__begin_site_pool(struct archive_writer *self);
 /* False: no memory. */
 bool archive__describe_site(const struct archive_writer *self, json_t *content);
+
+static inline json_t *archive__time_json(uint64_t time)
+{
+    return json_sprintf("%llu", (unsigned long long)time);
+}
 
 static inline uint64_t archive__pool_bit(uint32_t pool)
 {

@@ -19,11 +19,6 @@
 
 #define PAGE_VERSIONS 4096U
 
-static json_t *time_json(uint64_t time)
-{
-    return json_sprintf("%llu", (unsigned long long)time);
-}
-
 /* The start of a pool's keys. */
 static json_t *folder_json(const char *pool)
 {
@@ -74,7 +69,7 @@ static json_t *keys_json(const struct archive_writer *self, const json_t *list, 
         if (is_excepted(list, object) || json_array_size(json_object_getn(keys, object->key, object->key_size)) > 0)
             continue;
         json_t *first = object->time_ns > self->plan.since
-                            ? json_pack("[I, o]", (json_int_t)object->version, time_json(object->time_ns))
+                            ? json_pack("[I, o]", (json_int_t)object->version, archive__time_json(object->time_ns))
                             : json_array();
         if (json_object_setn_new(keys, object->key, object->key_size, first) != 0)
             return NULL;
@@ -132,10 +127,10 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
     self->key_lists = json_array();
     for (size_t i = 0; i < answer->gap_count; i++) {
         const struct sluice_gap *gap = &answer->gaps[i];
-        json_t *list = json_pack("{s:s, s:o, s:o, s:o, s:o, s:b}", "pool",
-                                 sluice__pool_prefix(self->client, plan->pool), "since_ns", time_json(plan->since),
-                                 "until_ns", time_json(MIN(plan->gap, plan->at)), "prefix", folder_json(gap->pool),
-                                 "except", shared_inside(host_of(self), gap->pool), "complete", gap->deletes);
+        json_t *list = json_pack(
+            "{s:s, s:o, s:o, s:o, s:o, s:b}", "pool", sluice__pool_prefix(self->client, plan->pool), "since_ns",
+            archive__time_json(plan->since), "until_ns", archive__time_json(MIN(plan->gap, plan->at)), "prefix",
+            folder_json(gap->pool), "except", shared_inside(host_of(self), gap->pool), "complete", gap->deletes);
         self->notes.failed |= json_array_append_new(self->key_lists, list) != 0;
     }
     archive__ask_page(self);

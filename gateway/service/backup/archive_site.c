@@ -14,11 +14,6 @@
 
 #define WINDOW_MARGIN_NS (60 * NS_PER_S)
 
-static json_t *time_json(uint64_t time)
-{
-    return json_sprintf("%llu", (unsigned long long)time);
-}
-
 /* --- Holds --- */
 
 static bool is_covered(const struct plan *plan, const struct map_hold *hold)
@@ -58,9 +53,9 @@ bool archive__holds_changed(const struct archive_writer *self)
 void archive__note_unheld(struct archive_writer *self, uint64_t before)
 {
     if (archive__has_hold(self, before))
-        archive__note(self,
-                      json_pack("{s:s, s:s, s:o}", "note", "unheld", "prefix",
-                                sluice__pool_prefix(self->client, self->plan.pool), "time_ns", time_json(before)));
+        archive__note(self, json_pack("{s:s, s:s, s:o}", "note", "unheld", "prefix",
+                                      sluice__pool_prefix(self->client, self->plan.pool), "time_ns",
+                                      archive__time_json(before)));
 }
 
 void archive__next_hold(struct archive_writer *self)
@@ -157,7 +152,7 @@ static void begin_windows(struct archive_writer *self, uint64_t cut)
 {
     struct plan *plan = &self->plan;
     archive__note(self, json_pack("{s:s, s:s, s:o}", "note", "windows", "pool",
-                                  sluice__pool_prefix(self->client, plan->pool), "until_ns", time_json(cut)));
+                                  sluice__pool_prefix(self->client, plan->pool), "until_ns", archive__time_json(cut)));
     plan->after = plan->site.cut = cut;
     plan->phase = PHASE_RANGE;
     if (cut != 0)
@@ -223,7 +218,7 @@ static json_t *holds_json(const struct archive_writer *self)
     for (size_t i = 0; i < map->hold_count; i++)
         if (is_covered(&self->plan, &map->holds[i]) &&
             json_array_append_new(holds, json_pack("{s:s, s:o}", "name", map->holds[i].name, "at_ns",
-                                                   time_json(map->holds[i].time))) != 0)
+                                                   archive__time_json(map->holds[i].time))) != 0)
             return NULL;
     return json_incref(holds);
 }
