@@ -12,7 +12,7 @@ static bool borrow_plain(PyObject *value, Py_buffer *view)
         PyErr_Clear();
         return false;
     }
-    if (view->format == NULL || strchr(view->format, 'O') == NULL)
+    if (view->format == NULL || strpbrk(view->format, "OzZ&") == NULL) /* no objects or pointers */
         return true;
     PyBuffer_Release(view);
     return false;

@@ -33,7 +33,10 @@ def simplify(value: Any) -> object:
     if hasattr(value, "iloc"):
         raise TypeError(f"a pandas {type(value).__name__} would lose its labels; store its to_dict(), to_csv() or to_numpy()")
     if hasattr(value, "tolist"):
-        return value.tolist()
+        listed = value.tolist()
+        if type(listed) is type(value):  # no Python number can hold a numpy.longdouble
+            raise TypeError(f"cannot store a {type(value).__name__} as JSON; convert it with astype(float)")
+        return listed
     raise TypeError(f"cannot store a {type(value).__name__}; use bytes, text, JSON data, a dataclass, an array or an image")
 
 

@@ -16,6 +16,7 @@ DAY_SECONDS = 86_400
 WRONG_UNIT = range(10**9, 10**16)  # today in seconds, milliseconds or microseconds; as nanoseconds, early 1970
 UNIX_SECONDS = range(10**9, 2**32)  # 2001 to 2106; as nanoseconds, only 1 to 4.3 s
 FILE_TYPES = {"application/json", "application/x-npy", *(f"image/{name}" for name in ("avif", "bmp", "gif", "jpeg", "jpg", "png", "tiff", "webp"))}
+SIGNATURES = (b"\x93NUMPY", b"\xff\xd8\xff", b"\x89PNG", b"GIF8", b"RIFF", b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 
 
 def _media_type(text: str) -> str:
@@ -69,25 +70,46 @@ def flatten(value: Any) -> Any:
         has_objects, flat = value.dtype.hasobject, numpy.ascontiguousarray(value)
     else:
         view = memoryview(value)
-        has_objects = "O" in "".join(view.format.split(":")[::2])  # the names of fields stand between colons
+        codes = "".join(view.format.split(":")[::2])  # the names of fields stand between colons
+        for complex_number in "Zf", "Zd", "Zg":
+            codes = codes.replace(complex_number, "")
+        has_objects = any(code in codes for code in "OzZ&")  # or the pointers of ctypes
         flat = view if view.c_contiguous else memoryview(view.tobytes())
     if has_objects:
-        raise TypeError("an array of Python objects cannot be stored as bytes; store array.tolist(), or use a numeric dtype")
+        raise TypeError("an array of Python objects or pointers cannot be stored as bytes; store array.tolist(), or use a numeric dtype")
     return flat
+
+
+def _is_file(array: Any, content_type: str) -> bool:
+    """Whether the array has the bytes of a file, as from cv2.imencode, rather than flags, class IDs or a column of pixels."""
+    if array.dtype.itemsize != 1 or array.ndim == 0 or array.shape[1:] not in ((), (1,)):
+        return False
+    if "sluice-encoding=" in content_type:  # compressed
+        return True
+    if not _media_type(content_type).endswith("json"):
+        head: bytes = array[:8].tobytes()
+        return head.startswith((*SIGNATURES, b"BM" + len(array).to_bytes(8, "little")[:4])) or head[4:] == b"ftyp"
+    import json
+
+    try:
+        return isinstance(json.loads(array.tobytes()), (dict, list))  # the class ID 49 is also the JSON text 1
+    except (ValueError, RecursionError):
+        return False
 
 
 def _is_raw(context: Any, value: Any, content_type: str | None, call: str) -> bool:
     """Whether the value's own memory is stored. Patches and state have no content type that could tell a reader otherwise."""
     numpy = sys.modules.get("numpy")
-    if numpy is None or not isinstance(value, (numpy.ndarray, numpy.number, numpy.bool_)):
+    if numpy is None or not isinstance(value, (numpy.ndarray, numpy.number, numpy.bool_, numpy.datetime64, numpy.void)):
         return isinstance(value, str) or _has_buffer(value)
     if call not in ("put", "trigger") or context._keeps_level_5():
         return True
     media = _media_type(content_type or "")
+    if isinstance(value, (numpy.datetime64, numpy.void)):
+        return not media.endswith("json")
     if not isinstance(value, numpy.ndarray):
         return media != "" and not media.startswith("text/") and not media.endswith("json")
-    is_file = value.dtype.itemsize == 1 and value.ndim > 0 and value.shape[1:] in ((), (1,))  # as from cv2.imencode
-    return is_file or not (media in FILE_TYPES or media.endswith("+json"))
+    return not (media in FILE_TYPES or media.endswith("+json")) or _is_file(value, content_type or "")
 
 
 def encode(context: Any, value: Any, content_type: str | None, call: str) -> tuple[Any, str | None]:

@@ -63,7 +63,7 @@ class State:
                 pass
             except sluice.Forbidden:
                 raise PermissionError("only an administrator can read a lambda's state; give this run its own with --state or state=") from None
-        return self._run.state.get(name, default)
+        return bytes(memoryview(self._run.state[name])) if name in self._run.state else default  # a library may write to it
 
     def put(self, name: str, value: Any) -> None:
         data = _encode(self._context, value, None, "state")[0]
