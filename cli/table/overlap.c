@@ -128,6 +128,19 @@ static void keep_stored_value(struct overlap *self, struct overlap_row *row, str
     self->kept_line = self->kept++ == 0 ? row->line : MIN(self->kept_line, row->line);
 }
 
+/* Do the equal rows up to this one outnumber their readings? */
+static bool is_surplus(const struct overlap *self, struct overlap_row **rows, struct overlap_row **row,
+                       const struct reading *readings, size_t count)
+{
+    const struct json_text value = text_of(self, (*row)->value);
+    size_t equal_rows = 1, equal_readings = 0;
+    for (; rows < row; rows++)
+        equal_rows += json_text_equals(value, text_of(self, (*rows)->value));
+    for (size_t i = 0; i < count; i++)
+        equal_readings += json_text_equals(value, readings_value(&self->readings, &readings[i]));
+    return equal_readings > 0 && equal_rows > equal_readings;
+}
+
 /* The readings are all those of the rows' key and time. */
 static void match(struct overlap *self, struct ties ties, struct reading *readings, size_t count)
 {
@@ -150,7 +163,8 @@ static void match(struct overlap *self, struct ties ties, struct reading *readin
         spares += !each->taken;
     }
     for (struct overlap_row **row = rows; row < end && spares == 1; row++)
-        (*row)->cut = !(*row)->matched && likeness(self, *row, spare) == LIKENESS_CUT;
+        (*row)->cut = likeness(self, *row, spare) == LIKENESS_CUT &&
+                      (!(*row)->matched || is_surplus(self, rows, row, readings, count));
 }
 
 static bool compare_time(struct overlap *self, const struct overlap_row *row)

@@ -133,6 +133,16 @@ def test_a_half_written_row_is_completed_among_rows_of_its_time(log):
     assert log.values() == [3, 215, 40]
 
 
+@pytest.mark.parametrize("fragment", ["", "21"])
+def test_a_half_written_row_is_completed_among_equal_rows(log, fragment):
+    row = f"{START},215\n"
+    log.load("t,v\n" + row * 2 + f"{START},{fragment}")
+    assert len(log.values()) == 3
+    for _ in range(2):
+        log.load("t,v\n" + row * 4)
+        assert log.values() == [215] * 4
+
+
 def test_the_first_rows_of_the_next_file_supersede_nothing(log):
     log.load(f"t,v\n{START},7\n{START + 1},1\n")
     log.load(f"t,v\n{START + 1},15\n{START + 2},2\n")
