@@ -18,6 +18,18 @@ static uint64_t number_of(const json_t *version)
     return (uint64_t)json_integer_value(json_object_get(version, "version"));
 }
 
+/* Is there a hold between the previous backup and that time? */
+static bool follows_hold(const struct backup_file *file, uint64_t time)
+{
+    const json_t *holds = json_object_get(json_object_get(file->begin, "content"), "holds");
+    for (size_t i = 0; i < json_array_size(holds); i++) {
+        const uint64_t hold = backup_time(json_array_get(holds, i), "at_ns");
+        if (hold > backup_time(file->note, "since_ns") && hold < time)
+            return true;
+    }
+    return false;
+}
+
 /* Does the backup lack the version after this one, and bring none in time to replace it? */
 static bool is_outdated(const struct restore_keys *self, const char *key, const json_t *version)
 {
@@ -25,11 +37,16 @@ static bool is_outdated(const struct restore_keys *self, const char *key, const 
     const json_t *first = json_object_get(self->keys, key);
     if (backup_time(version, "time_ns") > backup_time(list, "since_ns"))
         return false; /* an earlier run has got further */
+    const bool complete = json_is_true(json_object_get(list, "complete"));
     if (first == NULL)
-        return json_is_true(json_object_get(list, "complete"));
-    const char *time = json_string_value(json_array_get(first, 1));
-    return time != NULL && (uint64_t)json_integer_value(json_array_get(first, 0)) > number_of(version) + 1 &&
-           strtoull(time, NULL, 10) > reach_of(self->chain);
+        return complete;
+    const char *text = json_string_value(json_array_get(first, 1));
+    if (text == NULL || (uint64_t)json_integer_value(json_array_get(first, 0)) <= number_of(version) + 1)
+        return false;
+    const uint64_t time = strtoull(text, NULL, 10);
+    /* A hold that keeps no version of the key fell between a vanished delete and the key's return. */
+    const bool starts_anew = complete && !json_is_true(json_array_get(first, 2));
+    return time > reach_of(self->chain) || (starts_anew && follows_hold(&self->chain->file, time));
 }
 
 /* A listing shows a key's current value, which backdated versions may follow. So this reads the latest version. */
@@ -99,6 +116,18 @@ static int remove_outdated(const struct restore_keys *self)
     return code;
 }
 
+/* A key's versions can span several blocks. */
+static void merge_key(struct restore_keys *self, const char *key, json_t *first)
+{
+    const json_t *earlier = json_object_get(self->keys, key);
+    if (json_array_size(earlier) > 0)
+        return;
+    if (earlier != NULL && json_array_size(first) > 0)
+        (void)json_array_set_new(first, 2, json_true());
+    if (json_object_set(self->keys, key, first) != 0)
+        cli_must_status(SLUICE_MEMORY);
+}
+
 int restore_keys_take(struct restore_keys *self)
 {
     const json_t *list = self->chain->file.note;
@@ -108,9 +137,7 @@ int restore_keys_take(struct restore_keys *self)
     if (self->keys == NULL)
         self->keys = cli_must(json_object());
     for (void *at = json_object_iter(keys); at != NULL; at = json_object_iter_next(keys, at))
-        if (json_array_size(json_object_get(self->keys, json_object_iter_key(at))) == 0 &&
-            json_object_set(self->keys, json_object_iter_key(at), json_object_iter_value(at)) != 0)
-            cli_must_status(SLUICE_MEMORY);
+        merge_key(self, json_object_iter_key(at), json_object_iter_value(at));
     if (!json_is_true(json_object_get(list, "last")))
         return CLI_OK;
     const int code = remove_outdated(self);

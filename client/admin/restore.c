@@ -243,12 +243,14 @@ static void latest_came(struct ask *ask, const struct reply *reply)
     const uint64_t hold = hold_before(part, version);
     struct wire_record_view latest;
     size_t offset = 0;
-    if (reply->status != SLUICE_OK && reply->status != SLUICE_DELETED && reply->status != SLUICE_NOT_FOUND) {
+    if (reply->status != SLUICE_OK && reply->status != SLUICE_NOT_FOUND) {
         job__fail_reply(&part->restore->job, reply);
         return;
     }
     if (reply->status != SLUICE_NOT_FOUND && wire_record_next(reply->body, reply->body_size, &offset, &latest) == 1 &&
-        latest.record->time <= hold && latest.record->version + 1 < version->version)
+        latest.record->time <= hold && latest.record->version + 1 < version->version &&
+        !restored_is_stand_in((latest.record->flags & WIRE_RECORD_TOMBSTONE) != 0, latest.content_type,
+                              latest.record->content_type_size))
         part->stand_ins[part->stand_in_count++] =
             (struct sluice_version){.key = version->key,
                                     .key_size = version->key_size,
@@ -273,8 +275,10 @@ static void ask_latest(struct part *part, const struct sluice_version *version)
         job__refuse(&part->restore->job, SLUICE_MEMORY, "no memory for the versions");
         return;
     }
-    part->query->flags = WIRE_QUERY_NO_VALUE;
-    job__ask(&part->restore->job, &part->ask, WIRE_GET, latest_came);
+    /* A get returns the current value, which backdated versions may follow. */
+    part->query->flags = WIRE_QUERY_DESCENDING;
+    part->query->limit = 1;
+    job__ask(&part->restore->job, &part->ask, WIRE_HISTORY, latest_came);
     part->ask.owner = part;
     part->ask.target = ASK_SHARD;
     part->ask.shard = part->shard;

@@ -4,7 +4,7 @@
  *
  * 1. Ask which of the prefixes have a gap.
  * 2. For each, list the keys that have changed, with their first remaining version. If a delete may have vanished,
- *    list its unchanged keys too.
+ *    list its unchanged keys too, and say which of the changed ones still have an earlier version.
  *
  * The blocks have no marks between them, so a broken stream repeats them all. */
 #include <stdlib.h>
@@ -66,10 +66,12 @@ static json_t *keys_json(const struct archive_writer *self, const json_t *list, 
     json_auto_t *keys = json_object();
     for (size_t i = 0; i < answer->object_count; i++) {
         const struct sluice_object *object = &answer->objects[i];
-        if (is_excepted(list, object) || json_array_size(json_object_getn(keys, object->key, object->key_size)) > 0)
+        const json_t *earlier = json_object_getn(keys, object->key, object->key_size);
+        if (is_excepted(list, object) || json_array_size(earlier) > 0)
             continue;
         json_t *first = object->time_ns > self->plan.since
-                            ? json_pack("[I, o]", (json_int_t)object->version, archive__time_json(object->time_ns))
+                            ? json_pack("[I, o, b]", (json_int_t)object->version, archive__time_json(object->time_ns),
+                                        earlier != NULL)
                             : json_array();
         if (json_object_setn_new(keys, object->key, object->key_size, first) != 0)
             return NULL;
