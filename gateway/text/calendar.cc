@@ -6,16 +6,13 @@
 
 #include <absl/time/civil_time.h>
 #include <absl/time/time.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <cstring>
 #include <string>
 
-extern "C" {
-#include "core/base/timestamp.h"
-}
+#include "core/base/local_time.h"
 
 namespace
 {
@@ -25,34 +22,12 @@ constexpr int64_t OFFSET_UNIT = 900; // of all zones since 1980
 constexpr int64_t SHIFT_MAX = 10800; // by which clocks are put back
 constexpr absl::CivilSecond EPOCH(1970, 1, 1);
 
-std::string path_of(const char *zone)
-{
-    return std::string("/usr/share/zoneinfo/") + zone;
-}
-
-bool load(const calendar &self, absl::TimeZone *out)
-{
-    if (self.zone[0] != '\0')
-        return absl::LoadTimeZone(path_of(self.zone), out);
-    *out = absl::FixedTimeZone(static_cast<int>(self.offset_s));
-    return true;
-}
-
 absl::TimeZone zone_of(const calendar &self)
 {
-    absl::TimeZone zone;
-    (void)load(self, &zone); // Abseil has kept it since calendar_init
+    absl::TimeZone zone = absl::FixedTimeZone(static_cast<int>(self.offset_s));
+    if (self.zone[0] != '\0') // Abseil has kept it since calendar_init
+        (void)absl::LoadTimeZone(std::string(TIME_ZONE_FOLDER) + self.zone, &zone);
     return zone;
-}
-
-// Abseil remembers every name that it is given, so it gets only those of files, each in one spelling.
-bool is_zone_name(const char *name)
-{
-    struct stat file = {};
-    for (const char *at = name; *at != '\0'; at++)
-        if ((at == name || at[-1] == '/') && (*at < 'A' || *at > 'Z'))
-            return false;
-    return stat(path_of(name).c_str(), &file) == 0 && S_ISREG(file.st_mode);
 }
 
 absl::CivilSecond local_start(const calendar &self, int64_t index)
@@ -100,18 +75,13 @@ step_run find_run(const calendar *self, uint64_t time_ns)
 
 bool calendar_init(calendar *self, const char *zone)
 {
+    time_zone found;
+    static_assert(sizeof(found.name) == sizeof(self->zone));
+    const bool exists = time_zone_find(zone, &found);
     *self = {};
-    if (strlen(zone) >= sizeof(self->zone))
-        return false;
-    const std::string second_day = std::string("1970-01-02T00:00:00") + zone;
-    timestamp parsed = {};
-    if (strpbrk(zone, ".,") == nullptr && timestamp_parse(second_day.data(), second_day.size(), &parsed) == nullptr) {
-        self->offset_s = DAY - static_cast<int64_t>(parsed.ns) / SECOND;
-        return true;
-    }
-    absl::TimeZone loaded;
-    (void)snprintf(self->zone, sizeof(self->zone), "%s", zone);
-    return is_zone_name(zone) && load(*self, &loaded);
+    memcpy(self->zone, found.name, sizeof(self->zone));
+    self->offset_s = found.offset_s;
+    return exists;
 }
 
 const char *calendar_choose(step_length length, const char *zone, uint64_t origin_ns, step_options *out)

@@ -6,6 +6,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/crc.h"
+#include "core/base/local_time.h"
 #include "core/base/log/log__.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
@@ -31,6 +32,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         clock_format_rfc3339(time, written);
         ASSERT(clock_parse(written, strlen(written), &again) && again == time);
     }
+
+    char time_of_day[16] = "";
+    uint32_t second;
+    memcpy(time_of_day, text, size < sizeof(time_of_day) ? size : sizeof(time_of_day) - 1);
+    if (time_of_day_parse(time_of_day, &second))
+        ASSERT(time_of_day_next(second, &(struct time_zone){0}, 86400 * NS_PER_S - 1) == (86400 + second) * NS_PER_S);
 
     char line[LOG__JSON_BYTES_MAX];
     const struct log__record record = {.time = "", .level = "", .component = "", .message = text, .message_size = size};

@@ -1,0 +1,95 @@
+// The C library has one time zone for the whole process, so this file uses those of Abseil.
+#include "core/base/local_time.h"
+
+#include <absl/time/civil_time.h>
+#include <absl/time/time.h>
+#include <sys/stat.h>
+
+#include <cstring>
+#include <string>
+
+extern "C" {
+#include "core/base/timestamp.h"
+}
+
+namespace
+{
+
+constexpr int64_t SECOND = 1000000000, DAY = 86400;
+
+std::string path_of(const char *name)
+{
+    return std::string(TIME_ZONE_FOLDER) + name;
+}
+
+// Abseil remembers every name that it is given, so it gets only those of files, each in one spelling.
+bool is_zone_name(const char *name)
+{
+    struct stat file = {};
+    for (const char *at = name; *at != '\0'; at++)
+        if ((at == name || at[-1] == '/') && (*at < 'A' || *at > 'Z'))
+            return false;
+    return stat(path_of(name).c_str(), &file) == 0 && S_ISREG(file.st_mode);
+}
+
+absl::TimeZone clocks_of(const time_zone *zone)
+{
+    if (zone == nullptr)
+        return absl::LocalTimeZone();
+    absl::TimeZone loaded = absl::FixedTimeZone(static_cast<int>(zone->offset_s));
+    if (zone->name[0] != '\0')
+        (void)absl::LoadTimeZone(path_of(zone->name), &loaded); // Abseil has kept it since time_zone_find
+    return loaded;
+}
+
+// Takes `digits` digits that make a number below `end`.
+bool take_number(const char **text, size_t digits, uint32_t end, uint32_t *out)
+{
+    if (strspn(*text, "0123456789") != digits)
+        return false;
+    for (*out = 0; digits > 0; digits--)
+        *out = *out * 10 + static_cast<uint32_t>(*(*text)++ - '0');
+    return *out < end;
+}
+
+} // namespace
+
+bool time_zone_find(const char *text, time_zone *out)
+{
+    *out = {};
+    if (strlen(text) >= sizeof(out->name))
+        return false;
+    const std::string second_day = std::string("1970-01-02T00:00:00") + text;
+    timestamp parsed = {};
+    if (strpbrk(text, ".,") == nullptr && timestamp_parse(second_day.data(), second_day.size(), &parsed) == nullptr) {
+        out->offset_s = DAY - static_cast<int64_t>(parsed.ns) / SECOND;
+        return true;
+    }
+    absl::TimeZone loaded;
+    memcpy(out->name, text, strlen(text));
+    return is_zone_name(text) && absl::LoadTimeZone(path_of(text), &loaded);
+}
+
+bool time_of_day_parse(const char *text, uint32_t *out_second)
+{
+    uint32_t hour = 0, minute = 0, second = 0;
+    if (!take_number(&text, strcspn(text, ":") == 1 ? 1 : 2, 24, &hour) || *text++ != ':' ||
+        !take_number(&text, 2, 60, &minute))
+        return false;
+    if (*text != '\0' && (*text++ != ':' || !take_number(&text, 2, 60, &second) || *text != '\0'))
+        return false;
+    *out_second = (hour * 60 + minute) * 60 + second;
+    return true;
+}
+
+uint64_t time_of_day_next(uint32_t second, const time_zone *zone, uint64_t after_ns)
+{
+    const absl::TimeZone clocks = clocks_of(zone);
+    const absl::Time after = absl::FromUnixSeconds(static_cast<int64_t>(after_ns / SECOND));
+    for (absl::CivilDay day = absl::ToCivilDay(after, clocks);; day++) {
+        const absl::TimeZone::TimeInfo found = clocks.At(absl::CivilSecond(day) + second);
+        const absl::Time time = found.kind == found.SKIPPED ? found.trans : found.pre;
+        if (time > after)
+            return static_cast<uint64_t>(absl::ToUnixSeconds(time)) * SECOND;
+    }
+}
