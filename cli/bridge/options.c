@@ -43,7 +43,7 @@ enum {
     OPTION_KEY,
 };
 
-static const struct argp_option table[] = {
+const struct argp_option bridge_option_table[] = {
     {"broker", OPTION_BROKER, "URL", 0, "mqtt://HOST[:PORT], or mqtts://HOST[:PORT] for TLS (required)", 1},
     {"prefix", OPTION_PREFIX, "PREFIX", 0, "A key is this prefix followed by the topic (required)", 1},
     {"state", OPTION_STATE, "PREFIX", 0, "Keep the cursor and dead letters here (default: bridges/NAME/)", 1},
@@ -303,7 +303,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 void bridge_options_parse(int argc, char **argv, struct bridge_options *out)
 {
     static const struct argp argp = {
-        .options = table,
+        .options = bridge_option_table,
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "NAME",

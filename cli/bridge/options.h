@@ -29,6 +29,8 @@ struct bridge_options {
     const char *username, *password_path;
 };
 
+extern const struct argp_option bridge_option_table[];
+
 /* A mistake ends the process as a usage error. */
 void bridge_options_parse(int argc, char **argv, struct bridge_options *out);
 bool bridge_list_has(const struct bridge_list *list, const char *item);
