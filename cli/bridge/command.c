@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cli/bridge/bridge.h"
+#include "cli/bridge/health.h"
 #include "cli/video/command.h"
 
 #define STOP_GRACE_S 5 /* beyond the timeout of a request */
@@ -47,6 +48,7 @@ static int run_mqtt(int argc, char **argv)
         count++;
     if (options->publish != NULL && start(&bridge, publisher_run, &threads[count]))
         count++;
+    bridge_health_start(&bridge);
     int received = 0;
     (void)sigwait(&signals, &received);
     bridge.stopping = true;
@@ -56,6 +58,7 @@ static int run_mqtt(int argc, char **argv)
     for (size_t i = 0; i < count; i++)
         if (pthread_timedjoin_np(threads[i], NULL, &deadline) != 0)
             _exit(bridge.failed ? CLI_ERROR : CLI_OK);
+    bridge_health_stop();
     metrics_server_stop(&bridge.metrics.server);
     (void)mosquitto_lib_cleanup();
     return bridge.failed ? CLI_ERROR : CLI_OK;

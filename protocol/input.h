@@ -1,0 +1,12 @@
+/* The limits of inputs and expectations, which gateways and the CLI share; see docs/operations/inputs.md. */
+#ifndef PROTOCOL_INPUT_H
+#define PROTOCOL_INPUT_H
+
+#include <stdint.h>
+
+#define INPUT_EVERY_MS_MIN    UINT64_C(1000)
+#define INPUT_EVERY_MS_MAX    (UINT64_C(366) * 24 * 3600 * 1000)
+#define INPUT_EVERY_EXPECTED  "a duration from 1s to 366d, such as 5m"
+#define INPUT_ERROR_BYTES_MAX 500
+
+#endif
