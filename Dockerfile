@@ -60,6 +60,7 @@ RUN apt-get update \
         python3-av \
         python3-numpy \
         tzdata \
+        zlib1g \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 sluice \
     && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/sluice --shell /usr/sbin/nologin sluice \

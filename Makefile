@@ -41,7 +41,7 @@ endif
 common := -I. -I$(out)/gen -MMD -MP -pthread $(mode) $(CPPFLAGS)
 cflags = -std=gnu11 -D_GNU_SOURCE= $(common) $(warnings) $(CFLAGS)
 cxxflags = -std=gnu++17 $(common) $(warnings) $(CXXFLAGS)
-libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lzstd -lre2 -labsl_time -labsl_time_zone -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
+libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lz -lzstd -lre2 -labsl_time -labsl_time_zone -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
 # For the objects that libsluice.so shares with the programs.
 pic := -fPIC -fno-semantic-interposition
 
