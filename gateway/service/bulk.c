@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/sluice_bulk.h"
+#include "client/objects/lateness.h"
 #include "core/base/clock.h"
 #include "core/base/memory/buf.h"
 #include "gateway/service/bulk_rate.h"
@@ -23,6 +24,8 @@ struct chunk {
     struct chunk *next;
     struct bytes puts;     /* struct sluice_operation; their pointers are set when the chunk is sent */
     struct bytes contents; /* each put's key, content type, labels and value */
+    struct bytes lines;    /* a uint64_t for each put, if the stream has lines */
+    uint64_t start;        /* the index of its first record */
     uint64_t charged;
 };
 
@@ -37,7 +40,8 @@ struct bulk_stream {
     bool sending, starting, has_sent;
     bool unrepeatable; /* a record has neither an event time nor an idempotency key */
     uint64_t added, stored, skipped, charged, last_time, at_ns;
-    uint64_t left_out, displaced, replaced, conflicts;
+    uint64_t left_out, displaced, replaced, conflicts, late;
+    uint64_t line; /* of the next record; 0: errors name records */
     struct sluice_bulk_result result;
     struct sluice_bulk_losses losses;
     struct bulk_rate rate;
@@ -74,6 +78,7 @@ static void drop_first(struct bulk_stream *self)
     self->first = chunk->next;
     self->charged -= chunk->charged;
     budget_return(self->memory, chunk->charged);
+    bytes_free(&chunk->lines);
     bytes_free(&chunk->puts);
     bytes_free(&chunk->contents);
     free(chunk);
@@ -114,6 +119,14 @@ static const char *consequence(const struct bulk_stream *self)
                               : PARTIAL_TEXT "; a retry skips them";
 }
 
+/* The line or the number of a record, which is in the first chunk or is the next one to be added. */
+static uint64_t number_of(const struct bulk_stream *self, uint64_t index)
+{
+    if (self->line == 0)
+        return index + 1;
+    return index == self->added ? self->line : ((const uint64_t *)self->first->lines.data)[index - self->first->start];
+}
+
 static bool fail(struct bulk_stream *self, uint64_t index, enum sluice_status status, const char *why)
 {
     if (self->status != SLUICE_OK)
@@ -123,8 +136,8 @@ static bool fail(struct bulk_stream *self, uint64_t index, enum sluice_status st
     self->status = invites_retry && self->has_sent && self->unrepeatable ? SLUICE_OUTCOME_UNKNOWN : status;
     if (self->timer.armed)
         service_timer_clear(self->call->service, &self->timer);
-    (void)snprintf(self->text, sizeof(self->text), "record %" PRIu64 ": %.*s. %s", index + 1, (int)bulk_cause_size(why),
-                   why, consequence(self));
+    (void)snprintf(self->text, sizeof(self->text), "%s %" PRIu64 ": %.*s. %s", self->line != 0 ? "line" : "record",
+                   number_of(self, index), (int)bulk_cause_size(why), why, consequence(self));
     return false;
 }
 
@@ -265,6 +278,7 @@ static bool open_chunk(struct bulk_stream *self)
     if (chunk == NULL)
         return service_no_memory(self->call);
     *(self->first != NULL ? &self->last->next : &self->first) = chunk;
+    chunk->start = self->added;
     self->last = chunk;
     self->last_open = true;
     return true;
@@ -283,13 +297,29 @@ static bool append(struct bulk_stream *self, const struct sluice_operation *put)
             bytes_append(&chunk->contents, put->content_type, put->content_type_size) == SLUICE_OK &&
             bytes_append(&chunk->contents, put->labels, put->labels_size) == SLUICE_OK &&
             bytes_append(&chunk->contents, put->data, put->data_size) == SLUICE_OK &&
+            (self->line == 0 || bytes_append(&chunk->lines, &self->line, sizeof(self->line)) == SLUICE_OK) &&
             bytes_append(&chunk->puts, put, sizeof(*put)) == SLUICE_OK) ||
            service_no_memory(self->call);
+}
+
+void bulk_stream_set_line(struct bulk_stream *self, uint64_t line)
+{
+    self->line = line;
+}
+
+static bool must_drop(const struct bulk_stream *self, const struct sluice_operation *put)
+{
+    return self->options.drops_late && !self->options.backfill && put->has_object_time &&
+           sluice__is_late(self->call->service->client, put->key, put->key_size, put->object_time_ns);
 }
 
 bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, struct timestamp time)
 {
     const bool allowed = self->status == SLUICE_OK && allow(self, put, time);
+    if (allowed && must_drop(self, put)) {
+        self->late++;
+        return true;
+    }
     if (allowed && ends_chunk(self, put))
         close_chunk(self);
     if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put))
@@ -315,6 +345,16 @@ size_t bulk_stream_backlog(const struct bulk_stream *self)
 bool bulk_stream_failed(const struct bulk_stream *self)
 {
     return self->status != SLUICE_OK;
+}
+
+uint64_t bulk_stream_late(const struct bulk_stream *self)
+{
+    return self->late;
+}
+
+uint64_t bulk_stream_left_out(const struct bulk_stream *self)
+{
+    return self->left_out;
 }
 
 static void add_count(struct bulk_stream *self, const char *name, uint64_t count)

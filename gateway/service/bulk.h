@@ -9,6 +9,7 @@ struct bulk_stream;
 
 struct bulk_options {
     bool backfill, evict, replace;
+    bool drops_late;             /* a record that is late already is counted, and does not fail the stream */
     bool deferred;               /* nothing is stored before bulk_stream_end */
     const char *idempotency_key; /* NULL: none */
     /* A chunk has been stored or has failed. Never called from within the functions below. */
@@ -21,6 +22,8 @@ struct bulk_stream *bulk_stream_create(struct service_call *call, const struct b
 /* Any thread if the backlog is 0. A chunk that the store already has is still written. */
 void bulk_stream_destroy(struct bulk_stream *self);
 
+/* From now on, errors name the line of the body that a record came from, instead of its number. */
+void bulk_stream_set_line(struct bulk_stream *self, uint64_t line);
 /* Copies a put, whose event time is `time` if it has one. False: the stream has failed. */
 bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, struct timestamp time);
 /* Fails the stream at its next record, and returns false. */
@@ -30,6 +33,9 @@ void bulk_stream_end(struct bulk_stream *self);
 /* The chunks that the store has, or that wait for it. */
 size_t bulk_stream_backlog(const struct bulk_stream *self);
 bool bulk_stream_failed(const struct bulk_stream *self);
+/* The records that were dropped as late, and those that the store has left out of full histories. */
+uint64_t bulk_stream_late(const struct bulk_stream *self);
+uint64_t bulk_stream_left_out(const struct bulk_stream *self);
 /* The error, or the counts as a document. It points into the stream. */
 struct sluice_answer bulk_stream_answer(struct bulk_stream *self);
 
