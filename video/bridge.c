@@ -7,6 +7,7 @@
 #include "core/base/prometheus.h"
 #include "video/camera.h"
 #include "video/commands.h"
+#include "video/heartbeats.h"
 #include "video/input.h"
 
 #define STOP_GRACE_MS 3000u
@@ -190,7 +191,11 @@ int video_bridge(int argc, char **argv)
         LOG_ERROR(CAMERA_LOG, "cannot serve --metrics: %s", error);
         return CLI_ERROR;
     }
-    const int status = run_cameras(&signals);
+    const int thread_error = heartbeats_start(cameras);
+    if (thread_error != 0)
+        LOG_ERROR(CAMERA_LOG, "cannot start a thread: %s", strerror(thread_error));
+    const int status = thread_error == 0 ? run_cameras(&signals) : CLI_ERROR;
+    heartbeats_stop();
     metrics_server_stop(&server);
     return status;
 }
