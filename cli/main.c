@@ -13,6 +13,7 @@
 #include "cli/objects/aggregate.h"
 #include "cli/objects/call.h"
 #include "cli/objects/removal.h"
+#include "cli/site/command.h"
 #include "cli/table/command.h"
 #include "cli/video/command.h"
 #include "node/node.h"
@@ -53,6 +54,7 @@ static const struct cli_command commands[] = {
     {.name = "Get started"},
     {"up", "start a store on this machine", cli_up},
     {"apply", "set up pools, models, lambdas and mirrors from a YAML file", cli_apply},
+    {"run", "apply such a file, and run its cameras, bridges and backups", cli_run},
     {"version", "print this program's version", version},
     {.name = "Read and write objects"},
     {"put", "write an object", cli_put},

@@ -1,7 +1,9 @@
-/* bridge camera: runs the cameras' threads until all have ended or a signal arrives, and serves their metrics. */
+/* bridge camera: runs the cameras' threads until all have ended or a signal arrives, and serves their metrics.
+ * SIGHUP reloads the file of --config. */
 #include <signal.h>
 #include <unistd.h>
 
+#include "cli/common/hangup.h"
 #include "cli/common/metrics_server.h"
 #include "core/base/files.h"
 #include "core/base/prometheus.h"
@@ -9,6 +11,7 @@
 #include "video/commands.h"
 #include "video/heartbeats.h"
 #include "video/input.h"
+#include "video/roster.h"
 
 #define STOP_GRACE_MS 3000u
 #define IDLE_S        10u /* without a stored frame, until a warning */
@@ -16,8 +19,6 @@
 #define AT(member)    offsetof(struct camera, member)
 
 static struct cameras_options options;
-static struct camera cameras[CAMERAS_MAX];
-static atomic_size_t running;
 
 static const struct {
     const char *name, *help;
@@ -36,17 +37,27 @@ static const struct {
     {"sluice_camera_disconnects_total", "Connections that broke off or froze.", AT(disconnects)},
 };
 
+struct metric_writer {
+    struct prometheus page;
+    size_t offset;
+};
+
+static void write_metric(struct camera *camera, void *arg)
+{
+    struct metric_writer *self = arg;
+    const uint64_t value = *(const _Atomic uint64_t *)((const char *)camera + self->offset);
+    prometheus_integer(&self->page, PROMETHEUS_LABELS({"camera", .text = camera->options->key}), (long long)value);
+}
+
 static void write_metrics(const void *unused, struct bytes *out)
 {
     (void)unused;
     bool failed = false;
-    struct prometheus page = {.out = out, .failed = &failed};
+    struct metric_writer writer = {.page = {.out = out, .failed = &failed}};
     for (size_t i = 0; i < FF_ARRAY_ELEMS(metrics); i++) {
-        prometheus_begin(&page, metrics[i].name, metrics[i].help);
-        for (const struct camera *camera = cameras; camera < cameras + options.count; camera++) {
-            const uint64_t value = *(const _Atomic uint64_t *)((const char *)camera + metrics[i].offset);
-            prometheus_integer(&page, PROMETHEUS_LABELS({"camera", .text = camera->options->key}), (long long)value);
-        }
+        prometheus_begin(&writer.page, metrics[i].name, metrics[i].help);
+        writer.offset = metrics[i].offset;
+        roster_visit(write_metric, &writer);
     }
     cli_must_status(failed ? SLUICE_MEMORY : SLUICE_OK);
 }
@@ -73,93 +84,95 @@ static int check_cameras(void)
     return status;
 }
 
-static pthread_t start_thread(void *(*run)(void *), struct camera *camera)
+static bool has_passwords(const struct cameras_options *wanted, char error[OPTION_ERROR_BYTES])
 {
-    pthread_t thread;
-    const int error = pthread_create(&thread, NULL, run, camera);
-    if (error != 0) {
-        LOG_ERROR(CAMERA_LOG, "cannot start a thread: %s", strerror(error));
-        _exit(CLI_ERROR);
+    bool good = true;
+    for (size_t i = 0; good && i < wanted->count; i++) {
+        struct input input = {.options = &wanted->cameras[i]};
+        struct bytes url = {0};
+        good = input_url(&input, &url) == INPUT_OK;
+        (void)snprintf(error, OPTION_ERROR_BYTES, "%.400s: %.600s", wanted->cameras[i].key, input.error);
+        bytes_free(&url);
     }
-    return thread;
+    return good;
 }
 
-static void *run_camera(void *arg)
+static void reload(void)
 {
-    struct camera *camera = arg;
-    const pthread_t reader = start_thread(camera->options->kind == SOURCE_FILE ? import_run : reader_run, camera);
-    const pthread_t recorder = start_thread(recorder_run, camera);
-    (void)pictures_run(camera);
-    pthread_join(reader, NULL);
-    pthread_join(recorder, NULL);
-    if (camera->stored > 0)
-        LOG_INFO(CAMERA_LOG, "%s: finished frames=%llu dropped=%llu", camera->options->key,
-                 (unsigned long long)camera->stored, (unsigned long long)camera->frames.dropped);
-    if (camera->options->kind == SOURCE_FILE && camera->frames.dropped > 0 && !camera->failed)
-        LOG_WARN(CAMERA_LOG, "%s: dropped frames that depend on a missing or corrupt frame of the file",
-                 camera->options->key);
-    if (--running == 0)
-        (void)kill(getpid(), SIGTERM); /* the main thread waits for it */
-    return NULL;
+    static struct cameras_options wanted;
+    char error[OPTION_ERROR_BYTES];
+    if (!cameras_options_reload(&options, &wanted, error) || !has_passwords(&wanted, error)) {
+        LOG_ERROR(CAMERA_LOG, "the cameras keep their settings: %s", error);
+        return;
+    }
+    if (strcmp(wanted.metrics_address ?: "", options.metrics_address ?: "") != 0)
+        LOG_WARN(CAMERA_LOG, "a change of metrics needs a restart");
+    roster_set(&options, &wanted);
+    LOG_INFO(CAMERA_LOG, "reloaded %s cameras=%zu", options.config, wanted.count);
 }
 
 static void await_cameras(const sigset_t *signals, uint32_t ms)
 {
-    if (running > 0)
+    if (roster_running() > 0)
         (void)sigtimedwait(signals, NULL, &(struct timespec){ms / 1000, (long)(ms % 1000 * NS_PER_MS)});
 }
 
 /* Called once a second. */
-static void report_idle_cameras(void)
+static void report_if_idle(struct camera *camera, void *unused)
 {
-    static struct {
-        uint64_t stored;
-        unsigned idle_s;
-    } seen[CAMERAS_MAX];
-    for (size_t i = 0; i < options.count; i++) {
-        struct camera *camera = &cameras[i];
-        /* The last two have warnings of their own. */
-        if (camera->stored != seen[i].stored || camera->options->kind == SOURCE_FILE || camera->stopping ||
-            camera->standing_by) {
-            seen[i].stored = camera->stored;
-            seen[i].idle_s = 0;
-            diagnosis_forget_messages(&camera->diagnosis);
-        } else if (++seen[i].idle_s % IDLE_REPEAT_S == IDLE_S) {
-            struct bytes cause = {0};
-            if (camera->store_waiting > 0 || camera->frames.count > 1 || camera->store_refuses)
-                cli_must_status(bytes_printf(&cause, "the store does not accept frames"));
-            else
-                diagnosis_append(&camera->diagnosis, &cause);
-            LOG_WARN(CAMERA_LOG, "%s: nothing stored for %u s: %s", camera->options->key, seen[i].idle_s,
-                     cli_text(&cause));
-            bytes_free(&cause);
-        }
+    (void)unused;
+    /* The last two have warnings of their own. */
+    if (camera->stored != camera->idle.stored || camera->options->kind == SOURCE_FILE || camera->stopping ||
+        camera->standing_by) {
+        camera->idle.stored = camera->stored;
+        camera->idle.seconds = 0;
+        diagnosis_forget_messages(&camera->diagnosis);
+    } else if (++camera->idle.seconds % IDLE_REPEAT_S == IDLE_S) {
+        struct bytes cause = {0};
+        camera_explain_silence(camera, &cause);
+        LOG_WARN(CAMERA_LOG, "%s: nothing stored for %u s: %s", camera->options->key, camera->idle.seconds,
+                 cli_text(&cause));
+        bytes_free(&cause);
     }
+}
+
+static void stop(struct camera *camera, void *unused)
+{
+    (void)unused;
+    camera->stopping = true;
+}
+
+static void abandon(struct camera *camera, void *unused)
+{
+    (void)unused;
+    camera->abandoning = true;
 }
 
 static int run_cameras(const sigset_t *signals)
 {
-    pthread_t threads[CAMERAS_MAX];
-    const size_t count = options.count;
-    running = count;
-    for (size_t i = 0; i < count; i++)
-        threads[i] = start_thread(run_camera, &cameras[i]);
-    while (sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1}) < 0)
-        report_idle_cameras();
-    int status = CLI_OK;
-    for (size_t i = 0; i < count; i++)
-        cameras[i].stopping = true;
-    await_cameras(signals, options.common.timeout_ms);
-    for (size_t i = 0; i < count; i++)
-        cameras[i].abandoning = true;
-    await_cameras(signals, STOP_GRACE_MS);
-    if (running > 0) /* a name lookup cannot be interrupted */
-        _exit(CLI_ERROR);
-    for (size_t i = 0; i < count; i++) {
-        pthread_join(threads[i], NULL);
-        status = cameras[i].failed ? CLI_ERROR : status;
+    sigset_t with_hangup = *signals;
+    if (options.config != NULL)
+        sigaddset(&with_hangup, SIGHUP);
+    roster_set(&options, &options);
+    while (!hangup_is_final()) {
+        const int number = sigtimedwait(&with_hangup, NULL, &(struct timespec){.tv_sec = 1});
+        if (number < 0) {
+            roster_visit(report_if_idle, NULL);
+        } else if (number == SIGHUP) {
+            hangup_note();
+            reload();
+        } else {
+            break;
+        }
     }
-    return status;
+    roster_visit(stop, NULL);
+    await_cameras(signals, options.common.timeout_ms);
+    roster_visit(abandon, NULL);
+    await_cameras(signals, STOP_GRACE_MS);
+    if (roster_running() > 0) /* a name lookup cannot be interrupted */
+        _exit(CLI_ERROR);
+    heartbeats_stop();
+    return roster_clear() ? CLI_OK : CLI_ERROR;
 }
 
 int video_bridge(int argc, char **argv)
@@ -173,13 +186,8 @@ int video_bridge(int argc, char **argv)
     if (options.probe)
         return video_probe(&options);
     files_raise_limit();
-    for (size_t i = 0; i < options.count; i++) {
-        cameras[i].bridge = &options;
-        cameras[i].options = &options.cameras[i];
-        pthread_mutex_init(&cameras[i].diagnosis.lock, NULL);
-        backlog_init(&cameras[i].frames, options.cameras[i].buffer_bytes);
-        backlog_init(&cameras[i].pictures, options.cameras[i].buffer_bytes);
-    }
+    if (options.config != NULL)
+        hangup_init();
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, SIGTERM);
@@ -191,11 +199,10 @@ int video_bridge(int argc, char **argv)
         LOG_ERROR(CAMERA_LOG, "cannot serve --metrics: %s", error);
         return CLI_ERROR;
     }
-    const int thread_error = heartbeats_start(cameras);
+    const int thread_error = heartbeats_start(&options.common);
     if (thread_error != 0)
         LOG_ERROR(CAMERA_LOG, "cannot start a thread: %s", strerror(thread_error));
     const int status = thread_error == 0 ? run_cameras(&signals) : CLI_ERROR;
-    heartbeats_stop();
     metrics_server_stop(&server);
     return status;
 }

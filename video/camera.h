@@ -2,6 +2,7 @@
 #ifndef VIDEO_CAMERA_H
 #define VIDEO_CAMERA_H
 
+#include "cli/common/heartbeat.h"
 #include "cli/video/options.h"
 #include "core/base/log/repeat.h"
 #include "video/backlog.h"
@@ -20,11 +21,22 @@ struct camera {
     atomic_bool failed, store_refuses;
     _Atomic uint64_t standing_by; /* another writer has the key */
     _Atomic uint64_t connected, uses_rtcp, disconnects, stored, stored_bytes, stored_pictures, gaps, store_waiting;
+    atomic_size_t one_of; /* how many cameras the site has */
+    struct {
+        uint64_t stored;
+        unsigned seconds;
+    } idle; /* the main thread's */
+    struct camera_progress {
+        struct heartbeat heartbeat;
+        uint64_t stored, stored_ns; /* the count of frames, and when it last rose */
+    } progress;                     /* the heartbeat thread's */
 };
 
 /* Reports an error that the user has to correct. It ends the recording of a file, and that of a single camera if
  * `at_start`. */
 void camera_refused(struct camera *self, bool at_start, const char *key, const char *error);
+/* Appends why no frame is stored. */
+void camera_explain_silence(struct camera *self, struct bytes *out);
 /* Returns false as soon as `*interrupt` is set. */
 bool camera_sleep(const atomic_bool *interrupt, uint64_t duration_ns);
 

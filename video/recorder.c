@@ -106,7 +106,7 @@ static void store_frames(struct recorder *self, const struct frame *frames, size
  * its processor time. */
 static bool next_frame(struct camera *camera, struct frame *out)
 {
-    const bool ticks = camera->bridge->count >= TICK_CAMERAS && camera->options->kind != SOURCE_FILE;
+    const bool ticks = camera->one_of >= TICK_CAMERAS && camera->options->kind != SOURCE_FILE;
     while (ticks && camera->frames.count == 0 && camera->connected && !camera->stopping)
         (void)camera_sleep(&camera->stopping, TICK_NS - clock_monotonic_ns() % TICK_NS);
     return backlog_pop(&camera->frames, true, out);

@@ -3,8 +3,9 @@
 
 #include "cli/apply/site.h"
 #include "cli/common/confirm.h"
+#include "cli/site/sections.h"
 
-enum { OPTION_DIFF = 256, OPTION_VAR, OPTION_VARS };
+enum { OPTION_DIFF = 256, OPTION_VAR, OPTION_VARS, OPTION_SUPERVISED };
 
 static void read_variables(struct site *self, const char *path)
 {
@@ -25,6 +26,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     switch (key) {
     case OPTION_DIFF:
         self->diff = true;
+        return 0;
+    case OPTION_SUPERVISED:
+        self->supervised = true;
         return 0;
     case 'y':
         self->yes = true;
@@ -68,7 +72,11 @@ static int run_step(struct site *self, enum step step)
 static int check(struct site *self)
 {
     int code = site_read(self);
-    code = code == CLI_OK ? run_step(self, READ) : code;
+    if (code == CLI_OK) {
+        const int services = site_read_services(self);
+        code = run_step(self, READ);
+        code = code != CLI_OK ? code : services;
+    }
     /* An empty preview checks the release and the token, and brings the gateway's map up to date. */
     code = code == CLI_OK ? site_preview(self, 0) : code;
     code = code == CLI_OK ? run_step(self, INSPECT) : code;
@@ -140,16 +148,21 @@ static int run(struct site *self)
     code = self->diff ? CLI_OK : apply_all(self, total);
     if (code == CLI_OK && !self->common.json)
         printf("%zu %s, %zu unchanged\n", total, self->diff ? "to change" : "changed", self->count - total);
+    if (code == CLI_OK && json_array_size(self->services) > 0 && !self->supervised)
+        (void)site_error(NULL, NULL,
+                         "cameras, mqtt and backups run under `sluice run` or `sluice up --site`; send "
+                         "SIGHUP to reload them");
     return code;
 }
 
-int cli_apply(int argc, char **argv)
+static void read_arguments(struct site *self, int argc, char **argv)
 {
     static const struct argp_option options[] = {
         {"diff", OPTION_DIFF, NULL, 0, "Check the file and show the changes, but do not make them", 0},
         {"var", OPTION_VAR, "NAME=VALUE", 0, "Set a variable of the file; repeatable", 0},
         {"vars", OPTION_VARS, "FILE", 0, "Set variables from a YAML mapping; repeatable, and the last value counts", 0},
         {"yes", 'y', NULL, 0, "Confirm a shorter retention, which deletes data", 0},
+        {"supervised", OPTION_SUPERVISED, NULL, OPTION_HIDDEN, NULL, 0},
         {0},
     };
     static const struct argp argp = {
@@ -168,9 +181,29 @@ int cli_apply(int argc, char **argv)
             "Examples:\n"
             "  sluice apply site.yaml --diff\n"
             "  sluice apply site.yaml --vars north.yaml --var keep=7d\n" CLI_EXIT_DOC};
-    struct site self = {.common.timeout_ms = CLI_PATIENCE_MS, .private_files = cli_must(json_array())};
-    cli_parse(&argp, argc, argv, &self);
+    *self = (struct site){.common.timeout_ms = CLI_PATIENCE_MS, .private_files = cli_must(json_array())};
+    cli_parse(&argp, argc, argv, self);
+}
+
+int cli_apply(int argc, char **argv)
+{
+    struct site self;
+    read_arguments(&self, argc, argv);
     const int code = run(&self);
     site_deinit(&self);
     return code;
+}
+
+json_t *apply_outline(int argc, char **argv)
+{
+    struct site self;
+    json_t *outline = NULL;
+    read_arguments(&self, argc, argv);
+    if (site_read(&self) == CLI_OK && site_read_services(&self) == CLI_OK)
+        outline = cli_must(json_pack("{s:O, s:[]}", "services", self.services, "pools"));
+    for (size_t i = 0; outline != NULL && i < self.count; i++)
+        if (self.entries[i].section == &site_pools)
+            json_array_append_new(json_object_get(outline, "pools"), cli_must(json_string(self.entries[i].name)));
+    site_deinit(&self);
+    return outline;
 }

@@ -1,6 +1,11 @@
 #ifndef CLI_APPLY_COMMAND_H
 #define CLI_APPLY_COMMAND_H
 
+#include <jansson.h>
+
 int cli_apply(int argc, char **argv);
+/* Takes the same arguments, but only reads the file, without the store and the lambdas' files. Returns
+ * {"services": [...], "pools": [NAME...]}, or NULL after it has reported the errors. */
+json_t *apply_outline(int argc, char **argv);
 
 #endif

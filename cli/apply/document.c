@@ -12,6 +12,7 @@
 struct position {
     unsigned depth;
     bool untyped; /* in the user's own data, where no field says whether `no` is a text */
+    bool as_text; /* in DOCUMENT_SERVICE_SECTIONS */
 };
 
 static size_t line_of(const yaml_node_t *node)
@@ -134,6 +135,8 @@ static json_t *read_plain(struct document *self, const yaml_node_t *node, const 
     const bool yes = is_one_of(text, "yes", "on"), no = is_one_of(text, "no", "off");
     if (is_null(text))
         return json_null();
+    if (position.as_text)
+        return cli_must(json_string(text));
     if ((yes || no) && position.untyped) {
         source_fail(&self->error, line_of(node), "%s is ambiguous here; write %s, or put it in quotes", text,
                     yes ? "true" : "false");
@@ -220,7 +223,7 @@ static json_t *read_mapping(struct document *self, const yaml_node_t *node, stru
         if (name == NULL)
             return NULL;
         const bool own = position.depth > 1 && (is_one_of(name, "config", "value") || strcmp(name, "labels") == 0);
-        const struct position inside = {position.depth, position.untyped || own};
+        const struct position inside = {position.depth, position.untyped || own, position.as_text};
         if (json_object_set_new(object, name, read_value(self, node_at(self, pair->value), inside)) != 0)
             return NULL;
         set_line(self, object, name, line_of(node_at(self, pair->key)));
@@ -396,8 +399,9 @@ static bool read_sections(struct document *self, const yaml_node_t *root)
     json_object_foreach(nodes, name, index)
     {
         const yaml_node_t *node = node_at(self, (int)json_integer_value(index));
+        const struct position top = {.as_text = is_one_of(name, "cameras", "mqtt") || strcmp(name, "backups") == 0};
         if (strcmp(name, "variables") != 0 && strcmp(name, "secrets") != 0 && strncmp(name, "x-", 2) != 0 &&
-            json_object_set_new(self->sections, name, read_value(self, node, (struct position){0})) != 0)
+            json_object_set_new(self->sections, name, read_value(self, node, top)) != 0)
             return false;
     }
     return true;

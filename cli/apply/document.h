@@ -4,6 +4,9 @@
 
 #include "cli/apply/source.h"
 
+/* These sections give command lines, so their scalars stay texts, as they were typed. */
+#define DOCUMENT_SERVICE_SECTIONS "cameras, mqtt, backups"
+
 /* Zero-initialize it. A function that returns false has set `error`. */
 struct document {
     /* Reads the file of a secret. */

@@ -200,8 +200,8 @@ int site_read(struct site *self)
         code = site_document_error(self, self->path);
     bytes_free(&text);
     if (code == CLI_OK)
-        code =
-            site_allow(self->document.sections, "variables, secrets, quotas, pools, objects, lambdas, graphs, mirrors");
+        code = site_allow(self->document.sections, "variables, secrets, quotas, pools, objects, lambdas, graphs, "
+                                                   "mirrors, " DOCUMENT_SERVICE_SECTIONS);
     for (size_t i = 0; code == CLI_OK && i < sizeof(sections) / sizeof(sections[0]); i++)
         code = add_section(self, sections[i]);
     return code;
@@ -221,6 +221,7 @@ void site_deinit(struct site *self)
     }
     free(self->entries);
     json_decref(self->pools);
+    json_decref(self->services);
     json_decref(self->private_files);
     document_deinit(&self->document);
 }

@@ -38,9 +38,11 @@ struct site {
     struct cli_common common;
     const char *path;
     bool diff, yes;
+    bool supervised; /* by `sluice run`, which starts the services */
     struct document document;
     struct site_entry *entries; /* in the order in which they are applied */
     size_t count;
+    json_t *services;      /* the cameras, bridges and backups, as cli/site/service.h describes them */
     json_t *pools;         /* of the store, as a list */
     json_t *private_files; /* the paths of the site file, its variables and its secrets, which no bundle gets */
 };

@@ -10,7 +10,9 @@
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
 #include "cli/backup/backup_notes.h"
+#include "cli/backup/backup_rotation.h"
 #include "cli/backup/backup_site.h"
+#include "cli/backup/command.h"
 #include "cli/common/http.h"
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
@@ -28,7 +30,9 @@ enum {
     OPTION_NO_LAMBDAS,
     OPTION_OR_FULL,
     OPTION_TOKENS,
-    OPTION_MIRRORS
+    OPTION_MIRRORS,
+    OPTION_KEEP,
+    OPTION_FULL_EVERY
 };
 
 struct backup {
@@ -36,6 +40,7 @@ struct backup {
     char at[CLI_TIME_BYTES];
     bool history, verify, no_lambdas, or_full, tokens, mirrors;
     const char *since, *manifest;
+    struct backup_rotation rotation;
     char **paths;
     size_t path_count;
 
@@ -56,13 +61,16 @@ struct backup {
     bool gone; /* what was asked for is kept no longer */
 };
 
-static const struct argp_option backup_options[] = {
+const struct argp_option backup_options[] = {
     {"at", OPTION_AT, "TIME", 0, "Back up the store as it was at TIME (default: now)", 0},
     {"history", OPTION_HISTORY, NULL, 0, "Include every retained version, not only the latest of each object", 0},
     {"since", OPTION_SINCE, "MANIFEST", 0,
      "Make an incremental backup that continues this one: a manifest, or a folder for its latest backup", 0},
     {"or-full", OPTION_OR_FULL, NULL, 0,
      "With --since: make a full backup if that backup is missing or cannot be continued", 0},
+    {"keep", OPTION_KEEP, "N", 0,
+     "Continue the folder's latest chain or begin a new one, and then delete all but the latest N chains", 0},
+    {"full-every", OPTION_FULL_EVERY, "DURATION", 0, "With --keep: begin a new chain this often (default: 7d)", 0},
     {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
     {"tokens", OPTION_TOKENS, NULL, 0, "Include the hashes and grants of stored tokens", 0},
     {"mirrors", OPTION_MIRRORS, NULL, 0, "Include mirrors, with their tokens for the other clusters in plain text", 0},
@@ -83,6 +91,13 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_SINCE:
         self->since = arg;
+        return 0;
+    case OPTION_KEEP:
+        self->rotation.chains = cli_number(state, "--keep", arg, 1, BACKUP_CHAINS_MAX);
+        return 0;
+    case OPTION_FULL_EVERY:
+        if (!duration_parse(arg, DURATION_NEEDS_UNIT, &self->rotation.period_ns) || self->rotation.period_ns == 0)
+            argp_error(state, "--full-every: expected a duration with its unit, such as 7d; got: %s", arg);
         return 0;
     case OPTION_MANIFEST:
         self->manifest = arg;
@@ -115,6 +130,11 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
             argp_error(state, "--history and --since exclude each other: an incremental backup has all versions");
         if (self->or_full && self->since == NULL)
             argp_error(state, "--or-full needs --since");
+        if (self->rotation.period_ns != 0 && self->rotation.chains == 0)
+            argp_error(state, "--full-every needs --keep");
+        if (self->rotation.chains != 0 && (self->since != NULL || self->at[0] != '\0' || self->manifest != NULL ||
+                                           self->verify || strcmp(self->paths[0], "-") == 0))
+            argp_error(state, "--keep needs a folder, and excludes --since, --at, --manifest and --verify");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -466,13 +486,15 @@ static int make(struct backup *self, const char *since)
         cli_complain(&self->common, "%s: %s", self->paths[0], strerror(errno));
         return CLI_ERROR;
     }
-    cli_must_status(bytes_printf(&partial, "%s/.partial-%d", self->paths[0], (int)getpid()));
+    cli_must_status(bytes_printf(&partial, "%s/" BACKUP_PARTIAL "%d", self->paths[0], (int)getpid()));
     self->out = piped ? stdout : create_private(cli_text(&partial), O_EXCL);
     if (self->out == NULL) {
         cli_complain(&self->common, "%s: %s", cli_text(&partial), strerror(errno));
         bytes_free(&partial);
         return CLI_ERROR;
     }
+    if (!piped)
+        backup_rotation_protect(self->out);
     partial_guard(piped ? NULL : cli_text(&partial));
     int code = transfer(self, since);
     backup_progress(&self->progress, true);
@@ -555,6 +577,18 @@ static int make_since(struct backup *self)
     return CLI_ERROR;
 }
 
+/* Old chains go only after a backup that lacks nothing. */
+static int make_in_rotation(struct backup *self)
+{
+    const char *folder = self->paths[0];
+    backup_rotation_sweep(folder);
+    self->history = self->or_full = true;
+    self->since = folder;
+    const int code =
+        backup_rotation_needs_full(&self->rotation, folder) ? make_with_retries(self, NULL) : make_since(self);
+    return code == CLI_OK && !backup_rotation_prune(&self->rotation, &self->common, folder) ? CLI_ERROR : code;
+}
+
 static bool is_continued(const struct backup_link *links, size_t count, size_t index)
 {
     for (size_t i = 0; i < count; i++)
@@ -605,7 +639,7 @@ static int verify(const struct backup *self)
     return good ? CLI_OK : CLI_ERROR;
 }
 
-int cli_backup(int argc, char **argv)
+static void read_arguments(struct backup *self, int argc, char **argv)
 {
     static const struct argp argp = {
         .options = backup_options,
@@ -621,14 +655,29 @@ int cli_backup(int argc, char **argv)
             "each read of a shard, not the whole backup. A broken transfer resumes until it has made no progress for "
             "twice that time. A silent connection counts as broken after 10 minutes.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice backup /backups/farm\n"
+            "  sluice backup --keep 4 /backups/farm\n"
             "  sluice backup --since /backups/farm --or-full /backups/farm\n"
             "  sluice backup --tokens --mirrors /backups/farm\n"
             "  sluice backup --history /backups/farm\n"
             "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
             "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};
-    struct backup self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};
-    cli_parse(&argp, argc, argv, &self);
+    *self = (struct backup){.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};
+    cli_parse(&argp, argc, argv, self);
+}
+
+void backup_check_arguments(int argc, char **argv)
+{
+    struct backup self;
+    read_arguments(&self, argc, argv);
+}
+
+int cli_backup(int argc, char **argv)
+{
+    struct backup self;
+    read_arguments(&self, argc, argv);
     if (self.verify)
         return verify(&self);
+    if (self.rotation.chains != 0)
+        return make_in_rotation(&self);
     return self.since != NULL ? make_since(&self) : make_with_retries(&self, NULL);
 }

@@ -69,6 +69,8 @@ const char *cli_at_clock(const struct argp_state *state, const char *text);
 /* Says on standard error that an answer by the object clock is not closed. */
 void cli_tell_open(const struct cli_common *common);
 
+/* Names a descriptor with the real command line as a JSON list, which keeps passwords out of process lists. */
+#define CLI_ARGUMENTS_VARIABLE "SLUICE_ARGUMENTS_FD"
 /* Parses a command's line; --help and mistakes end the process. `input` begins with a struct cli_common. */
 void cli_parse(const struct argp *argp, int argc, char **argv, void *input);
 /* "sluice: WHAT" on standard error, with characters that could drive a terminal taken out. */

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/common/cli.h"
 #include "core/base/clock.h"
@@ -123,8 +124,33 @@ static const struct argp_option common_options[] = {
 static const struct argp common_argp = {.options = common_options, .parser = parse_common};
 const struct argp_child cli_common_child[] = {{&common_argp, 0, NULL, 100}, {0}};
 
+/* Replaces all arguments but the first if CLI_ARGUMENTS_VARIABLE is set. */
+static void read_private_arguments(int *argc, char ***argv)
+{
+    static char **arguments; /* the options point into them until the process exits */
+    const char *number = getenv(CLI_ARGUMENTS_VARIABLE);
+    if (number == NULL)
+        return;
+    const int fd = (int)strtol(number, NULL, 10);
+    json_auto_t *texts = json_loadfd(fd, 0, NULL);
+    const size_t count = json_array_size(texts);
+    arguments = cli_must(calloc(count + 1, sizeof(*arguments)));
+    size_t read = 0;
+    for (; json_is_string(json_array_get(texts, read)); read++)
+        arguments[read] = read == 0 ? **argv : cli_must(strdup(json_string_value(json_array_get(texts, read))));
+    if (count == 0 || read < count) {
+        cli_complain(NULL, CLI_ARGUMENTS_VARIABLE " is for the processes of `sluice run`; unset it");
+        exit(CLI_USAGE);
+    }
+    (void)close(fd);
+    (void)unsetenv(CLI_ARGUMENTS_VARIABLE);
+    *argc = (int)count;
+    *argv = arguments;
+}
+
 void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
 {
+    read_private_arguments(&argc, &argv);
     struct cli_common *common = being_parsed = input;
     common->command = argv[0];
     common->timeout_implied = common->timeout_ms == 0;

@@ -3,10 +3,11 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "cli/common/hangup.h"
 #include "cli/common/http.h"
 #include "cli/up/up.h"
-#include "cli/up/up_hangup.h"
 #include "core/base/files.h"
 
 static bool uses_tls(const struct up *self)
@@ -31,8 +32,15 @@ bool up_ready(const struct up *self)
 void up_greet(const struct up *self)
 {
     static const char default_http[] = "127.0.0.1:8080";
-    printf("  HTTP     %s\n  gRPC     %s\n  console  %s/\n  data     %s\n\nTry, in another terminal:\n",
-           self->common.url, self->grpc, self->common.url, self->data);
+    printf("  HTTP     %s\n  gRPC     %s\n  console  %s/\n  data     %s\n", self->common.url, self->grpc,
+           self->common.url, self->data);
+    if (self->site.path != NULL) {
+        printf("  site     %s\n\nAfter an edit, reload it:  kill -HUP %ld\nCtrl-C stops it.\n\n", self->site.path,
+               (long)getpid());
+        fflush(stdout);
+        return;
+    }
+    printf("\nTry, in another terminal:\n");
     if (strcmp(self->http, default_http) != 0 || uses_tls(self))
         printf("  export SLUICE_URL=%s\n", self->common.url);
     printf("  echo hello | %s put greetings/first --content-type text/plain\n"
@@ -51,7 +59,7 @@ static void block_signals(void)
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGCHLD);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
-    up_hangup_init();
+    hangup_init();
     signal(SIGPIPE, SIG_IGN);
 }
 
@@ -74,12 +82,14 @@ int cli_up(int argc, char **argv)
     if (!up_read_options(&self, argc, argv))
         return CLI_USAGE;
     if (self.check_only) {
-        if (!self.syntax_only && !up_check(&self))
+        if (!self.syntax_only && (!up_check(&self) || !up_site_check(&self.site)))
             return CLI_ERROR;
         puts("the options are well-formed");
         return CLI_OK;
     }
     set_url(&self);
+    if (!up_site_init(&self.site, &self.common))
+        return CLI_USAGE;
     block_signals();
     files_raise_limit();
     int code = CLI_ERROR;

@@ -5,6 +5,7 @@
 #include <sys/types.h>
 
 #include "cli/common/cli.h"
+#include "cli/up/up_site.h"
 #include "gateway/options.h"
 #include "node/options.h"
 
@@ -34,6 +35,7 @@ struct up {
     struct node_settings node; /* for a node and a gateway in this process */
     struct gateway_settings gateway;
     struct up_given node_given, gateway_given;
+    struct up_site site;
     int lock_fd;
     char cluster[40]; /* the cluster's name, unlike any other's */
     uint16_t ports[UP_NODES_MAX];

@@ -11,8 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/common/hangup.h"
 #include "cli/up/up.h"
-#include "cli/up/up_hangup.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 
@@ -386,8 +386,9 @@ static bool take_signals(struct cluster *self)
     bool end = false;
     while (read(self->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
         if (info.ssi_signo == SIGHUP) {
-            up_hangup_note();
+            hangup_note();
             signal_all(self, 0, self->count, SIGHUP);
+            up_site_reload(&self->up->site);
         } else if (info.ssi_signo != SIGCHLD) {
             end = true;
         }
@@ -405,10 +406,12 @@ static int sleep_ms(const struct cluster *self, uint64_t now)
             until = self->processes[i].restart_at;
     if (!self->greeted && now + READY_POLL_NS < until)
         until = now + READY_POLL_NS;
+    if (self->up->site.path != NULL && now + UP_SITE_POLL_MS * NS_PER_MS < until)
+        until = now + UP_SITE_POLL_MS * NS_PER_MS;
     if (self->up->verbose && now + TAIL_POLL_NS < until)
         until = now + TAIL_POLL_NS;
-    if (up_hangup_is_recent() && now + UP_HANGUP_POLL_MS * NS_PER_MS < until)
-        until = now + UP_HANGUP_POLL_MS * NS_PER_MS;
+    if (hangup_is_recent() && now + HANGUP_POLL_MS * NS_PER_MS < until)
+        until = now + HANGUP_POLL_MS * NS_PER_MS;
     return until == UINT64_MAX ? -1 : until <= now ? 0 : (int)((until - now) / NS_PER_MS + 1);
 }
 
@@ -427,7 +430,7 @@ static void serve(struct cluster *self)
         uint64_t now = clock_monotonic_ns();
         restart_due(self, now);
         wait_for_signal(self, sleep_ms(self, now));
-        if (take_signals(self) || up_hangup_is_final()) {
+        if (take_signals(self) || hangup_is_final()) {
             self->stopping = true;
         } else if (!self->greeted && !self->stopping && up_ready(self->up) && grow(self)) {
             up_layout_commit(self->up);
@@ -435,6 +438,10 @@ static void serve(struct cluster *self)
         } else if (!self->greeted && !self->stopping && now - started > READY_WAIT_NS) {
             cli_complain(&self->up->common, "the cluster is not ready after 5 minutes; the logs are in %s",
                          self->up->data);
+            self->stopping = true;
+            self->code = CLI_ERROR;
+        }
+        if (self->greeted && !self->stopping && !up_site_tend(&self->up->site)) {
             self->stopping = true;
             self->code = CLI_ERROR;
         }
@@ -487,6 +494,7 @@ int up_cluster(struct up *up)
         puts("stopping");
         fflush(stdout);
     }
+    up_site_stop(&up->site);
     stop(&self, up->nodes, self.count); /* requests under way still find their nodes */
     stop(&self, 0, up->nodes);
     close(self.signal_fd);

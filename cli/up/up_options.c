@@ -24,6 +24,7 @@ static const char doc[] =
     "Start it again with the same --data to keep your objects.\n"
     "Examples:\n"
     "  sluice up\n"
+    "  sluice up --site site.yaml\n"
     "  sluice up --nodes 3                (tolerates one failed node)\n"
     "  sluice up --cache-bytes 1G --allow-origin http://localhost:5173\n"
     "  sluice up --data /srv/sluice --http 127.0.0.1:9000 --grpc 127.0.0.1:9001\n\n"
@@ -37,11 +38,27 @@ static bool parse_fabric(void *settings, const char *text, char error[OPTION_ERR
     return self->tcp || strcasecmp(text, "shm") == 0 || option_refuse("shm or tcp", text, error);
 }
 
+static bool parse_variable(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
+{
+    return up_site_add_option(&((struct up *)settings)->site, "--var", text, error);
+}
+
+static bool parse_variables(void *settings, const char *text, char error[OPTION_ERROR_BYTES])
+{
+    return up_site_add_option(&((struct up *)settings)->site, "--vars", text, error);
+}
+
 /* A row without a member or a parser only replaces the help text of the servers' row. */
 /* clang-format off */
 static const struct option_row own_table[] = {
     {.name = "data", .kind = OPTION_PATH, .argument = "DIR", MEMBER(data), .letter = 'd',
      .help = "Data directory (default: ./sluice-data)"},
+    {.name = "site", .kind = OPTION_PATH, .argument = "FILE", MEMBER(site.path),
+     .help = "Apply this site file, and run its cameras, bridges and backups; SIGHUP reloads it"},
+    {.name = "var", .kind = OPTION_CUSTOM, .argument = "NAME=VALUE", .parse = parse_variable, .repeatable = true,
+     .help = "Set a variable of the site file; repeatable"},
+    {.name = "vars", .kind = OPTION_PATH, .argument = "FILE", .parse = parse_variables, .repeatable = true,
+     .help = "Set its variables from a YAML mapping; repeatable"},
     {.name = "nodes", .kind = OPTION_NUMBER, .argument = "N", MEMBER(nodes), .low = 1, .high = UP_NODES_MAX,
      .letter = 'n',
      .help = "Number of nodes, each in its own process (default: 1, in this process). A list of addresses instead "
@@ -181,6 +198,10 @@ bool up_read_options(struct up *self, int argc, char **argv)
     self->check_only = reader.check_only;
     self->syntax_only = reader.syntax_only;
 
+    if (self->site.path == NULL && self->site.option_count > 0) {
+        cli_complain(&self->common, "--var and --vars need --site");
+        return false;
+    }
     char error[OPTION_ERROR_BYTES] = "--tls-cert and --tls-key belong together";
     const struct gateway_options *gateway = &self->gateway.options;
     if (begin_log(self, error) && (gateway->tls_certificate_path == NULL) == (gateway->tls_key_path == NULL) &&

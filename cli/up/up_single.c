@@ -10,8 +10,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "cli/common/hangup.h"
 #include "cli/up/up.h"
-#include "cli/up/up_hangup.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/log/log_capture.h"
@@ -29,17 +29,18 @@ static void *run_gateway(void *arg)
 }
 
 /* Takes what signals there are; true if the user wants an end. */
-static bool take_signals(int fd)
+static bool take_signals(const struct up *self, int fd)
 {
     struct signalfd_siginfo info;
     while (read(fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
         if (info.ssi_signo != SIGHUP)
             return true;
-        up_hangup_note();
+        hangup_note();
         reload_request();
         reload_poll();
+        up_site_reload(&self->site);
     }
-    return up_hangup_is_final();
+    return hangup_is_final();
 }
 
 static bool disk_is_full(const struct up *self)
@@ -49,7 +50,7 @@ static bool disk_is_full(const struct up *self)
 }
 
 /* Until a signal, or until the node has to stop. */
-static int serve(const struct up *self, const struct node *node)
+static int serve(struct up *self, const struct node *node)
 {
     sigset_t signals;
     sigemptyset(&signals);
@@ -66,16 +67,21 @@ static int serve(const struct up *self, const struct node *node)
     bool greeted = false;
     int code = CLI_OK;
     for (;;) {
-        int ready = poll(watched, 2, !greeted ? READY_POLL_MS : up_hangup_is_recent() ? UP_HANGUP_POLL_MS : -1);
+        const int idle_ms = hangup_is_recent() ? HANGUP_POLL_MS : self->site.path != NULL ? UP_SITE_POLL_MS : -1;
+        int ready = poll(watched, 2, greeted ? idle_ms : READY_POLL_MS);
         if (ready > 0 && watched[1].revents != 0) {
             cli_complain(&self->common, "the node had to stop: %s", node_error(node));
             code = CLI_ERROR;
         }
         if (code != CLI_OK)
             break;
-        if (take_signals(fd)) {
+        if (take_signals(self, fd)) {
             /* Blocked, so it stays pending: if a lambda has crashed, it ends the process instead of a restart. */
             (void)kill(getpid(), SIGTERM);
+            break;
+        }
+        if (greeted && !up_site_tend(&self->site)) {
+            code = CLI_ERROR;
             break;
         }
         if (greeted)
@@ -85,6 +91,7 @@ static int serve(const struct up *self, const struct node *node)
             printf("Sluice is running: one node and the gateway in this process (pid %ld).\n\n", (long)getpid());
             up_greet(self);
             greeted = true;
+            (void)up_site_tend(&self->site);
         } else if (disk_is_full(self)) {
             started = clock_monotonic_ns();
         } else if (clock_monotonic_ns() - started > READY_WAIT_MAX) {
@@ -97,7 +104,7 @@ static int serve(const struct up *self, const struct node *node)
     return code;
 }
 
-static int with_gateway(const struct up *self, struct node *node)
+static int with_gateway(struct up *self, struct node *node)
 {
     struct gateway *gateway = NULL;
     char error[512];
@@ -114,6 +121,7 @@ static int with_gateway(const struct up *self, struct node *node)
             cli_complain(&self->common, "the gateway's thread could not be started");
         } else {
             code = serve(self, node);
+            up_site_stop(&self->site);
             gateway_stop(gateway);
             pthread_join(thread, NULL);
         }

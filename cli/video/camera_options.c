@@ -10,7 +10,7 @@
 #define MEMBER(name) OPTION_MEMBER(struct camera_options, name)
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-enum { KEY_CHECK = 256, KEY_PROBE, KEY_START, KEY_PASSWORD, KEY_SOURCE, KEY_FIRST_ROW };
+enum { KEY_CHECK = 256, KEY_PROBE, KEY_START, KEY_PASSWORD, KEY_SOURCE, KEY_ONE_OF, KEY_FIRST_ROW };
 
 static bool refuse(const char *why, char error[OPTION_ERROR_BYTES])
 {
@@ -48,7 +48,7 @@ static bool parse_rate(void *settings, const char *text, char error[OPTION_ERROR
            option_refuse("a number from 0.0001 to 1000, or \"key\"", text, error);
 }
 
-static const struct option_row table[] = {
+const struct option_row camera_option_table[] = {
     {"source", .kind = OPTION_CUSTOM, .parse = parse_source, .help = "The first argument, in a file"},
     {"username", .argument = "NAME", .kind = OPTION_PATH, MEMBER(username), .help = "The camera's user"},
     {"password-file", .argument = "FILE", .kind = OPTION_PATH, MEMBER(password_file),
@@ -93,7 +93,7 @@ static bool set_from_file(const struct option_row *row, void *settings, const ch
 {
     const struct cameras_options *self = settings;
     const bool shared = self->count == 0 || is_global(row);
-    return (shared && (self->given >> (row - table) & 1) != 0) || set(row, settings, text, error);
+    return (shared && (self->given >> (row - camera_option_table) & 1) != 0) || set(row, settings, text, error);
 }
 
 /* The credentials in a camera's address override those that are set for all cameras. */
@@ -139,7 +139,8 @@ static const char *check_camera(const struct cameras_options *self, const struct
 
 static bool finish(struct cameras_options *self, unsigned arguments, char error[OPTION_ERROR_BYTES])
 {
-    const struct option_reader reader = {.table = table, .settings = self, .set = set_from_file, .section = add_camera};
+    const struct option_reader reader = {
+        .table = camera_option_table, .settings = self, .set = set_from_file, .section = add_camera};
     if (self->probe && self->config == NULL && arguments == 1) /* it needs no key */
         arguments += add_camera(self, "camera", error);
     if (arguments != (self->config != NULL ? 0 : 2))
@@ -168,6 +169,14 @@ static void hide_address(char *text)
         memset(separator + 3, '*', strlen(separator + 3));
 }
 
+/* The message may quote an address in the wrong place. */
+static void hide_quoted(char *error)
+{
+    char *quoted = strstr(error, "got: ");
+    if (quoted != NULL)
+        hide_address(quoted);
+}
+
 static error_t parse(int key, char *text, struct argp_state *state)
 {
     struct cameras_options *self = state->input;
@@ -181,25 +190,26 @@ static error_t parse(int key, char *text, struct argp_state *state)
         self->probe = true;
     } else if (key == KEY_START) {
         cli_store_time(state, text, self->start);
+    } else if (key == KEY_ONE_OF) {
+        self->one_of = cli_number(state, "--within-site", text, 1, CAMERAS_MAX);
     } else if (key == KEY_PASSWORD) {
         valid = refuse("a password belongs in the address, or in the file of --password-file", error);
     } else if (key == KEY_SOURCE) {
         valid = refuse("there is no option --source; the source is the first argument", error);
     } else if (key == ARGP_KEY_ARG) {
-        valid = state->arg_num == 0 ? set(&table[0], self, text, error) : add_camera(self, text, error);
+        valid = state->arg_num == 0 ? set(&camera_option_table[0], self, text, error) : add_camera(self, text, error);
         hide_address(text);
     } else if (key == ARGP_KEY_END) {
+        self->given_defaults = self->defaults;
         valid = finish(self, state->arg_num, error);
-    } else if (key > KEY_FIRST_ROW && key < KEY_FIRST_ROW + (int)COUNT(table)) {
-        valid = set(&table[key - KEY_FIRST_ROW], self, text != NULL ? text : "yes", error);
+    } else if (key > KEY_FIRST_ROW && key < KEY_FIRST_ROW + (int)COUNT(camera_option_table)) {
+        valid = set(&camera_option_table[key - KEY_FIRST_ROW], self, text != NULL ? text : "yes", error);
         self->given |= 1U << (key - KEY_FIRST_ROW);
     } else {
         return ARGP_ERR_UNKNOWN;
     }
     if (!valid) {
-        char *quoted = strstr(error, "got: "); /* it may be an address in the wrong place */
-        if (quoted != NULL)
-            hide_address(quoted);
+        hide_quoted(error);
         argp_error(state, "%s", error);
     }
     return 0;
@@ -207,8 +217,9 @@ static error_t parse(int key, char *text, struct argp_state *state)
 
 void cameras_options_parse(int argc, char **argv, struct cameras_options *out)
 {
-    struct argp_option options[6 + COUNT(table)] = {
-        {"config", 'c', "FILE", 0, "Record the cameras of an INI file, which has a section [KEY] for each", 0},
+    struct argp_option options[7 + COUNT(camera_option_table)] = {
+        {"config", 'c', "FILE", 0,
+         "Record the cameras of an INI file, which has a section [KEY] for each; SIGHUP reloads it", 0},
         {"check-config", KEY_CHECK, NULL, 0, "Check the options and password files, list the keys, and exit", 0},
         {"probe", KEY_PROBE, NULL, 0,
          "Store nothing; print the codec, size, real rate, key-frame interval, clock error and bytes a day", 0},
@@ -216,9 +227,12 @@ void cameras_options_parse(int argc, char **argv, struct cameras_options *out)
         /* Without these, the first would abbreviate --password-file, and both would show their value in an error. */
         {"password", KEY_PASSWORD, "TEXT", OPTION_HIDDEN, NULL, 0},
         {"source", KEY_SOURCE, "TEXT", OPTION_HIDDEN, NULL, 0},
+        {"within-site", KEY_ONE_OF, "CAMERAS", OPTION_HIDDEN, NULL, 0},
     };
-    for (int i = 1; table[i].help != NULL; i++)
-        options[5 + i] = (struct argp_option){table[i].name, KEY_FIRST_ROW + i, table[i].argument, 0, table[i].help, 0};
+    for (int i = 1; camera_option_table[i].help != NULL; i++)
+        options[6 + i] = (struct argp_option){camera_option_table[i].name,     KEY_FIRST_ROW + i,
+                                              camera_option_table[i].argument, 0,
+                                              camera_option_table[i].help,     0};
     const struct argp argp = {
         .options = options,
         .parser = parse,
@@ -236,4 +250,31 @@ void cameras_options_parse(int argc, char **argv, struct cameras_options *out)
     out->defaults =
         (struct camera_options){.picture_rate = 1, .picture_width = 640, .buffer_bytes = 32 << 20, .frozen_s = 10};
     cli_parse(&argp, argc, argv, out);
+}
+
+bool cameras_options_reload(const struct cameras_options *self, struct cameras_options *out,
+                            char error[OPTION_ERROR_BYTES])
+{
+    *out = *self;
+    out->defaults = self->given_defaults;
+    out->count = 0;
+    const bool good = finish(out, 0, error);
+    if (!good)
+        hide_quoted(error);
+    return good;
+}
+
+static bool same_text(const char *left, const char *right)
+{
+    return left == NULL || right == NULL ? left == right : strcmp(left, right) == 0;
+}
+
+bool camera_options_equal(const struct camera_options *left, const struct camera_options *right)
+{
+    return same_text(left->key, right->key) && same_text(left->source, right->source) &&
+           same_text(left->username, right->username) && same_text(left->password_file, right->password_file) &&
+           same_text(left->input_options, right->input_options) && same_text(left->pictures, right->pictures) &&
+           left->picture_rate == right->picture_rate && left->buffer_bytes == right->buffer_bytes &&
+           left->picture_width == right->picture_width && left->frozen_s == right->frozen_s &&
+           left->ignore_rtcp == right->ignore_rtcp && left->realtime == right->realtime && left->loop == right->loop;
 }

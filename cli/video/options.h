@@ -4,6 +4,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/video/address.h"
+#include "core/base/options/option.h"
 
 #define CAMERAS_MAX 256
 
@@ -24,7 +25,9 @@ struct cameras_options {
     const char *config, *metrics_address;
     char start[CLI_TIME_BYTES]; /* empty: not given */
     bool check_only, probe;
-    uint32_t given; /* a bit for each setting on the command line */
+    uint32_t given;                       /* a bit for each setting on the command line */
+    size_t one_of;                        /* under `sluice run`, the number of the site's cameras; otherwise 0 */
+    struct camera_options given_defaults; /* before the file was read */
     struct camera_options defaults, cameras[CAMERAS_MAX];
     size_t count;
 };
@@ -35,8 +38,15 @@ struct clip_options {
     char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES]; /* empty: not given */
 };
 
+/* The settings of a camera. The first row is its source. */
+extern const struct option_row camera_option_table[];
+
 /* `out` starts as zeros. --help and mistakes end the process. */
 void cameras_options_parse(int argc, char **argv, struct cameras_options *out);
+/* Reads the file of --config again. The texts of `out` stay valid until the process exits. */
+bool cameras_options_reload(const struct cameras_options *self, struct cameras_options *out,
+                            char error[OPTION_ERROR_BYTES]);
+bool camera_options_equal(const struct camera_options *left, const struct camera_options *right);
 void clip_options_parse(int argc, char **argv, struct clip_options *out);
 
 #endif

@@ -1,4 +1,4 @@
-#include "cli/up/up_hangup.h"
+#include "cli/common/hangup.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,7 +22,7 @@ static bool has_terminal(void)
     return true;
 }
 
-void up_hangup_init(void)
+void hangup_init(void)
 {
     struct sigaction before;
     attached = sigaction(SIGHUP, NULL, &before) == 0 && before.sa_handler != SIG_IGN && has_terminal();
@@ -33,17 +33,17 @@ void up_hangup_init(void)
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
 }
 
-void up_hangup_note(void)
+void hangup_note(void)
 {
     recent_until_ns = attached ? clock_monotonic_ns() + RECENT_NS : 0;
 }
 
-bool up_hangup_is_recent(void)
+bool hangup_is_recent(void)
 {
     return clock_monotonic_ns() < recent_until_ns;
 }
 
-bool up_hangup_is_final(void)
+bool hangup_is_final(void)
 {
-    return up_hangup_is_recent() && !has_terminal();
+    return hangup_is_recent() && !has_terminal();
 }

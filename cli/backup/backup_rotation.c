@@ -1,0 +1,132 @@
+#include "cli/backup/backup_rotation.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "cli/backup/backup_file.h"
+#include "core/base/clock.h"
+
+#define HOUR_NS           (3600 * NS_PER_S)
+#define DEFAULT_PERIOD_NS (HOUR_NS * 24 * 7)
+/* A nightly run can be earlier than the one a week before, by its start-up time or by daylight saving time. */
+#define EARLY_NS_MAX (2 * HOUR_NS)
+#define EARLY_PARTS  12
+
+static bool read_links(const struct cli_common *common, const char *folder, struct backup_link **out, size_t *count)
+{
+    char *paths[] = {cli_must(strdup(folder))};
+    const bool good = backup_links_read(common, paths, 1, out, count);
+    free(paths[0]);
+    return good;
+}
+
+/* The full backup with which the chain of links[index] begins; NULL: it is missing. */
+static const struct backup_link *start_of(const struct backup_link *links, size_t count, size_t index)
+{
+    const struct backup_link **chain = cli_must(calloc(count, sizeof(const struct backup_link *)));
+    const struct backup_link *start = backup_links_follow(links, count, index, chain) > 0 ? chain[0] : NULL;
+    free(chain);
+    return start;
+}
+
+static void ignore(const char *message)
+{
+    (void)message;
+}
+
+bool backup_rotation_needs_full(const struct backup_rotation *self, const char *folder)
+{
+    const uint64_t period_ns = self->period_ns != 0 ? self->period_ns : DEFAULT_PERIOD_NS, now = clock_realtime_ns();
+    const uint64_t early_ns = period_ns / EARLY_PARTS < EARLY_NS_MAX ? period_ns / EARLY_PARTS : EARLY_NS_MAX;
+    struct backup_link *links = NULL;
+    size_t count = 0;
+    bool needed = backup_is_absent(folder);
+    if (!needed && read_links(&(struct cli_common){.divert = ignore}, folder, &links, &count)) {
+        const struct backup_link *start = start_of(links, count, count - 1);
+        needed = start == NULL || (now > start->at && now - start->at >= period_ns - early_ns);
+    }
+    backup_links_free(links, count);
+    return needed;
+}
+
+/* The first backup of the oldest chain that stays; NULL: all stay. After the loss of a store, the backup of its empty
+ * replacement must not be the only one, so a chain of another history does not give way to the latest. */
+static const struct backup_link *oldest_kept(const struct backup_link *links, size_t count, uint64_t chains)
+{
+    const struct backup_link *kept = NULL;
+    uint64_t found = 0;
+    for (size_t i = count; i-- > 0;) {
+        if (links[i].since[0] != '\0')
+            continue;
+        const bool replaced =
+            found == 1 && backup_time(links[i].begin, "history") != backup_time(kept->begin, "history");
+        if (found >= chains && !replaced)
+            break;
+        kept = &links[i];
+        found++;
+    }
+    return found >= chains ? kept : NULL;
+}
+
+static bool delete_backup(const struct cli_common *common, const char *path)
+{
+    struct bytes manifest = {0};
+    cli_must_status(bytes_printf(&manifest, "%.*s.json", (int)(strlen(path) - strlen(".sluice")), path));
+    const bool good = (unlink(cli_text(&manifest)) == 0 || errno == ENOENT) && (unlink(path) == 0 || errno == ENOENT);
+    if (!good)
+        cli_complain(common, "the backup is written, but %s cannot be deleted: %s", path, strerror(errno));
+    else if (!common->json)
+        printf("%s: deleted\n", path);
+    bytes_free(&manifest);
+    return good;
+}
+
+bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_common *common, const char *folder)
+{
+    struct backup_link *links = NULL;
+    size_t count = 0;
+    bool good = read_links(common, folder, &links, &count);
+    /* The order of the backups is then unknown, and the one that was just made may pass for the oldest. */
+    if (good && links[count - 1].at > clock_realtime_ns() + HOUR_NS) {
+        cli_complain(common, "no chain is deleted, because the time of %s is in the future; check the clocks",
+                     links[count - 1].path);
+        good = false;
+    }
+    const struct backup_link *kept = good ? oldest_kept(links, count, self->chains) : NULL;
+    /* The latest go first, so that an interruption leaves a chain that can be restored. */
+    for (size_t i = count; good && kept != NULL && i-- > 0;) {
+        const struct backup_link *start = start_of(links, count, i);
+        if ((start != NULL ? start : &links[i])->at < kept->at)
+            good = delete_backup(common, links[i].path);
+    }
+    backup_links_free(links, count);
+    return good;
+}
+
+void backup_rotation_sweep(const char *folder)
+{
+    DIR *entries = opendir(folder);
+    if (entries == NULL)
+        return;
+    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;) {
+        if (strncmp(entry->d_name, BACKUP_PARTIAL, strlen(BACKUP_PARTIAL)) != 0)
+            continue;
+        const int fd = openat(dirfd(entries), entry->d_name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+        if (fd < 0)
+            continue;
+        if (flock(fd, LOCK_EX | LOCK_NB) == 0)
+            (void)unlinkat(dirfd(entries), entry->d_name, 0);
+        (void)close(fd);
+    }
+    (void)closedir(entries);
+}
+
+void backup_rotation_protect(FILE *partial)
+{
+    (void)flock(fileno(partial), LOCK_EX | LOCK_NB);
+}
