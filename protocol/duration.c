@@ -1,20 +1,27 @@
 #include "protocol/duration.h"
 
 #include <errno.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define SECOND UINT64_C(1000000000)
+#define DAY    (86400 * SECOND)
 
 /* From the largest to the smallest. */
 static const struct unit {
     const char *name;
     uint64_t ns;
     bool stored;
-} units[] = {
-    {"d", 86400 * SECOND, true}, {"h", 3600 * SECOND, true}, {"m", 60 * SECOND, true}, {"min", 60 * SECOND, false},
-    {"s", SECOND, true},         {"ms", 1000000, true},      {"us", 1000, false},      {"ns", 1, false}};
+} units[] = {{"d", DAY, true},    {"h", 3600 * SECOND, true}, {"m", 60 * SECOND, true}, {"min", 60 * SECOND, false},
+             {"s", SECOND, true}, {"ms", 1000000, true},      {"us", 1000, false},      {"ns", 1, false}};
+
+/* Of the units that are never stored or printed; 0 for any other. */
+static uint64_t days_in(const char *unit)
+{
+    return strcmp(unit, "w") == 0 ? 7 : strcmp(unit, "y") == 0 ? 365 : 0;
+}
 
 /* 0: there is no such unit. */
 static uint64_t unit_named(const char *name, bool stored)
@@ -22,7 +29,7 @@ static uint64_t unit_named(const char *name, bool stored)
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
         if (strcmp(name, units[i].name) == 0 && (units[i].stored || !stored))
             return units[i].ns;
-    return 0;
+    return stored ? 0 : days_in(name) * DAY;
 }
 
 bool duration_parse(const char *text, uint64_t bare_ns, uint64_t *out_ns)
@@ -58,6 +65,23 @@ bool duration_parse_stored(const char *text, uint64_t bare_ns, uint64_t *out_ns)
     const uint64_t count = strtoull(text, &end, 10);
     const uint64_t unit = *end != '\0' ? unit_named(end, true) : bare_ns;
     return unit != 0 && !__builtin_mul_overflow(count, unit, out_ns);
+}
+
+const char *duration_to_stored(const char *text, char scratch[DURATION_TEXT_BYTES])
+{
+    uint64_t ns = 0;
+    if (text == NULL || days_in(text + strspn(text, "0123456789")) == 0 ||
+        !duration_parse(text, DURATION_NEEDS_UNIT, &ns))
+        return text;
+    duration_format(ns, scratch);
+    return scratch;
+}
+
+void duration_member_to_stored(json_t *object, const char *name)
+{
+    char scratch[DURATION_TEXT_BYTES];
+    if (duration_to_stored(json_string_value(json_object_get(object, name)), scratch) == scratch)
+        json_object_set_new(object, name, json_string(scratch));
 }
 
 void duration_format(uint64_t ns, char out[DURATION_TEXT_BYTES])

@@ -38,8 +38,8 @@ static bool is_duration(const char *name)
 /* An invalid limit counts as none, because the store refuses it. */
 static uint64_t read_limit(const json_t *limits, const char *name)
 {
-    char scratch[CLI_NUMBER_BYTES];
-    const char *text = cli_member(limits, name, scratch);
+    char scratch[CLI_NUMBER_BYTES], days[DURATION_TEXT_BYTES];
+    const char *text = duration_to_stored(cli_member(limits, name, scratch), days);
     uint64_t limit = 0;
     const bool valid =
         is_duration(name) ? duration_parse_stored(text, 1, &limit) : size_parse(text, strlen(text), &limit);

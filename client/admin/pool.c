@@ -545,6 +545,10 @@ static bool take_prefix(struct pool_job *self, const char *prefix)
 
 void pool__normalize(json_t *policy)
 {
+    duration_member_to_stored(json_object_get(policy, "retention"), "age");
+    duration_member_to_stored(json_object_get(policy, "retention"), "ttl");
+    duration_member_to_stored(json_object_get(policy, "backlog"), "age");
+    duration_member_to_stored(policy, "lateness");
     /* A change of the map takes the lateness only in nanoseconds. */
     const char *lateness = json_string_value(json_object_get(policy, "lateness"));
     uint64_t ns = 0;

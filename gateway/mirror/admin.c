@@ -4,6 +4,7 @@
 #include "core/base/pattern.h"
 #include "gateway/mirror/remote__.h"
 #include "gateway/mirror/sender__.h"
+#include "protocol/duration.h"
 
 #define UNDO_NS  (3 * NS_PER_S)
 #define CLOSE_NS (15 * NS_PER_S) /* closing an end takes several commits */
@@ -60,6 +61,7 @@ static bool read_definition(struct local_store *store, const char *name, json_t 
                               json_object_get(definition, "token"), "ca", json_object_get(definition, "ca"));
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
         json_object_del(definition, others[i]);
+    duration_member_to_stored(definition, "hold_age"); /* the other site may run an earlier release */
     return (out->document != NULL || local__no_memory(store)) && check_options(store, definition, prefix) &&
            remote__check(store, json_object_get(out->document, "remote"));
 }

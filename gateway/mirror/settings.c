@@ -20,8 +20,8 @@ static bool read_duration(struct local_store *store, const char *name, const jso
 {
     return (json_is_string(value) && parse_duration(json_string_value(value), bounds.high, out) &&
             *out >= bounds.low) ||
-           local__fail(store, SLUICE_INVALID, "%s must be a whole number with the unit ms, s, m, h or d, from %s", name,
-                       bounds.text);
+           local__fail(store, SLUICE_INVALID, "%s must be a whole number with the unit ms, s, m, h, d, w or y, from %s",
+                       name, bounds.text);
 }
 
 static bool read_size(struct local_store *store, const char *name, const json_t *value, uint64_t low, uint64_t *out)

@@ -164,7 +164,8 @@ bool parse_u64(const char *text, size_t size, uint64_t *out)
 
 bool parse_duration(const char *text, uint64_t max_ns, uint64_t *out)
 {
-    return duration_parse_stored(text, DURATION_NEEDS_UNIT, out) && *out <= max_ns;
+    char days[DURATION_TEXT_BYTES];
+    return duration_parse_stored(duration_to_stored(text, days), DURATION_NEEDS_UNIT, out) && *out <= max_ns;
 }
 
 /* The header takes only the plainest forms: digits, up to three decimals, and ms, s or m. */

@@ -51,7 +51,7 @@ const struct parse_parameter *parse_query_find(const struct parse_query *self, c
 bool parse_u64(const char *text, size_t size, uint64_t *out);
 /* "250ms", "2s", "1.5s", "1m": milliseconds from 1 to 60,000. */
 bool parse_timeout(const char *text, uint32_t *out_ms);
-/* A whole number with the unit ms, s, m, h or d, as nanoseconds. */
+/* A whole number with the unit ms, s, m, h, d, w or y, as nanoseconds. */
 bool parse_duration(const char *text, uint64_t max_ns, uint64_t *out);
 
 /* If-Match and If-None-Match (RFC 9110, 13.1): "*" or a list of entity tags. */

@@ -8,7 +8,7 @@
 bool step_length_parse(const char *text, struct step_length *out)
 {
     *out = (struct step_length){0};
-    if (duration_parse(text, DURATION_NEEDS_UNIT, &out->ns))
+    if (strpbrk(text, "wy") == NULL && duration_parse(text, DURATION_NEEDS_UNIT, &out->ns))
         return out->ns != 0;
     char *unit = NULL;
     const long count = strtol(text, &unit, 10);

@@ -43,6 +43,19 @@ Test(duration, other_text_is_refused)
     cr_expect(duration_parse_count("1.5m", SECOND, &ns) && ns == 90);
 }
 
+Test(duration, weeks_and_years_are_stored_as_days)
+{
+    static const char *const kept[] = {"w", "1.5w", "1 w", "1W", "585y", "36h"};
+    char days[DURATION_TEXT_BYTES];
+    uint64_t ns = 0;
+    cr_expect(duration_parse("1.5 w", SECOND, &ns) && ns == 907200 * SECOND);
+    cr_expect_not(duration_parse_stored("1w", 1, &ns) || duration_parse_stored("1y", 1, &ns));
+    cr_expect_str_eq(duration_to_stored("2w", days), "14d");
+    cr_expect_str_eq(duration_to_stored("1y", days), "365d");
+    for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++)
+        cr_expect_eq(duration_to_stored(kept[i], days), kept[i], "%s", kept[i]);
+}
+
 Test(duration, the_stored_grammar_is_that_of_the_released_nodes)
 {
     static const char *const bad[] = {"", "1.5h", "1 s", " 1s", "+1s", "1us", "1ns", "1min", "1e3", "213504d"};

@@ -75,6 +75,20 @@ def test_put_says_what_it_resets(cluster):
     assert "lateness" not in warning and "ttl" not in warning
 
 
+def test_weeks_and_years_count_as_days(cluster, client):
+    days = {"lateness": "7d", "retention": {"age": "365d", "ttl": "14d"}, "backlog": {"age": "7d"}}
+    weeks = {"lateness": "1w", "retention": {"age": "1y", "ttl": "2w"}, "backlog": {"age": "1w"}}
+    pool = client.put_pool("weeks", shards=1, **days)
+    assert client.put_pool("weeks", shards=1, **weeks) == pool
+    assert json.loads(cluster.cli("pool", "set", "weeks", "--history-age", "1y", "--ttl", "2w", "--json").stdout) == pool
+    client.put("weeks/a", b"1")
+    assert "over 7d ago" in cluster.cli("pool", "put", "weeks", "--policy", json.dumps({**weeks, "retention": {"age": "1w"}})).stderr
+    mirror = json.dumps({"prefix": "weeks/", "into": "weeks-copy/", "to": cluster.url, "hold_age": "2w"}).encode()
+    assert cluster.http().call("PUT", "/v1/mirrors/weeks", mirror, Content_Type="application/json").json["options"] == {"hold_age": "14d"}
+    cluster.cli("mirror", "rm", "weeks")
+    assert len(cluster.cli("history", "weeks/a", "--from", "-1y", "--json").stdout.splitlines()) == 1
+
+
 def test_options_take_the_same_durations(cluster, tmp_path):
     assert "after 90m" in cluster.cli("pool", "put", "typed", "--shards", 1, "--ttl", "1.5 h", "--timeout", "0.5min").stdout
     added = cluster.cli("mirror", "add", "typed", "--prefix", "typed/", "--into", "copy/", "--to", cluster.url, "--every", "1.5m", "--json")

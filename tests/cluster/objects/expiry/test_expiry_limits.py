@@ -51,7 +51,7 @@ def test_a_watch_sees_the_ttl_pass_and_a_hold_keeps_the_value(new_store):
 
 
 @pytest.mark.parametrize(("retention", "words"), [
-    ({"ttl": 3600}, "nanoseconds"), ({"ttl": "1.5h"}, "whole number"), ({"ttl": "-1s"}, "ttl"), ({"ttl": "1w"}, "unit"),
+    ({"ttl": 3600}, "nanoseconds"), ({"ttl": "1.5h"}, "whole number"), ({"ttl": "-1s"}, "ttl"), ({"ttl": "1mo"}, "unit"),
     ({"ttl": 7 * 86_400_000}, "JSON number"), ({"ttl": 3600 * 10**6}, "JSON number"), ({"ttl": "3600"}, "nanoseconds"),
     ({"max_bytes": 20}, "at least 1000"), ({"max_bytes": "much"}, "500MB"), ({"max_size": "1G"}, "max_bytes"),
 ])
