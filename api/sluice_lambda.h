@@ -400,6 +400,11 @@ struct sluice_host {
     void *(*copy_on_write)(struct sluice_context *context, void *pin, void **bytes);
     /* For adapters: the cluster level whose conventions for values and times the lambda keeps, 5 or 6. */
     uint64_t conventions;
+    /* Like `every`, once a day at a time such as "06:00" or "23:59:30". The zone is a name of tzdata, such as
+     * "Europe/Berlin", or an offset such as "+01:00". If its clocks skip the time, the callback runs when they jump. If
+     * they show it twice, it runs the first time. Needs cluster level 7. */
+    int (*daily)(const struct sluice_host *host, const char *time, const char *time_zone, sluice_callback callback,
+                 void *closure);
 };
 
 /* Exported by every lambda. `config_json` is the manifest's `config` ("{}" without one). `*state` is handed to

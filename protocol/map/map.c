@@ -21,6 +21,7 @@ void map_lambda_clear(struct map_lambda *self)
     free(self->crashed);
     free(self->before);
     free(self->image);
+    free(self->first_name);
     free(self->signature);
     free(self->signed_by);
     json_decref(self->permissions);

@@ -184,6 +184,7 @@ struct map_lambda {
     /* Distinguishes the lambda from earlier ones of its name, and lasts until it is removed. 0: it was first uploaded
      * below MAP_LEVEL_OPTIONS. */
     uint64_t identity;
+    char *first_name;    /* of a renamed lambda; else NULL. See map_lambda_first_name */
     uint64_t from_ns;    /* if not 0, events from this time on run it, including those before registered_ns */
     bool from_cancelled; /* those no longer do */
     /* Of that backfill, resolved; see lambda_pins.h. NULL: none. */
@@ -294,6 +295,12 @@ bool map_backlog_write(const struct map_backlog *self, struct json_t *pool);
  * on it. */
 const char *map_lambda_name_error(const char *name);
 struct map_lambda *map_lambda_find(const struct map *self, const char *name);
+/* The name under which its cursors, ledgers, state, and parked and restored events are filed. A rename keeps it, so no
+ * other lambda can have it as its name. */
+static inline const char *map_lambda_first_name(const struct map_lambda *self)
+{
+    return self->first_name != NULL ? self->first_name : self->name;
+}
 /* May the file be named now as the lambda's next version, or as its canary? CONFLICT with a sentence in `words`. */
 enum sluice_status map_upload_admit(const struct map *self, const char *name, bool canary, char *words,
                                     size_t size) SLUICE_MUST_CHECK;
@@ -306,8 +313,9 @@ enum sluice_status map_order_admit(const struct map *self, const char *order, ch
  * `words`. */
 enum sluice_status map_option_admit(const struct map *self, const char *name, char *words,
                                     size_t size) SLUICE_MUST_CHECK;
-/* The name of a lambda's cursors, from which the identities of its effects derive. With a backfill it is not the
- * lambda's own, whose cursors and commits would hide the history. Frozen: nodes of different releases must agree. */
+/* The name of a lambda's cursors, from its first name. The identities of its effects derive from it. With a backfill it
+ * is not the lambda's own, whose cursors and commits would hide the history. Frozen: nodes of different releases must
+ * agree. */
 void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_ns,
                      char out[MAP_LAMBDA_NAME_BYTES_MAX + 1]);
 /* Versions after this time are the lambda's events. */

@@ -242,6 +242,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "permissions", json_deep_copy(lambda->permissions));
     if (good && lambda->identity != 0)
         good = set(item, "identity", number_text(lambda->identity));
+    if (good && lambda->first_name != NULL)
+        good = set(item, "first_name", json_string(lambda->first_name));
     if (good && lambda->selection_ns != 0)
         good = set(item, "selection_ns", number_text(lambda->selection_ns));
     if (good && lambda->from_ns != 0)

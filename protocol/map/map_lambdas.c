@@ -7,6 +7,7 @@
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/signature.h"
 #include "protocol/map/map__.h"
+#include "protocol/map/rename.h"
 #include "protocol/wire.h"
 
 #define LAMBDAS_MAX 4096u
@@ -202,6 +203,10 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__text_of(reading, item, "a lambda", "signed_by", MAP__NAME_BYTES_MAX, &lambda->signed_by);
     if (status == SLUICE_OK && json_object_get(item, "identity") != NULL)
         status = map__number_of(reading, item, "a lambda", "identity", 0, UINT64_MAX, &lambda->identity);
+    if (status == SLUICE_OK && json_object_get(item, "first_name") != NULL)
+        status = map__text_of(reading, item, "a lambda", "first_name", MAP__NAME_BYTES_MAX, &lambda->first_name);
+    if (status == SLUICE_OK && lambda->first_name != NULL && map_lambda_name_error(lambda->first_name) != NULL)
+        status = map__refuse(reading, "cluster map: lambda %.64s has an invalid first name", lambda->name);
     if (status == SLUICE_OK && json_object_get(item, "selection_ns") != NULL)
         status = map__number_of(reading, item, "a lambda", "selection_ns", 0, UINT64_MAX, &lambda->selection_ns);
     if (status == SLUICE_OK && json_object_get(item, "from") != NULL)
@@ -225,6 +230,19 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     return status;
 }
 
+/* Two lambdas would share their cursors otherwise. */
+static enum sluice_status check_first_names(const struct map__reading *reading)
+{
+    const struct map *map = reading->map;
+    for (const struct map_lambda *renamed = map->lambdas; renamed < map->lambdas + map->lambda_count; renamed++)
+        for (size_t i = 0; renamed->first_name != NULL && i < map->lambda_count; i++)
+            if (&map->lambdas[i] != renamed &&
+                (strcmp(map->lambdas[i].name, renamed->first_name) == 0 ||
+                 strcmp(map_lambda_first_name(&map->lambdas[i]), renamed->first_name) == 0))
+                return map__refuse(reading, RENAME_NAME_TAKEN, renamed->first_name, renamed->name);
+    return SLUICE_OK;
+}
+
 enum sluice_status map__read_lambdas(const struct map__reading *reading, const json_t *document)
 {
     struct map *map = reading->map;
@@ -237,7 +255,7 @@ enum sluice_status map__read_lambdas(const struct map__reading *reading, const j
             status = map__refuse(reading, "cluster map: lambda %.64s appears twice", map->lambdas[i].name);
         map->lambda_count = i + 1;
     }
-    return status;
+    return status == SLUICE_OK ? check_first_names(reading) : status;
 }
 
 /* Who has no graphs does not speak of them. */
