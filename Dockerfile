@@ -64,7 +64,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 sluice \
     && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/sluice --shell /usr/sbin/nologin sluice \
-    && install -d -o sluice -g sluice -m 0750 /var/lib/sluice /var/lib/sluice-state
+    && install -d -o sluice -g sluice -m 0750 /var/lib/sluice /var/lib/sluice-state /var/lib/sluice-backups
 COPY --from=build /stage/usr/local/ /usr/local/
 RUN ldconfig
 USER 10001:10001

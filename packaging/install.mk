@@ -75,10 +75,10 @@ $(out)/man/%.1: $(out)/% packaging/manual-page
 # The programs find each other in bin/ and the Python runtime in ../lib/sluice/lambdas, whatever LIBDIR is.
 to = $(call quoted,$(DESTDIR)$(1))
 program_names := $(notdir $(programs))
-unit_files := sluiced.service sluice-gateway.service sluice-cameras.service
-configurations := sluiced.conf gateway.env cameras.conf
+unit_files := sluiced.service sluice-gateway.service sluice-site.service sluice-cameras.service
+configurations := sluiced.conf gateway.env cameras.conf site/site.yaml
 example_files := $(wildcard lambdas/*.md lambdas/*/*.* lambdas/*/*/*.*) \
-                 $(filter-out %.pyc,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
+                 $(filter-out %.pyc %.password examples/gate/backups/% examples/gate/sluice-data/%,$(wildcard examples/*.* examples/*/*.* examples/*/*/*.*))
 documents := README.md CHANGELOG.md openapi.yaml $(public_headers) $(wildcard CONTRIBUTING.md deploy/*.md docs/*.* docs/*/*.* docs/*/*/*.* api/proto/*.proto)
 python_files := $(patsubst python/%,%,$(wildcard $(foreach f,*.py *.pyi py.typed,python/sluice*/$(f) python/sluice*/*/$(f))))
 python_metadata := sluice_store-$(version).dist-info
@@ -134,7 +134,7 @@ uninstall: ## remove what `make install` wrote; data and edited configuration fi
 	$(Q)for file in $(configurations); do path=$(call to,$(SYSCONFDIR)/sluice)/$$file; \
 	    if sed 's|@SYSCONFDIR@|$(SYSCONFDIR)|g' packaging/$$file | cmp -s - "$$path"; then rm "$$path"; \
 	    elif [ -e "$$path" ]; then echo "kept $$path, which was edited"; fi; done
-	$(Q)rmdir $(call to,$(SYSCONFDIR)/sluice) 2>/dev/null || true
+	$(Q)rmdir $(call to,$(SYSCONFDIR)/sluice/site) $(call to,$(SYSCONFDIR)/sluice) 2>/dev/null || true
 	$(Q)$(refresh_libraries)
 
 # --- Debian packages -------------------------------------------------------------------------------------------------

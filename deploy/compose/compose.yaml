@@ -11,6 +11,8 @@
 #
 # --profile edge adds a farm: an MQTT broker, a bridge, and a store of one node that mirrors its data to this cluster.
 #
+# --profile site applies and runs site/site.yaml, or that of the folder that SLUICE_SITE names.
+#
 # --profile cameras records the cameras of cameras/cameras.conf, or of the folder that SLUICE_CAMERAS names.
 #
 # Ports are published to this machine alone. The gateway has no tokens, and says so with --insecure: beyond a machine of
@@ -119,6 +121,17 @@ services:
       node2: {condition: service_healthy}
       node3: {condition: service_healthy}
 
+  site:
+    <<: *node
+    profiles: [site]
+    command: [sluice, run, site.yaml]
+    working_dir: /etc/sluice/site
+    environment: {SLUICE_URL: "http://gateway:8080"}
+    volumes: ["${SLUICE_SITE:-./site}:/etc/sluice/site:ro", "backups:/var/lib/sluice-backups"]
+    networks: [outside, farm]
+    healthcheck: {disable: true} # it has no port; the gateway reports its inputs
+    depends_on: {gateway: {condition: service_healthy}}
+
   cameras:
     <<: *node
     profiles: [cameras]
@@ -200,6 +213,7 @@ volumes:
   node4:
   node5:
   state:
+  backups:
   broker:
   edge:
 

@@ -182,6 +182,21 @@ def test_the_data_outlives_the_containers(store, engine, compose):
     store.verify()
 
 
+def test_the_site_of_a_folder_is_applied_recorded_and_backed_up(store, engine, compose, follow, tmp_path, monkeypatch):
+    def verify():
+        return compose("--profile", "site", "exec", "-T", "site", "sluice", "backup", "--verify", "/var/lib/sluice-backups/nightly", check=False)
+
+    encode(tmp_path / "lane.mp4")
+    (tmp_path / "site.yaml").write_text("objects: {lane/limit: {value: 3}}\ncameras: {lane/camera: {source: lane.mp4, loop: true}}\n"
+                                        "backups: {nightly: {to: /var/lib/sluice-backups/nightly, at: 02:30, keep: 1}}\n")
+    run("chmod", "-R", "a+rX", tmp_path)
+    monkeypatch.setitem(engine.env, "SLUICE_SITE", str(tmp_path))
+    follow("Run a site")
+    wait_for(lambda: store.read("lane/camera")[0] == 200 and store.read("lane/limit")[0] == 200, 120, "a recorded frame")
+    wait_for(lambda: verify().returncode == 0, 120, "a backup")
+    compose("--profile", "site", "rm", "--stop", "--force", "site")
+
+
 def test_the_cameras_of_a_folder_are_recorded(store, engine, compose, follow, tmp_path, monkeypatch):
     encode(tmp_path / "gate.mp4")
     (tmp_path / "cameras.conf").write_text("[cams/gate]\nsource = gate.mp4\nloop = yes\n")

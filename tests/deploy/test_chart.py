@@ -249,3 +249,29 @@ def test_one_pod_records_the_cameras_of_a_secret_and_may_reach_the_gateways(defa
     (tmp_path / "cameras.conf").write_text("[cams/gate]\nsource = gate.mp4\n")
     program, *arguments = container(cameras)["command"] + container(cameras)["args"]
     assert run(BUILD.resolve() / program, *arguments, "--check-config", cwd=tmp_path).stdout == "cams/gate\n"
+
+
+def test_one_pod_runs_the_site_of_a_secret_and_may_reach_the_gateways(default, tmp_path):
+    def render(*values):
+        objects = manifests("--set", ",".join(["site.secretName=gate", "networkPolicy.gatewayFrom[0].podSelector.matchLabels.app=web", *values]))
+        return {(each["kind"], each["metadata"]["name"].rpartition("-")[2]): each for each in objects}
+
+    def volumes(owner):
+        sources = {each.pop("name"): each for each in owner["spec"]["template"]["spec"]["volumes"]}
+        return {each["mountPath"]: sources[each["name"]] for each in container(owner)["volumeMounts"]}
+
+    assert not [each for each in default if each["metadata"]["name"].endswith("-site")]
+    named = render("site.backupsClaim=disk", "site.vars.key=cams/gate")
+    site = named["Deployment", "site"]
+    assert (site["spec"]["replicas"], site["spec"]["strategy"]) == (1, {"type": "Recreate"})
+    assert variables(site)["SLUICE_TOKEN"] == {"secretKeyRef": {"name": "gate", "key": "token"}}
+    assert variables(site)["SLUICE_URL"].startswith(f"http://{named['Service', 'gateway']['metadata']['name']}.")
+    assert {"podSelector": site["spec"]["selector"]} in named["NetworkPolicy", "gateway"]["spec"]["ingress"][0]["from"]
+    assert volumes(site) == {container(site)["workingDir"]: {"secret": {"secretName": "gate", "defaultMode": 0o440}}, "/tmp": {"emptyDir": {}},
+                             "/var/lib/sluice-backups": {"persistentVolumeClaim": {"claimName": "disk"}}}
+    (tmp_path / "site.yaml").write_text('variables: {key: }\ncameras:\n  ${key}: {source: "rtsp://127.0.0.1/main"}')
+    program, *arguments = container(site)["command"] + container(site)["args"]
+    assert run(BUILD.resolve() / program, *arguments, "--check-config", cwd=tmp_path).stdout == "camera cams/gate\n"
+
+    other = render("site.volume.configMap.name=files", "site.noApply=true")["Deployment", "site"]
+    assert volumes(other)["/etc/sluice/site"] == {"configMap": {"name": "files"}} and "--no-apply" in container(other)["args"]

@@ -199,6 +199,17 @@ def test_the_camera_service_accepts_the_example_in_its_configuration(prefix, tmp
     assert run(*command.split(), "--check-config") == "cams/gate, with pictures in pictures/gate\n"
 
 
+def test_the_site_service_accepts_its_file_and_the_examples_in_it(prefix, tmp_path):
+    (tmp_path / "gate.password").write_text("secret")
+    unit = (prefix / "lib/systemd/system/sluice-site.service").read_text().replace("/opt/sluice", str(prefix))
+    folder, command = (re.search(f"{name}=(.*)", unit)[1] for name in ("WorkingDirectory", "ExecStart"))
+    program, verb, name = command.removesuffix(" $OPTIONS").split()
+    shipped = prefix / folder / name
+    assert run(program, verb, shipped, "--check-config") == ""
+    (tmp_path / name).write_text(shipped.read_text().replace("\n#  ", "\n  "))
+    assert run(program, verb, tmp_path / name, "--check-config") == "camera cams/gate\nmqtt barn\nbackup nightly\n"
+
+
 @pytest.mark.deep
 def test_an_edited_configuration_survives_install_and_uninstall(make, tmp_path):
     where = [f"DESTDIR={tmp_path}/a stage", "PREFIX=/usr"]

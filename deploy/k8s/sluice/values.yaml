@@ -163,7 +163,32 @@ gateway:
     enabled: true
     maxUnavailable: 1
 
-# One pod that records cameras.
+# One pod that applies a site file, and runs its cameras, MQTT bridges and backups.
+site:
+  # A Secret with the keys site.yaml and token, and the files that site.yaml names. Empty: no such pod.
+  secretName: ""
+  # A volume with site.yaml and its files instead, for folders or more than 1 MiB, such as
+  # {persistentVolumeClaim: {claimName: site}}. The Secret then needs only the token.
+  volume: {}
+  # The site file's variables, as texts. They show in the pod's command line.
+  vars: {}
+  # Run only the cameras, bridges and backups, with a token that is not an admin's.
+  noApply: false
+  # A PersistentVolumeClaim to mount at /var/lib/sluice-backups.
+  backupsClaim: ""
+  # The gateways' URL. Default: their Service. With gateway.tls, their certificate must list its host name.
+  url: ""
+  # More environment variables, such as [{name: SLUICE_CA, value: ca.crt}] for a further key of the Secret.
+  extraEnv: []
+  # While the store is unavailable, each camera buffers up to 32 MiB by default.
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+    limits: {memory: 2Gi}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+
+# One pod that records cameras without a site file.
 cameras:
   # A Secret with the keys cameras.conf and token, and the password files that cameras.conf names. Empty: no such pod.
   secretName: ""

@@ -115,6 +115,11 @@ seccompProfile:
   type: RuntimeDefault
 {{- end }}
 
+{{- define "sluice.gatewayUrl" -}}
+{{- $scheme := ternary "https" "http" (ne .Values.gateway.tls.secretName "") }}
+{{- printf "%s://%s.%s.svc:%d" $scheme (include "sluice.gateway" .) .Release.Namespace (int .Values.gateway.service.httpPort) }}
+{{- end }}
+
 {{- define "sluice.containerSecurity" -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true

@@ -1,9 +1,6 @@
 {{- $root := . }}
 {{- with .Values.cameras }}
 {{- if .secretName }}
-{{- $gateway := $root.Values.gateway }}
-{{- $scheme := ternary "https" "http" (ne $gateway.tls.secretName "") }}
-{{- $service := printf "%s://%s.%s.svc:%d" $scheme (include "sluice.gateway" $root) $root.Release.Namespace (int $gateway.service.httpPort) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -47,7 +44,7 @@ spec:
             {{- end }}
           env:
             - name: SLUICE_URL
-              value: {{ .url | default $service | quote }}
+              value: {{ .url | default (include "sluice.gatewayUrl" $root) | quote }}
             - name: SLUICE_TOKEN
               valueFrom:
                 secretKeyRef: {name: {{ .secretName | quote }}, key: token}

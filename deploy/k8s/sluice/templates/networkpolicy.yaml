@@ -81,10 +81,12 @@ spec:
       {{- with .Values.networkPolicy.gatewayFrom }}
       from:
         {{- toYaml . | nindent 8 }}
-        {{- if ($root.Values.cameras | default dict).secretName }}
+        {{- range $component := list "cameras" "site" }}
+        {{- if (index $root.Values $component | default dict).secretName }}
         - podSelector:
             matchLabels:
-              {{- include "sluice.selector" (dict "root" $root "component" "cameras") | nindent 14 }}
+              {{- include "sluice.selector" (dict "root" $root "component" $component) | nindent 14 }}
+        {{- end }}
         {{- end }}
       {{- end }}
     {{- if and .Values.networkPolicy.gatewayFrom .Values.networkPolicy.scraperFrom }}
