@@ -135,6 +135,11 @@ static void take_file(struct backup_lambdas *self, const struct backup_view *vie
     note_needs(self, name, view);
 }
 
+const char *backup_lambda_first_name(const json_t *lambda)
+{
+    return backup_text(lambda, json_object_get(lambda, "first_name") != NULL ? "first_name" : "name");
+}
+
 /* Was the note left by a lambda that no longer has the name? `slash` ends the name in its key. */
 static bool is_former(const struct backup_lambdas *self, const struct backup_view *view, const char *slash)
 {
@@ -146,7 +151,7 @@ static bool is_former(const struct backup_lambdas *self, const struct backup_vie
         return true;
     json_array_foreach(backup_lambdas_list(self, "lambdas"), i, lambda)
     {
-        const char *other = backup_text(lambda, "name");
+        const char *other = backup_lambda_first_name(lambda);
         if ((ptrdiff_t)strlen(other) == slash - name && memcmp(other, name, strlen(other)) == 0)
             return view->record.time <= backup_time(lambda, "registered_ns");
     }

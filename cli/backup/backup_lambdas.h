@@ -28,6 +28,8 @@ struct backup_lambdas {
 void backup_lambdas_start(struct backup_lambdas *self, json_t *begin);
 /* Takes the checked body of a LAMBDAS block. Events parked after `until_ns` are left out, unless that is 0. */
 void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t size, uint64_t until_ns);
+/* The name under which the state and the parked events of a listed lambda are filed. */
+const char *backup_lambda_first_name(const json_t *lambda);
 /* "lambdas", "graphs" or "keys": a borrowed array, or NULL if the backup was made without them. */
 json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name);
 /* A new array of phrases for the unfinished work that the backup has counted but lacks. */

@@ -140,6 +140,8 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
     json_object_set_new(manifest, "enabled", json_boolean(!for_graphs));
     if (json_object_get(lambda, "identity") != NULL && json_object_get(lambda, "image") == NULL)
         json_object_set(manifest, "identity", json_object_get(lambda, "identity"));
+    if (json_object_get(manifest, "identity") != NULL)
+        json_object_set(manifest, "first_name", json_object_get(lambda, "first_name"));
     if (!for_graphs)
         json_object_set(manifest, "backfilled", json_object_get(lambda, "backfilled"));
     return manifest;

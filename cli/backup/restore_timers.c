@@ -38,7 +38,7 @@ static const json_t *owner_of(const json_t *lambdas, const struct timer *timer)
 {
     for (size_t i = 0; i < json_array_size(lambdas); i++) {
         const json_t *lambda = json_array_get(lambdas, i);
-        json_auto_t *prefix = cli_must(json_sprintf(RUN_STATE_POOL "/%s.%llx/", backup_text(lambda, "name"),
+        json_auto_t *prefix = cli_must(json_sprintf(RUN_STATE_POOL "/%s.%llx/", backup_lambda_first_name(lambda),
                                                     (unsigned long long)backup_time(lambda, "identity")));
         if (strncmp(timer->key, json_string_value(prefix), json_string_length(prefix)) == 0)
             return lambda;
