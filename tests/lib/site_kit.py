@@ -42,8 +42,8 @@ class Supervisor:
     def said(self, text):
         return self.log.read_text().count(text)
 
-    def await_log(self, text, count=1):
-        wait_for(lambda: self.said(text) >= count or self.process.poll() is not None, 120, f"the log lacks {text!r}")
+    def await_log(self, text, count=1, seconds=120):
+        wait_for(lambda: self.said(text) >= count or self.process.poll() is not None, seconds, f"the log lacks {text!r}")
         assert self.said(text) >= count, self.log.read_text()
 
     def reload(self, outcome="site: running"):

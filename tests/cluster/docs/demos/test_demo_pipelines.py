@@ -128,7 +128,6 @@ def test_the_alerts_of_the_tutorial_survive_a_webhook_that_is_down_for_a_minute(
     def outage(store):
         tutorial_kit.wait_for_second_version(store, "alerts/gate")  # a minute after the first
         assert store.get_lambda("notify")["failures"] > 5
-        assert store.cli("apply", tmp_path / "site.yaml").startswith("0 changed")
 
     video.encode(tmp_path / "camera.mp4", "h264-b", frames=1500, size="128x96", rate=10, group=10)
     tutorial_kit.follow(tmp_path, tmp_path / "camera.mp4", detector(PERSON, 0.5), outage)

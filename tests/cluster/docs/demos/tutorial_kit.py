@@ -1,17 +1,18 @@
 """Follows the first tutorial, with a camera and a webhook on loopback."""
 
+import contextlib
 import http.server
 import json
-import os
 import re
-import signal
+import shlex
 import subprocess
 
 import pages
-import sluice.testing
+import sluice
 import video
-from harness import BUILD
-from sluice_cli import environment
+from harness import BUILD, free_ports
+from site_kit import Supervisor
+from sluice_cli import environment, run_cli
 from waiting import wait_for
 
 PAGE = "docs/start/tutorial.md"
@@ -36,47 +37,47 @@ def wait_for_second_version(store, key):
 
 
 def follow(folder, footage, model, outage=lambda store: None):
-    """Returns the first detections and the webhook's first request. The test provides what the two `make` commands do.
+    """Returns the first detections and the webhook's first request. The test provides what the `make` command does.
 
     The webhook refuses connections until `outage` returns.
     """
     blocks = [body for _, _, body in pages.blocks(pages.read(PAGE))]
-    assert len(FILE.sub("", "".join(blocks)).replace("\\\n", "").splitlines()) <= 10
+    assert len(FILE.sub("", "".join(blocks)).splitlines()) <= 7
     *code, site = FILE.findall("".join(blocks))
-    assert sum(len(each.splitlines()) for each in code) <= 30 and len(site.splitlines()) <= 10
+    assert sum(len(each.splitlines()) for each in code) <= 30 and len(site.splitlines()) <= 12
     assert not re.search("processes|memory.mib|load.timeout|deadline", "".join(blocks))
     (folder / "build/demos").mkdir(parents=True)
     (folder / "build/demos/detector.onnx").write_bytes(model)
     (folder / "build/sluice").symlink_to(BUILD.resolve() / "sluice")
 
     webhook = http.server.HTTPServer(("127.0.0.1", 0), Webhook, bind_and_activate=False)
-    with webhook, sluice.testing.Store() as store, video.Camera(footage) as camera:
+    address, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
+    url = f"http://{address}"
+    _, *files, command, export = blocks
+    program, *arguments = shlex.split(command)
+    assert program == "build/sluice"
+    up = Supervisor(folder / "up.log", *arguments, "--http", address, "--grpc", grpc, cwd=folder)
+    with webhook, video.Camera(footage) as camera, sluice.Client(url, token="", timeout=30) as store, contextlib.ExitStack() as running:
         webhook.bodies, webhook.timeout = [], 60
         webhook.server_bind()
-        script = "".join(blocks[:-1]) + "read -r\n" + blocks[-1] + "kill %1; wait"
-        for old, new in (("make run", ""), ("make detector", ""), ("rtsp://user:password@camera.local/stream", camera.url),
-                         ("https://example.com", f"http://127.0.0.1:{webhook.server_port}")):
+        script = "".join(files)
+        for old, new in ("rtsp://user:password@camera.local/stream", camera.url), ("https://example.com", f"http://127.0.0.1:{webhook.server_port}"):
             assert old in script
             script = script.replace(old, new)
-        with subprocess.Popen(["bash", "-ec", "trap 'jobs -p | xargs -r kill' EXIT\n" + script], cwd=folder, env=environment(store.url),
-                              stdin=subprocess.PIPE, start_new_session=True) as shell:
-            try:
-                wait_for(lambda: store.list_lambdas() or shell.poll() is not None, PATIENCE_S, "the lambda is not uploaded")
-                assert shell.poll() is None
-                wait_for_second_version(store, "people/gate")
-                wait_for(lambda: list(store.list("alerts/")), PATIENCE_S, "there is no alert")
-                outage(store)
-                alerts = [each.decode() for each in store.history("alerts/gate")]
-                webhook.server_activate()
-                for _ in alerts:
-                    webhook.handle_request()
-                assert webhook.bodies == alerts
-                shell.communicate(b"\n", PATIENCE_S)
-                assert shell.returncode == 0
-            finally:
-                if shell.poll() is None:
-                    os.killpg(shell.pid, signal.SIGKILL)
-        pools = map(json.loads, store.cli("pool", "ls", "--json").splitlines())
+        subprocess.run(["bash", "-ec", script], cwd=folder, check=True)
+        running.enter_context(up).await_log("site: running", seconds=PATIENCE_S)
+        wait_for_second_version(store, "people/gate")
+        wait_for(lambda: list(store.list("alerts/")), PATIENCE_S, "there is no alert")
+        outage(store)
+        alerts = [each.decode() for each in store.history("alerts/gate")]
+        webhook.server_activate()
+        for _ in alerts:
+            webhook.handle_request()
+        assert webhook.bodies == alerts
+        subprocess.run(["bash", "-ec", export], cwd=folder, env=environment(url), check=True)
+        up.reload()
+        assert up.said("\n0 changed") == 1 and up.said("cams/gate: started") == 1
+        pools = map(json.loads, run_cli("pool", "ls", "--json", url=url).stdout.splitlines())
         bounded = tuple(pool["prefix"] + "/" for pool in pools if pool["retention"])
         assert [each.key for each in store.list("") if not each.key.startswith(bounded)] == []
         found = store.get("people/gate", version=1)
