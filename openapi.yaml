@@ -2383,6 +2383,20 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
         "507": {$ref: "#/components/responses/StorageFull"}
+  /v1/whoami:
+    get:
+      tags: [tokens]
+      operationId: getCaller
+      summary: Returns the subject and the grants of the caller's token.
+      description: A gateway without a token file returns the grant `admin` and no subject.
+      responses:
+        "200":
+          description: The caller.
+          content: {application/json: {schema: {type: object, required: [grants], properties: {subject: {type: string}, grants: {type: array, items: {$ref: "#/components/schemas/TokenGrant"}}}}}}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/tickets:
     post:
       tags: [tokens]

@@ -303,6 +303,8 @@ const struct operation operation_table[] = {
      .role = AUTH_ADMIN, .scope = SCOPE_ANYWHERE, .run = token__create, .creates = true,
      .parameters = TAKES({MEMBER("subject", TEXT), .required = true, .hint = "the name of the token's holder"},
                          {MEMBER("grants", TEXTS), .required = true, .hint = "for example [\"write:farm/\"]"}, EXPIRY)},
+    {"getCaller", "GET", "/v1/whoami", "/sluice.v1.Tokens/GetCaller",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = token__describe_caller},
     {"createTicket", "POST", "/v1/tickets", "/sluice.v1.Tokens/CreateTicket",
      .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = ticket__create, .creates = true, .audited = true,
      .parameters = TAKES({MEMBER("key", KEY)}, {MEMBER("prefix", TEXT)}, {MEMBER("expires_in", TEXT)})},

@@ -64,6 +64,7 @@ void graph__delete(struct service_call *call);
 
 void token__create(struct service_call *call);
 void token__list(struct service_call *call);
+void token__describe_caller(struct service_call *call);
 void token__expire(struct service_call *call);
 void token__revoke(struct service_call *call);
 void ticket__create(struct service_call *call);

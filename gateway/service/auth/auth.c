@@ -146,6 +146,21 @@ const char *auth__grant_parse(const char *text, struct auth_grant *out)
     return auth__grant_read(role, prefix, out);
 }
 
+json_t *auth__grants_describe(const struct auth_subject *subject)
+{
+    json_t *grants = json_array();
+    for (size_t i = 0; i < subject->grant_count; i++) {
+        const struct auth_grant *grant = &subject->grants[i];
+        const char *role = auth_role_name(grant->role);
+        json_t *text = grant->prefix_size > 0 ? json_sprintf("%s:%s/", role, grant->prefix) : json_string(role);
+        if (json_array_append_new(grants, text) != 0) {
+            json_decref(grants);
+            return NULL;
+        }
+    }
+    return grants;
+}
+
 /* --- Subjects --- */
 
 struct auth_subject *auth__subject_create(struct auth *auth, enum auth_kind kind, const char *label)

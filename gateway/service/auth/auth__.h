@@ -81,6 +81,8 @@ bool auth__subject_grant(struct auth_subject *subject, const struct auth_grant *
 const char *auth__grant_read(const char *role, const char *prefix, struct auth_grant *out);
 /* The same from "ROLE" or "ROLE:PREFIX". */
 const char *auth__grant_parse(const char *text, struct auth_grant *out);
+/* The subject's grants as an array of such texts. NULL: no memory. */
+json_t *auth__grants_describe(const struct auth_subject *subject);
 bool auth__hex_read(const char *hex, uint8_t out[AUTH_DIGEST_BYTES]);
 /* Writes 2 * size digits and a zero byte. */
 void auth__hex_write(const uint8_t *data, size_t size, char *out);

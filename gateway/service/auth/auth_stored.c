@@ -261,16 +261,9 @@ static json_t *describe(const struct row *row, uint64_t now_ns)
 {
     char created[CLOCK_TEXT_BYTES], expires[CLOCK_TEXT_BYTES];
     const struct auth_subject *subject = row->subject;
-    json_t *grants = json_array();
-    for (size_t i = 0; i < subject->grant_count; i++) {
-        const struct auth_grant *grant = &subject->grants[i];
-        const char *role = auth_role_name(grant->role);
-        json_t *text = grant->prefix_size > 0 ? json_sprintf("%s:%s/", role, grant->prefix) : json_string(role);
-        if (json_array_append_new(grants, text) != 0) {
-            json_decref(grants);
-            return NULL;
-        }
-    }
+    json_t *grants = auth__grants_describe(subject);
+    if (grants == NULL)
+        return NULL;
     clock_format_rfc3339(created_ns(subject->id), created);
     clock_format_rfc3339(row->expires_ns, expires);
     return json_pack("{s:s, s:s, s:o, s:s, s:s, s:s*, s:s*, s:b}", "id", subject->id, "subject", subject->label,

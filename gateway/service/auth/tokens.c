@@ -324,6 +324,12 @@ void token__list(struct service_call *call)
     respond(call, is_current(call) ? json_pack("{s:o}", "tokens", auth__stored_describe(call->subject, NULL)) : NULL);
 }
 
+void token__describe_caller(struct service_call *call)
+{
+    respond(call, json_pack("{s:s*, s:o}", "subject", auth_subject_label(call->subject), "grants",
+                            auth__grants_describe(call->subject)));
+}
+
 /* For a call that names a token which the caller may manage. NULL: it has responded. */
 static struct job *begin_with_token(struct service_call *call)
 {

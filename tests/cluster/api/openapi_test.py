@@ -744,6 +744,7 @@ def tokens(port, open_port):
     call(port, "POST", "/v1/tokens", 201, new, admin + JSON)
     known = "/v1/tokens/" + Http(port).call("GET", "/v1/tokens", Authorization="Bearer admin-token-0123456789").json["tokens"][0]["id"]
     call(port, "GET", "/v1/tokens", 200, None, admin)
+    call(port, "GET", "/v1/whoami", 200, None, admin)
     call(port, "POST", "/v1/tickets", 201, b'{"prefix":"farm/"}', admin + JSON)
     for path in ("/v1/tokens", f"{known}/expire", "/v1/tickets"):
         call(port, "POST", path, 400, b"[]", admin + JSON)

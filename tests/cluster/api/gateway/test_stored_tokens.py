@@ -44,6 +44,14 @@ def test_a_token_works_on_every_gateway_until_it_is_revoked(root, other):
     assert barn.id not in root.listed() and root.revoke(barn).status == 404
 
 
+def test_a_caller_learns_its_own_grants(root, shared_store):
+    barn = root.create("write:life", "read:weather/today/", subject="barn")
+    assert barn.call("GET", "/v1/whoami").json == {"subject": "barn", "grants": ["write:life/", "read:weather/today/"]}
+    assert root.call("GET", "/v1/whoami").json == {"subject": "root", "grants": ["admin"]}
+    assert Caller(root.server, barn.ticket(prefix="life/")).call("GET", "/v1/whoami").status == 403
+    assert shared_store.http().call("GET", "/v1/whoami").json == {"grants": ["admin"]}
+
+
 def test_the_store_holds_no_secret_and_its_records_cannot_be_written(root):
     made = root.create("read:hashed/")
     key = f"_sluice/tokens/{made.id}"
