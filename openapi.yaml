@@ -3036,7 +3036,7 @@ components:
     StorageFull: {description: "The disk, or the memory for volatile pools, is full (`storage_full`), or the write would exceed a quota (`quota_exceeded`). Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
 
   schemas:
-    Lifetime: {description: How long from now., type: string, pattern: "^[0-9]+(ms|s|m|h|d)$"}
+    Lifetime: {description: How long from now., type: string, pattern: "^[0-9]+(ms|s|m|h|d|w|y)$"}
     TokenGrant: {description: "A role for all keys, or ROLE:PREFIX.", type: string, pattern: "^(metrics|read|write|admin)(:.+)?$"}
     Token:
       type: object

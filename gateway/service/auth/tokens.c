@@ -133,10 +133,11 @@ static bool read_duration(struct service_call *call, const char *text, uint64_t 
 {
     if (parse_duration(text, NS_PER_S * 86400 * LIFETIME_DAYS_MAX, out))
         return true;
-    return service_refuse(call, SLUICE_INVALID,
-                          "expires_in must be a whole number with the unit ms, s, m, h or d, such as 90d, and at most "
-                          "%ud; a point in time is RFC 3339 in expires_at",
-                          LIFETIME_DAYS_MAX);
+    return service_refuse(
+        call, SLUICE_INVALID,
+        "expires_in must be a whole number with the unit ms, s, m, h, d, w or y, such as 90d, and at most "
+        "%ud; a point in time is RFC 3339 in expires_at",
+        LIFETIME_DAYS_MAX);
 }
 
 /* Leaves `out` as it is if the call names no expiry. */
