@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "gateway/http/detections.h"
+#include "gateway/http/series_csv.h"
 #include "gateway/service/series.h"
 #include "gateway/service/times.h"
 #include "gateway/text/calendar.h"
@@ -147,8 +148,16 @@ static void reply_binary(void *arg, const struct sluice_answer *answer)
     reply__response(request, 200, response);
 }
 
-static bool read_time(struct service_call *call, const char *name, const struct sluice_series *series, uint64_t *out)
+static bool wants_csv(const struct request *request)
 {
+    const char *accept = request->headers.accept;
+    return service_text(&request->call, "step") != NULL && parse_prefers(accept, "text/csv", "application/json") &&
+           !parse_accepts(accept, BINARY_TYPE);
+}
+
+static bool read_time(struct request *request, const char *name, const struct sluice_series *series, uint64_t *out)
+{
+    struct service_call *call = &request->call;
     struct timestamp time = {0};
     const char *text = service_text(call, name);
     if (text == NULL)
@@ -158,17 +167,22 @@ static bool read_time(struct service_call *call, const char *name, const struct 
         why = "it must be later than 1970-01-01T00:00:00Z";
     if (why != NULL)
         return service_refuse(call, SLUICE_INVALID, "%s: %s", name, why);
-    return times_convert(call, name, time, series->by_object_time, series->key, series->key_size, out);
+    if (!times_convert(call, name, time, series->by_object_time, series->key, series->key_size, out))
+        return false;
+    /* A spreadsheet shows no warning, so a table refuses a bare number that would be an event time in 1970. */
+    const bool doubtful = time.form == TIMESTAMP_BARE && *out < TIMESTAMP_SMALL && wants_csv(request);
+    return !doubtful || times_commit(call, name, time, &(uint64_t){0});
 }
 
 /* It travels as the origin, for which detections have no other use. */
-static bool read_late_since(struct service_call *call, struct sluice_series *series)
+static bool read_late_since(struct request *request, struct sluice_series *series)
 {
+    struct service_call *call = &request->call;
     if (service_text(call, "late_since") == NULL)
         return true;
     if (!series->by_object_time)
         return service_refuse(call, SLUICE_INVALID, "late_since needs clock=object");
-    const bool valid = read_time(call, "late_since", &(struct sluice_series){.key = ""}, &series->origin_ns);
+    const bool valid = read_time(request, "late_since", &(struct sluice_series){.key = ""}, &series->origin_ns);
     series->origin_ns = MAX(series->origin_ns, 1);
     return valid;
 }
@@ -195,16 +209,18 @@ static void run(struct request *request, struct step_length step, sluice_done re
         series.key = prefix != NULL ? prefix : "";
         series.key_size = strlen(series.key);
     }
-    if (!request__passed(request, read_time(call, "from", &series, &series.time_from_ns) &&
-                                      read_time(call, "to", &series, &series.time_to_ns) &&
-                                      read_time(call, "origin", &series, &series.origin_ns) &&
+    if (!request__passed(request, read_time(request, "from", &series, &series.time_from_ns) &&
+                                      read_time(request, "to", &series, &series.time_to_ns) &&
+                                      read_time(request, "origin", &series, &series.origin_ns) &&
                                       times_commit(call, "at", times_at(call), &series.at_ns)))
         return;
     struct step_options options = {.increase = service_flag(call, "increase"), .detections = reply == reply_detections};
     const char *error = calendar_choose(step, service_text(call, "time_zone"), series.origin_ns, &options);
     if (error != NULL)
         reply__problem(request, SLUICE_INVALID, "%s", error);
-    else if (request__passed(request, read_late_since(call, &series)))
+    else if (wants_csv(request))
+        series_csv__run(request, &series, &options);
+    else if (request__passed(request, read_late_since(request, &series)))
         service_series(call, &series, &options, reply, request);
 }
 

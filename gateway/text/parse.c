@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -271,7 +272,8 @@ bool parse_range(const char *text, struct parse_range *out)
     return parse_u64(text, head, &out->first) && out->first <= out->last;
 }
 
-bool parse_accepts(const char *accept, const char *type)
+/* The text after the first "q=0" of the type's entry, "1" if the entry has none, and NULL if there is no entry. */
+static const char *quality_of(const char *accept, const char *type)
 {
     size_t type_size = strlen(type);
     while (accept != NULL && *accept != '\0') {
@@ -280,11 +282,24 @@ bool parse_accepts(const char *accept, const char *type)
         size_t name = strcspn(accept, " \t;,");
         if (name == type_size && strncasecmp(accept, type, name) == 0) {
             const char *quality = memmem(accept, part, "q=0", 3);
-            return quality == NULL || strspn(quality + 3, ".0") != strcspn(quality + 3, " \t;,");
+            return quality == NULL ? "1" : quality + 3;
         }
         accept += part;
     }
-    return false;
+    return NULL;
+}
+
+bool parse_accepts(const char *accept, const char *type)
+{
+    const char *quality = quality_of(accept, type);
+    return quality != NULL && strspn(quality, ".0") != strcspn(quality, " \t;,");
+}
+
+bool parse_prefers(const char *accept, const char *type, const char *other)
+{
+    const char *rival = quality_of(accept, other);
+    return parse_accepts(accept, type) &&
+           (rival == NULL || strtod(quality_of(accept, type), NULL) > strtod(rival, NULL));
 }
 
 bool parse_media_type_is(const char *content_type, const char *type)

@@ -92,6 +92,8 @@ void parse_http_date_format(int64_t seconds, char out[PARSE_HTTP_DATE_BYTES]);
 
 /* Does Accept name this media type itself (not by a wildcard), with a quality that is not zero? */
 bool parse_accepts(const char *accept, const char *type);
+/* The same, and with a higher quality than it gives `other`. */
+bool parse_prefers(const char *accept, const char *type, const char *other);
 /* The media type of a Content-Type, without its parameters. */
 bool parse_media_type_is(const char *content_type, const char *type);
 /* The codec of a patch by its content type, whatever parameters that has; 0: it is none of PARSE_PATCH_TYPES. */
