@@ -51,6 +51,7 @@ tags:
   - name: objects
   - name: watches
   - name: pools
+  - name: inputs
   - name: mirrors
   - name: lambdas
   - name: tokens
@@ -1540,6 +1541,148 @@ paths:
       tags: [pools]
       operationId: deleteQuota
       summary: Removes a quota. Needs the admin role for a prefix above it.
+      responses:
+        "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedPrefix"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/inputs:
+    get:
+      tags: [inputs]
+      operationId: listInputs
+      summary: Lists the cameras, bridges, backups, jobs and sensors whose names the token may read.
+      parameters:
+        - {name: prefix, in: query, description: Only the names that start with this text., schema: {type: string}}
+        - {name: state, in: query, description: Only those in this state. It does not affect the counts., schema: {type: string, enum: [ok, silent, dismissed]}}
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200": {description: The inputs., content: {application/json: {schema: {$ref: "#/components/schemas/Inputs"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/inputs/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: "A key or a prefix, for which the token needs the role write.", schema: {type: string}}
+      - $ref: "#/components/parameters/Timeout"
+    put:
+      tags: [inputs]
+      operationId: putHeartbeat
+      summary: Says that an input works, or why it does not. The first heartbeat creates the input.
+      description: 507 (`quota_exceeded`) means that the cluster has 10,000 such inputs. It needs cluster level 4.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [every]
+              properties:
+                every: {description: "When the next heartbeat is due, from 1s to 366d.", type: string}
+                kind: {type: string, enum: [camera, bridge, backup, job], default: job}
+                error: {description: "Why it does not work, in up to 500 bytes. This is no sign of life.", type: string, minLength: 1, maxLength: 500}
+            example: {every: 25h, kind: backup}
+      responses:
+        "200": {description: The input., content: {application/json: {schema: {$ref: "#/components/schemas/Input"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+    delete:
+      tags: [inputs]
+      operationId: dismissInput
+      summary: Stops reporting an input until it delivers again.
+      responses:
+        "200": {description: The input., content: {application/json: {schema: {$ref: "#/components/schemas/Input"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/expectations:
+    get:
+      tags: [inputs]
+      operationId: listExpectations
+      summary: Lists the expectations whose prefixes the token may read.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The expectations, sorted by prefix.
+          content: {application/json: {schema: {type: object, required: [expectations], properties: {expectations: {type: array, items: {$ref: "#/components/schemas/Expectation"}}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/expectations/{prefix}:
+    parameters:
+      - {name: prefix, in: path, required: true, description: "A key, or a prefix of whole segments. `%2F` covers all inputs.", schema: {type: string}}
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      tags: [inputs]
+      operationId: getExpectation
+      summary: Shows an expectation.
+      responses:
+        "200": {description: The expectation., content: {application/json: {schema: {$ref: "#/components/schemas/Expectation"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    put:
+      tags: [inputs]
+      operationId: putExpectation
+      summary: Creates an expectation or replaces both of its options.
+      description: 409 means that the cluster has 256 expectations. It needs cluster level 4.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              minProperties: 1
+              properties:
+                every: {description: "Each key at or below the prefix is written at least this often, from 1s to 366d. Not for the root.", type: string}
+                notify: {description: "A prefix of up to 128 bytes that the token may write. It gets a notice when an input falls silent or returns.", type: string}
+            example: {every: 5m, notify: notices/}
+      responses:
+        "200": {description: The expectation., content: {application/json: {schema: {$ref: "#/components/schemas/Expectation"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    delete:
+      tags: [inputs]
+      operationId: deleteExpectation
+      summary: Removes an expectation, so that its keys are no longer sensors.
       responses:
         "200": {description: Removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedPrefix"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -3079,6 +3222,35 @@ components:
         state: {description: "While it is `counting`, `used` is a lower bound.", enum: [live, counting]}
         used: {type: object, required: [bytes, objects, shards], properties: {bytes: {type: integer}, objects: {type: integer}, shards: {type: integer}}}
         refused: {description: Writes that the running nodes have refused for each limit., type: object, required: [bytes, objects], properties: {bytes: {type: integer}, objects: {type: integer}}}
+    Input:
+      type: object
+      required: [name, kind, state, every_ms, since, since_ns]
+      properties:
+        name: {type: string}
+        kind: {enum: [camera, bridge, backup, job, sensor]}
+        state: {enum: [ok, silent, dismissed]}
+        every_ms: {type: integer}
+        since: {description: When it entered this state., type: string, format: date-time}
+        since_ns: {type: string}
+        last_seen: {description: "Its last sign of life. Absent while it is ok, or if it is unknown.", type: string, format: date-time}
+        last_seen_ns: {type: string}
+        error: {description: The cause that a silent input has given., type: string}
+    Inputs:
+      type: object
+      required: [inputs, ok, silent, dismissed, warnings]
+      properties:
+        inputs: {description: Sorted by name., type: array, items: {$ref: "#/components/schemas/Input"}}
+        ok: {type: integer}
+        silent: {type: integer}
+        dismissed: {type: integer}
+        warnings: {description: "Expectations with keys that are not monitored, and up to 20 notices that cannot be written.", type: array, items: {type: string}}
+    Expectation:
+      type: object
+      required: [prefix]
+      properties:
+        prefix: {type: string}
+        every_ms: {type: integer}
+        notify: {type: string}
     MirrorDefinition:
       description: Durations have a unit, as in `10s`. Sizes are bytes, or have a unit, as in `500kB`.
       type: object

@@ -9,6 +9,7 @@
 #include "cli/common/http.h"
 #include "cli/copy/command.h"
 #include "cli/doctor/command.h"
+#include "cli/inputs/command.h"
 #include "cli/lambda/cause.h"
 #include "cli/objects/aggregate.h"
 #include "cli/objects/call.h"
@@ -91,6 +92,8 @@ static const struct cli_command commands[] = {
     {.name = "Operate a cluster"},
     {"cluster", "show and change nodes, shards and leaders", cli_cluster},
     {"doctor", "check this host and the cluster, and say what to do", cli_doctor},
+    {"input", "list cameras, bridges, backups and sensors, and dismiss silent ones", cli_input},
+    {"expect", "say how often sensors report, and where notices of silence go", cli_expect},
     {"token", "manage tokens, and tickets for browsers", cli_token},
     {"quota", "limit the storage and request rate of a prefix", cli_quota},
     {"bench", "measure the rate and latency of a running cluster", cli_bench},

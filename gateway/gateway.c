@@ -28,6 +28,8 @@
 #include "gateway/service/auth/audit.h"
 #include "gateway/service/auth/certificate.h"
 #include "gateway/service/auth/token_feed.h"
+#include "gateway/service/inputs/monitor.h"
+#include "gateway/service/inputs/table.h"
 
 #define CONNECTIONS_DEFAULT 20000u
 #define MEMORY_DEFAULT      (UINT64_C(1) << 30)
@@ -48,6 +50,7 @@ struct gateway {
     struct auth *auth;
     struct audit *audit;
     struct token_feed *token_feed;
+    struct input_monitor *input_monitor;
     struct service_shared shared;
     struct worker *workers;
     size_t worker_count; /* that were begun */
@@ -161,13 +164,14 @@ static enum sluice_status start_shared(struct gateway *self, char *error, size_t
     const struct gateway_options *options = &self->options;
     const struct sluice_options client = service_client_options(options);
     self->shared.mirrors = mirrors_create(&client, self->object_bytes_max);
+    self->shared.inputs = input_table_create();
     self->shared.memory.limit = options->memory_max;
     self->shared.clients = options->threads > 1 ? sluice_group_create() : NULL;
     self->workers = calloc(options->threads, sizeof(*self->workers));
     self->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (options->tokens_path == NULL)
         self->auth = auth_create_open();
-    if (self->workers == NULL || self->shared.mirrors == NULL || self->stop_fd < 0 ||
+    if (self->workers == NULL || self->shared.mirrors == NULL || self->shared.inputs == NULL || self->stop_fd < 0 ||
         (options->threads > 1 && self->shared.clients == NULL) ||
         (options->tokens_path == NULL && self->auth == NULL)) {
         snprintf(error, error_size, "cannot set up the gateway: %s", strerror(errno));
@@ -199,7 +203,8 @@ static enum sluice_status add_worker(struct gateway *self, char *error, size_t e
     service->transport_arg = self;
     service_join(service, &self->shared);
     service->audit = self->audit;
-    if (service->index == 0 && (self->token_feed = token_feed_create(service)) == NULL) {
+    if (service->index == 0 && ((self->token_feed = token_feed_create(service)) == NULL ||
+                                (self->input_monitor = input_monitor_create(service)) == NULL)) {
         snprintf(error, error_size, "no memory");
         return SLUICE_MEMORY;
     }
@@ -416,6 +421,7 @@ static void on_mirror_timer(struct service_timer *timer)
     struct gateway *self = (struct gateway *)(void *)((char *)timer - offsetof(struct gateway, mirror_timer));
     struct service *service = &self->workers[0].loop.service;
     mirrors_notice(self->shared.mirrors, service->client);
+    input_monitor_tick(self->input_monitor);
     service_timer_set(service, timer, clock_monotonic_ns() + NS_PER_S);
 }
 
@@ -470,6 +476,7 @@ static void destroy_loops(struct gateway *self)
         service_close(&each->loop.service);
     }
     token_feed_destroy(self->token_feed);
+    input_monitor_destroy(self->input_monitor);
     if (self->grpc != NULL)
         gateway_grpc_stop(self->grpc);
     for (struct worker *each = self->workers; each < end; each++)
@@ -492,6 +499,7 @@ void gateway_destroy(struct gateway *self)
         destroy_loops(self);
     }
     mirrors_destroy(self->shared.mirrors);
+    input_table_destroy(self->shared.inputs);
     free(self->workers);
     sluice_group_destroy(self->shared.clients);
     certificate_destroy(self->shared.certificate);

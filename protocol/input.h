@@ -4,9 +4,10 @@
 
 #include <stdint.h>
 
-#define INPUT_EVERY_MS_MIN    UINT64_C(1000)
-#define INPUT_EVERY_MS_MAX    (UINT64_C(366) * 24 * 3600 * 1000)
-#define INPUT_EVERY_EXPECTED  "a duration from 1s to 366d, such as 5m"
-#define INPUT_ERROR_BYTES_MAX 500
+#define INPUT_EVERY_MS_MIN     UINT64_C(1000)
+#define INPUT_EVERY_MS_MAX     (UINT64_C(366) * 24 * 3600 * 1000)
+#define INPUT_EVERY_EXPECTED   "a duration from 1s to 366d, such as 5m"
+#define INPUT_ERROR_BYTES_MAX  500
+#define INPUT_NOTIFY_BYTES_MAX 128
 
 #endif

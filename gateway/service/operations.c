@@ -10,6 +10,7 @@
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/admin/quotas.h"
 #include "gateway/service/admin/scrub.h"
+#include "gateway/service/inputs/operations.h"
 #include "gateway/service/pipeline.h"
 
 #define NODE_MAX 63u
@@ -212,6 +213,27 @@ const struct operation operation_table[] = {
      .role = AUTH_ADMIN, .scope = SCOPE_PARENT, .run = quotas__delete, .parameters = TAKES(POOL)},
     {"listQuotas", "GET", "/v1/quotas", "/sluice.v1.Quotas/List",
      .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = quotas__list},
+
+    /* Inputs and expectations */
+    {"putHeartbeat", "PUT", "/v1/inputs/{name}", "/sluice.v1.Inputs/Heartbeat",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = inputs__heartbeat, .many_commits = true,
+     .parameters = TAKES({PATH("name", POOL)}, {MEMBER("kind", TEXT)}, {MEMBER("error", TEXT)},
+                         {MEMBER("every", TEXT), .required = true, .hint = "when the next one is due, such as 25h"})},
+    {"dismissInput", "DELETE", "/v1/inputs/{name}", "/sluice.v1.Inputs/Dismiss",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = inputs__dismiss, .audited = true,
+     .parameters = TAKES({PATH("name", POOL)})},
+    {"listInputs", "GET", "/v1/inputs", "/sluice.v1.Inputs/List",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = inputs__list,
+     .parameters = TAKES(PREFIX, {QUERY("state", CHOICE), .choices = {"ok", "silent", "dismissed"}})},
+    {"getExpectation", "GET", "/v1/expectations/{prefix}", "/sluice.v1.Expectations/Get",
+     .role = AUTH_READ, .scope = SCOPE_TARGET, .run = expectations__get, .parameters = TAKES(POOL)},
+    {"putExpectation", "PUT", "/v1/expectations/{prefix}", "/sluice.v1.Expectations/Put",
+     .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = expectations__put, .many_commits = true,
+     .parameters = TAKES(POOL, {MEMBER("every", TEXT)}, {MEMBER("notify", POOL)})},
+    {"deleteExpectation", "DELETE", "/v1/expectations/{prefix}", "/sluice.v1.Expectations/Delete",
+     .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = expectations__delete, .parameters = TAKES(POOL)},
+    {"listExpectations", "GET", "/v1/expectations", "/sluice.v1.Expectations/List",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = expectations__list},
 
     /* Mirrors. The last two are for the gateways of other clusters. */
     {"getMirror", "GET", "/v1/mirrors/{name}", "/sluice.v1.Mirrors/Get",

@@ -22,6 +22,7 @@ struct service_shared {
     struct sluice_group *clients;    /* NULL with one thread */
     struct certificate *certificate; /* NULL: no TLS */
     struct mirrors *mirrors;
+    struct input_table *inputs;
 };
 
 /* A point in time at which the loop calls back. The caller's storage; zero-initialise it. The loop's thread alone. */

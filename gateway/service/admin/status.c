@@ -6,6 +6,7 @@
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/admin/quotas.h"
 #include "gateway/service/auth/grants.h"
+#include "gateway/service/inputs/table.h"
 
 /* A gateway that has never reached a node waits this long for the cluster map, well below a scraper's timeout. */
 #define UNREACHABLE_TIMEOUT_MS 500
@@ -71,6 +72,8 @@ static void finish(struct scrape *self)
     const char *why = NULL;
     if (auth_everything(self->call->subject, AUTH_METRICS, &why) == SLUICE_OK)
         mirrors_emit_metrics(self->call->service->shared->mirrors, &self->cluster);
+    if (sluice_ready(self->call->service->client))
+        input_table_emit_metrics(self->call->service->shared->inputs, self->call, &self->cluster);
     answer_metrics(self->call, &self->cluster);
     emit_free(&self->cluster);
     free(self);

@@ -451,6 +451,27 @@ def quotas(port):
     call(port, "PUT", path, 409, b"{}", JSON)
 
 
+def inputs(port):
+    for kind in "inputs", "expectations":
+        path, body = f"/v1/{kind}/team", b'{"every": "1h"}'
+        call(port, "DELETE", path, 404)
+        call(port, "PUT", path, 200, body, JSON)
+        call(port, "PUT", path, 400, b"{}", JSON)
+        call(port, "PUT", path, 415, body, ("Content-Type: text/plain",))
+        call(port, "PUT", path, 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
+        call(port, "GET", f"/v1/{kind}", 200)
+        call(port, "GET", f"/v1/{kind}?x=1", 400)
+        call(port, "DELETE", f"/v1/{kind}/%FF", 400)
+    call(port, "GET", path, 200)
+    call(port, "GET", "/v1/expectations/%FF", 400)
+    call(port, "DELETE", "/v1/inputs/team", 200)
+    call(port, "DELETE", path, 200)
+    call(port, "GET", path, 404)
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda number: Http(port).call("PUT", f"{path}{number}", b'{"notify": "n"}', Content_Type="application/json"), range(256)))
+    call(port, "PUT", path, 409, body, JSON)
+
+
 def removal(port):
     call(port, "PUT", "/v1/objects/old/a", 201, b"x")
     call(port, "PUT", "/v1/holds/old", 200, b"{}", JSON)
@@ -845,7 +866,7 @@ def test_undeclared_fields_are_found_at_any_depth():
 
 def test_the_gateway_gives_every_documented_response_and_no_other():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, mirrors, quotas, long_targets):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, mirrors, inputs, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

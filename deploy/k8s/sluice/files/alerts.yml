@@ -233,3 +233,22 @@ groups:
         annotations:
           summary: Mirror {{ $labels.mirror }} has a new gap, so its target may lack versions.
           description: "`sluice mirror show {{ $labels.mirror }}` gives the span. Raise --hold-age or --hold-bytes."
+
+  # Every gateway reports all inputs, and has already allowed for jitter.
+  - name: sluice-inputs
+    rules:
+      - alert: SluiceInputSilent
+        expr: max by (cluster, namespace, input, kind) (sluice_input_silent) == 1
+        for: 0s
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.kind }} {{ $labels.input }} is silent.
+          description: "`sluice doctor` says since when, and why. Dismiss a retired one with `sluice input dismiss`."
+
+      - alert: SluiceInputsUnmonitored
+        expr: max by (cluster, namespace) (sluice_input_warnings) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Some sensors are not monitored, or a notice of silence cannot be written.
+          description: "`sluice doctor` names the cause."

@@ -75,6 +75,7 @@ def test_examples_run(page, tmp_path):
 def test_the_monitoring_page_lists_exactly_the_gateway_metrics(tmp_path):
     script = f"""sluice lambda put {BUILD.resolve()}/lambdas/hello.so
                  sluice mirror add demo --prefix barn/ --into copy/ --to http://127.0.0.1:8080
+                 sluice input heartbeat demo --every 1h && sluice input ls
                  until curl -fsS http://127.0.0.1:8080/metrics >metrics && grep -q sluice_lambda_runs metrics &&
                        grep -q sluice_mirror_lag metrics; do
                      sleep 0.1

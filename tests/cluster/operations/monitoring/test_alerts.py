@@ -68,6 +68,9 @@ SYNTHETIC = [
     ({'sluice_mirror_gaps_total{mirror="a"}': "0x30 1x10"}, ["SluiceMirrorGap"]),
     ({'sluice_mirror_gaps_total{mirror="a",instance="old"}': "2x20", 'sluice_mirror_gaps_total{mirror="a",instance="new"}': "_x30 3x10"}, ["SluiceMirrorGap"]),
     ({'sluice_mirror_gaps_total{mirror="a"}': "2x40"}, []),
+    ({'sluice_input_silent{input="a",instance="a"}': "0x39 1", 'sluice_input_silent{input="b"}': "0x40"}, ["SluiceInputSilent"]),
+    ({'sluice_input_silent{input="a"}': "1x39 0"}, []),
+    ({"sluice_input_warnings": "1x40"}, ["SluiceInputsUnmonitored"]),
     ({"sluiced_supported_level": "5x1500", "sluiced_cluster_level": "4x1500"}, ["SluiceUpgradeUnfinished"]),
 ]
 

@@ -1,0 +1,132 @@
+/* An expectation gives the keys of a prefix an interval, or its inputs a place for their notices. */
+#include <string.h>
+
+#include "gateway/service/inputs/request__.h"
+
+#define MISSING "this prefix has no expectation; `sluice expect ls` lists them"
+
+static const char *key_of(const struct inputs_request *self, char out[INPUTS_KEY_BYTES])
+{
+    return inputs_key(EXPECTATION_PREFIX, service_text(self->call, "prefix"), out);
+}
+
+static void on_listed(void *arg, const struct sluice_answer *answer)
+{
+    struct inputs_request *self = arg;
+    if (answer->status == SLUICE_OK)
+        input_table_emit_expectations(self->table, self->call, &self->response);
+    inputs_request__respond(self, answer);
+}
+
+void expectations__list(struct service_call *call)
+{
+    struct inputs_request *self = inputs_request__create(call);
+    if (self != NULL)
+        input_table_refresh(self->table, &self->caller, false, on_listed);
+}
+
+static void on_read(void *arg, const struct sluice_answer *answer)
+{
+    struct inputs_request *self = arg;
+    json_auto_t *expectation = answer->status == SLUICE_OK ? expectation_decode(&answer->objects[0]) : NULL;
+    if (expectation != NULL)
+        expectation_emit(&self->response, expectation);
+    if (expectation == NULL && (answer->status == SLUICE_OK || inputs_absent(answer)))
+        inputs_request__refuse(self, SLUICE_NOT_FOUND, MISSING);
+    else
+        inputs_request__respond(self, answer);
+}
+
+void expectations__get(struct service_call *call)
+{
+    struct inputs_request *self = inputs_request__create(call);
+    char key[INPUTS_KEY_BYTES];
+    if (self != NULL)
+        inputs_get(&self->caller, key_of(self, key), false, on_read);
+}
+
+/* NULL: no memory. */
+static json_t *wanted(const struct inputs_request *self)
+{
+    const char *notify = service_text(self->call, "notify");
+    json_auto_t *out = json_pack("{s:s}", "prefix", service_text(self->call, "prefix"));
+    if (self->every_ms != 0 && json_object_set_new(out, "every_ms", json_integer((json_int_t)self->every_ms)) != 0)
+        return NULL;
+    if (notify != NULL && json_object_set_new(out, "notify", json_sprintf("%s/", notify)) != 0)
+        return NULL;
+    return json_incref(out);
+}
+
+static void on_current(void *arg, const struct sluice_answer *answer)
+{
+    struct inputs_request *self = arg;
+    char key[INPUTS_KEY_BYTES];
+    pthread_mutex_lock(&self->table->lock);
+    const bool fits = json_object_size(self->table->expectations) < EXPECTATIONS_MAX ||
+                      json_object_get(self->table->expectations, service_text(self->call, "prefix")) != NULL;
+    pthread_mutex_unlock(&self->table->lock);
+    if (answer->status != SLUICE_OK) {
+        inputs_request__respond(self, answer);
+    } else if (!fits) {
+        inputs_request__refuse(self, SLUICE_CONFLICT, "the cluster has its limit of %u expectations; remove one",
+                               EXPECTATIONS_MAX);
+    } else {
+        json_t *expectation = wanted(self);
+        if (expectation != NULL)
+            expectation_emit(&self->response, expectation);
+        inputs_put_json(&self->caller, (struct sluice_operation){.key = key_of(self, key)}, expectation,
+                        inputs_request__signal);
+    }
+}
+
+static void on_prepared(void *arg, const struct sluice_answer *answer)
+{
+    struct inputs_request *self = arg;
+    if (answer->status == SLUICE_OK)
+        input_table_refresh(self->table, &self->caller, false, on_current);
+    else
+        inputs_request__respond(self, answer);
+}
+
+void expectations__put(struct service_call *call)
+{
+    struct inputs_request *self = inputs_request__create(call);
+    const char *notify = service_text(call, "notify"), *why = NULL;
+    if (self == NULL || !inputs_request__check_name(self, "prefix", true) || !inputs_request__read_interval(self) ||
+        (notify != NULL && !inputs_request__check_name(self, "notify", false)))
+        return;
+    if (self->every_ms == 0 && notify == NULL)
+        inputs_request__refuse(self, SLUICE_INVALID, "an expectation needs every, notify or both");
+    else if (self->every_ms != 0 && service_text(call, "prefix")[0] == '\0')
+        inputs_request__refuse(self, SLUICE_INVALID,
+                               "every would make all keys sensors; give it for a prefix other than /");
+    else if (notify != NULL && strlen(notify) > INPUT_NOTIFY_BYTES_MAX)
+        inputs_request__refuse(self, SLUICE_INVALID, "notify exceeds the limit of %d bytes", INPUT_NOTIFY_BYTES_MAX);
+    else if (notify != NULL && auth_pool(call->subject, AUTH_WRITE, notify, strlen(notify), &why) != SLUICE_OK)
+        inputs_request__refuse(self, SLUICE_FORBIDDEN, "notify needs the role write for its prefix: %s", why);
+    else
+        inputs_request__prepare(self, on_prepared);
+}
+
+static void on_deleted(void *arg, const struct sluice_answer *answer)
+{
+    struct inputs_request *self = arg;
+    const char *prefix = service_text(self->call, "prefix");
+    emit_text(&self->response, "{\"prefix\":");
+    emit_string(&self->response, prefix, strlen(prefix));
+    emit_text(&self->response, ",\"deleted\":true}");
+    if (answer->status == SLUICE_CONDITION_FAILED || inputs_absent(answer))
+        inputs_request__refuse(self, SLUICE_NOT_FOUND, MISSING);
+    else
+        inputs_request__signal(self, answer);
+}
+
+void expectations__delete(struct service_call *call)
+{
+    struct inputs_request *self = inputs_request__create(call);
+    char key[INPUTS_KEY_BYTES];
+    if (self != NULL)
+        inputs_write(&self->caller,
+                     (struct sluice_operation){.kind = SLUICE_DELETE, .key = key_of(self, key), .if_present = true},
+                     on_deleted);
+}

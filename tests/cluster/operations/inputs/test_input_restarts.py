@@ -1,0 +1,58 @@
+"""What inputs cost, and what restarts and failovers do to them."""
+
+import json
+
+import pytest
+from harness import Cluster
+from inputs_kit import Inputs, findings
+from waiting import wait_for
+
+
+def test_states_and_deadlines_survive_a_restart_and_heartbeats_leave_no_trace():
+    with Cluster(nodes=1) as cluster:
+        inputs = Inputs(cluster.http_port)
+        assert findings(cluster) == [] and b"sluice_input" not in inputs.call("GET", "/metrics").body
+        assert inputs.beat("bridge", "4m").status == inputs.beat("nightly", "1d").status == 200
+        history = inputs.call("GET", "/v1/history?prefix=_sluice/inputs/").json["versions"]
+        for number in range(20):
+            assert inputs.beat("bridge", "4m", **({"error": f"attempt {number}"} if number % 2 else {})).status == 200
+            assert inputs.beat("nightly", "1d").status == 200
+        assert inputs.call("GET", "/v1/history?prefix=_sluice/inputs/").json["versions"] == history and len(history) == 2
+        assert [each["key"] for each in inputs.call("GET", "/v1/objects").json["objects"]] == ["_ready"]
+        assert [each["status"] for each in findings(cluster)] == ["ok"]
+
+        assert inputs.expect("/", notify="notices").status == 200
+        assert inputs.beat("lost").status == inputs.beat("retired", "4m").status == inputs.dismiss("retired").status == 200
+        inputs.until_notices("notices/lost", "silent")
+        assert inputs.beat("cut", "2s").status == 200
+        cluster.gateway.kill()
+        cluster.nodes[1].kill()
+        cluster.start()
+        inputs.until_notices("notices/cut", "silent")
+        assert inputs.states() == {"bridge": "ok", "nightly": "ok", "lost": "silent", "retired": "dismissed", "cut": "silent"}
+        assert inputs.beat("lost", "1h").status == 200
+        inputs.until_notices("notices/lost", "silent", "ok")
+
+
+@pytest.mark.long
+def test_many_sensors_are_announced_once_through_failures_of_nodes_and_gateways():
+    with Cluster(nodes=3) as cluster:
+        inputs, names = Inputs(cluster.http_port), [f"herd/cow{number}" for number in range(10001)]
+        for start in range(0, len(names), 2000):
+            records = "".join(json.dumps({"key": name, "data": ""}) + "\n" for name in names[start:start + 2000])
+            assert cluster.http(120).call("POST", "/v1/bulk", records, Content_Type="application/x-ndjson").status == 200
+        assert inputs.expect("herd", every="1s", notify="notices").status == 200
+        for node in cluster.nodes.values():
+            wait_for(lambda: inputs.listing()["silent"] > 0, interval=0.2)
+            node.kill()
+            cluster.gateway.kill()
+            node.start()
+            cluster.gateway.start()
+        wait_for(lambda: inputs.listing()["silent"] == 10000, 300, interval=1)
+        assert "more than 10000 keys" in wait_for(lambda: inputs.listing()["warnings"])[0]
+
+        def notices():
+            return inputs.call("GET", "/v1/objects?prefix=notices/&limit=10000").json["objects"]
+        wait_for(lambda: len(notices()) == 10000, 300, interval=1)
+        assert {each["version"] for each in notices()} == {1}
+        assert len(findings(cluster)) == 12
