@@ -37,6 +37,15 @@ def await_frames(http, key):
     wait_for(lambda: versions(http, key) > before + 1, what=f"{key} is not recorded", interval=0.1)
 
 
+def inputs(cluster):
+    return {each["name"]: each for each in map(json.loads, cluster.cli("input", "ls", "--json").stdout.splitlines())}
+
+
+def await_states(cluster, expected):
+    wait_for(lambda: {name: each["state"] for name, each in inputs(cluster).items() if name in expected} == expected, 120,
+             f"the inputs are not {expected}", interval=0.3, show=lambda: inputs(cluster))
+
+
 def supervise(cluster, folder, text, *options):
     (folder / "site.yaml").write_text(text)
     return Supervisor(folder / "log", "run", folder / "site.yaml", *options, url=cluster.url)
@@ -52,6 +61,7 @@ def test_a_reload_touches_only_what_changed_and_a_faulty_file_nothing(cluster, t
             await_frames(http, f"cams/{name}")
         same, changed, removed = (site.pid_of(f"cams/{name}") for name in ("same", "changed", "removed"))
 
+        await_states(cluster, {"cams/removed": "ok"})
         (tmp_path / "broken.py").write_text("def (")
         for faulty in "cameras: {", "cameras: {cams/same: {sorce: x}}", "lambdas: {broken: broken.py}":
             path.write_text(faulty)
@@ -65,6 +75,7 @@ def test_a_reload_touches_only_what_changed_and_a_faulty_file_nothing(cluster, t
         for name in "same", "changed", "added":
             await_frames(http, f"cams/{name}")
         assert site.pid_of("cams/same") == same and site.pid_of("cams/removed") is None
+        await_states(cluster, {"cams/same": "ok", "cams/removed": "dismissed"})
 
         for number in signal.SIGKILL, signal.SIGTERM:
             os.kill(pid := site.pid_of("cams/added"), number)
@@ -112,6 +123,7 @@ def test_a_backup_runs_at_its_local_time_and_makes_up_for_a_missed_one(cluster, 
     with supervise(cluster, tmp_path, text(3600), "--no-apply") as site:
         site.await_log("the next one is due")
         assert len(backups()) == 1
+        await_states(cluster, {"backups/nightly": "ok"})
         (tmp_path / "site.yaml").write_text(text(3))
         site.reload()
         wait_for(lambda: len(backups()) == 2 and site.pid_of("nightly") is None, what="there is no second backup")
@@ -124,6 +136,22 @@ def test_a_backup_runs_at_its_local_time_and_makes_up_for_a_missed_one(cluster, 
             site.await_log("the next one is due")
         assert len(backups()) == count
     run_cli("backup", "--verify", tmp_path / "backups")
+
+
+@pytest.mark.long
+def test_a_failed_backup_and_a_refused_bridge_are_reported_with_their_causes(cluster, tmp_path):
+    broker = Broker(tmp_path, "allow_anonymous false").up()
+    with contextlib.ExitStack() as stack:
+        stack.callback(broker.kill)
+        site = stack.enter_context(supervise(cluster, tmp_path, f"""
+mqtt: {{barn: {{broker: "mqtt://127.0.0.1:{broker.port}", prefix: farm/, subscribe: scale}}}}
+backups: {{nightly: {{to: disk/backups, at: 02:30, keep: 1}}}}
+"""))
+        await_states(cluster, {"backups/nightly": "silent", "bridges/barn": "silent"})
+        assert "disk/backups: No such file" in inputs(cluster)["backups/nightly"]["error"] and inputs(cluster)["bridges/barn"]["error"]
+        (tmp_path / "disk").mkdir()
+        site.reload()
+        await_states(cluster, {"backups/nightly": "ok"})
 
 
 def test_a_failing_lambda_stops_a_new_site_but_not_the_cameras_of_an_existing_one(cluster, tmp_path, footage):
