@@ -56,6 +56,7 @@ tags:
   - name: lambdas
   - name: tokens
   - name: operation
+  - name: influxdb
 
 paths:
   /v1/objects/{key}:
@@ -603,6 +604,8 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Aggregates"}
+            text/csv:
+              schema: {description: "With `Accept: text/csv`: the rows of all pages as one streamed table. Bare numbers that would be times in 1970 are refused.", type: string}
             application/octet-stream:
               schema: {description: "Framed like a page of columns. The data is an array of `struct sluice_step` (api/sluice_series.h), each followed by a double with `increase`. Not with `gaps`.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -643,6 +646,8 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Aggregates"}
+            text/csv:
+              schema: {description: "With `Accept: text/csv`: the rows of all pages as one streamed table. Bare numbers that would be times in 1970 are refused.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1196,9 +1201,9 @@ paths:
         timeout applies to each step. A body with a digest is verified first, and must fit the gateway's memory. Needs
         cluster level 5. From level 6, a record that is older than its key's current value does not replace it.
       parameters:
-        - {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
-        - {name: replace, in: query, description: "Records supersede their key's other readings of the same event time. Needs cluster level 6.", schema: {type: boolean, default: false}}
-        - {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
+        - $ref: "#/components/parameters/BulkBackfill"
+        - $ref: "#/components/parameters/BulkReplace"
+        - $ref: "#/components/parameters/BulkEvict"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
@@ -1236,6 +1241,97 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
         "507": {$ref: "#/components/responses/StorageFull"}
+
+  /write:
+    post:
+      tags: [influxdb]
+      operationId: influxWrite
+      summary: Stores points, as InfluxDB 1 does. It responds with 503 in place of 429.
+      description: >-
+        A bulk write; see docs/guides/influxdb.md. The body may have `Content-Encoding: gzip` and any content type. In
+        this query, `+` is a space. After a bad line, the response is 400, and the other points are stored.
+      security: [{}, {bearer: []}, {influxHeader: []}, {influxBasic: []}, {influxQuery: []}]
+      parameters:
+        - {name: db, in: query, required: true, description: "The prefix of the keys, without a slash at either end.", schema: {type: string}, example: farm}
+        - {name: rp, in: query, description: "A further segment of the prefix, unless it is empty or `autogen`.", schema: {type: string}}
+        - {name: consistency, in: query, description: Ignored., schema: {type: string}}
+        - $ref: "#/components/parameters/PointUser"
+        - $ref: "#/components/parameters/PointPrecision"
+        - $ref: "#/components/parameters/BulkBackfill"
+        - $ref: "#/components/parameters/BulkReplace"
+        - $ref: "#/components/parameters/BulkEvict"
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        content:
+          text/plain:
+            schema: {description: One point of line protocol on each line., type: string}
+            example: air,room=north celsius=21.5
+      responses:
+        "204": {description: "All points are stored, now or earlier."}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
+  /api/v2/write:
+    post:
+      tags: [influxdb]
+      operationId: influxWriteV2
+      summary: Stores points, as InfluxDB 2 does.
+      description: >-
+        A bulk write; see docs/guides/influxdb.md. The body may have `Content-Encoding: gzip` and any content type. In
+        this query, `+` is a space. After a bad line, the response is 400, and the other points are stored.
+      security: [{}, {bearer: []}, {influxHeader: []}, {influxBasic: []}, {influxQuery: []}]
+      parameters:
+        - {name: bucket, in: query, required: true, description: "The prefix of the keys, without a slash at either end.", schema: {type: string}, example: farm}
+        - {name: org, in: query, description: Ignored., schema: {type: string}}
+        - {name: orgID, in: query, description: Ignored., schema: {type: string}}
+        - $ref: "#/components/parameters/PointUser"
+        - $ref: "#/components/parameters/PointPrecision"
+        - $ref: "#/components/parameters/BulkBackfill"
+        - $ref: "#/components/parameters/BulkReplace"
+        - $ref: "#/components/parameters/BulkEvict"
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        content:
+          text/plain:
+            schema: {description: One point of line protocol on each line., type: string}
+            example: air,room=north celsius=21.5
+      responses:
+        "204": {description: "All points are stored, now or earlier."}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
+  /ping:
+    get:
+      tags: [influxdb]
+      operationId: influxPing
+      summary: The liveness probe of InfluxDB's clients.
+      security: []
+      responses:
+        "204": {description: The gateway is running., headers: {X-Influxdb-Version: {description: The version of Sluice., required: true, schema: {type: string}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
 
   /v1/pipeline:
     post:
@@ -3090,6 +3186,9 @@ paths:
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer}
+    influxHeader: {type: apiKey, in: header, name: Authorization, description: "`Token TOKEN` or `Token USER:TOKEN`."}
+    influxBasic: {type: http, scheme: basic, description: The token is the password.}
+    influxQuery: {type: apiKey, in: query, name: p, description: "The token. It overrides `Authorization`."}
     ticket: {type: apiKey, in: query, name: ticket, description: "From `POST /v1/tickets`. It can only read objects, and overrides `Authorization`."}
 
   parameters:
@@ -3113,6 +3212,11 @@ components:
     StepZone: {name: time_zone, in: query, description: "The steps follow the clocks of this zone: a name of tzdata, or an offset such as `+05:30`. The default is UTC. Needs cluster level 6.", schema: {type: string}, example: Europe/Berlin}
     StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter. Needs cluster level 6.", schema: {type: boolean, default: false}}
     StepGaps: {name: gaps, in: query, description: "If versions after `from` have been removed, mark the series as `incomplete`, instead of 410.", schema: {type: boolean, default: false}}
+    BulkBackfill: {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
+    BulkReplace: {name: replace, in: query, description: "Records supersede their key's other readings of the same event time. Needs cluster level 6.", schema: {type: boolean, default: false}}
+    BulkEvict: {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
+    PointUser: {name: u, in: query, description: "Ignored, because the token names its subject.", schema: {type: string}}
+    PointPrecision: {name: precision, in: query, description: "The unit of the timestamps: `ns` or `n`, `us` or `u`, `ms`, `s`, `m` or `h`. By default they are bare event times.", schema: {type: string}, example: s}
     StepLimit: {name: limit, in: query, description: Maximum number of steps in a page., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
     MirrorPrefix: {name: prefix, in: query, required: true, description: The mirror's folder in this cluster., schema: {type: string}, example: sites/north/}
     MirrorEnd: {name: name, in: query, required: true, description: "The mirror's name in this cluster, as NAME@ID.", schema: {type: string}}
@@ -3460,6 +3564,8 @@ components:
         status: {type: integer}
         code: {description: A stable identifier for programs., enum: [invalid_argument, unauthenticated, forbidden, not_found, deleted, method_not_allowed, conflict, gone, epoch_lost, condition_failed, too_large, unsupported_media_type, range_not_satisfiable, unprocessable, idempotency_mismatch, busy, unavailable, deadline_exceeded, outcome_unknown, storage_full, trigger_pool, quota_exceeded, rate_limited, not_leader, stale_map, again, closed, corrupt, io_error, out_of_memory, version_unsupported, internal]}
         detail: {description: The error message., type: string}
+        error: {description: "For a write of line protocol: `detail`, under InfluxDB 1's name.", type: string}
+        message: {description: "For a write of line protocol: `detail`, under InfluxDB 2's name.", type: string}
         version: {description: The version that caused the error., type: integer}
         reason: {description: Why a call whose write was applied has no result., enum: [failed, skipped, disabled, no_result, unknown, overloaded, gone, timeout]}
         lambda: {description: "With `reason`: the lambda, if the token may manage it.", type: string}

@@ -44,7 +44,23 @@ enum method {
 struct request;
 struct stream;
 
-enum body_kind { BODY_NONE, BODY_VALUE, BODY_JSON, BODY_BATCH, BODY_LAMBDA, BODY_BACKUP, BODY_CHUNKS, BODY_LINES };
+enum body_kind {
+    BODY_NONE,
+    BODY_VALUE,
+    BODY_JSON,
+    BODY_BATCH,
+    BODY_LAMBDA,
+    BODY_BACKUP,
+    BODY_CHUNKS,
+    BODY_LINES,
+    BODY_POINTS
+};
+
+/* Are its records stored while it arrives? */
+static inline bool body__is_bulk(enum body_kind body)
+{
+    return body == BODY_LINES || body == BODY_POINTS;
+}
 
 /* How REST serves one operation of the table. */
 struct endpoint {

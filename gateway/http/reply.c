@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "gateway/http/http__.h"
+#include "gateway/http/influx/influx.h"
 #include "gateway/service/bulk.h"
 #include "gateway/service/pace.h"
 
@@ -183,11 +183,13 @@ void reply__problem_emit(struct emit *out, enum sluice_status status, unsigned h
     emit_char(out, '}');
 }
 
-static struct MHD_Response *problem_response(enum sluice_status status, unsigned http, const char *detail,
-                                             const char *extra, uint32_t retry_after_ms)
+static struct MHD_Response *problem_response(const struct request *request, enum sluice_status status, unsigned http,
+                                             const char *detail, const char *extra, uint32_t retry_after_ms)
 {
-    struct emit json = {0};
-    reply__problem_emit(&json, status, http, detail, extra);
+    struct emit json = {0}, members = {0};
+    reply__problem_emit(&json, status, http, detail,
+                        extra != NULL ? extra : influx__error_members(request, detail, &members));
+    emit_free(&members);
     struct MHD_Response *response = reply__json_response(&json, "application/problem+json");
     if (response == NULL)
         return NULL;
@@ -209,8 +211,9 @@ static void reply_problem(struct request *request, enum sluice_status status, un
     char detail[512];
     vsnprintf(detail, sizeof(detail), format, arguments);
     service_outcome(&request->call, status, detail);
+    http = influx__error_status(request, http);
     if (!watch__ask_to_reconnect(request, status, detail))
-        reply__response(request, http, problem_response(status, http, detail, NULL, 0));
+        reply__response(request, http, problem_response(request, status, http, detail, NULL, 0));
 }
 
 void reply__problem(struct request *request, enum sluice_status status, const char *format, ...)
@@ -251,12 +254,12 @@ void reply__answer_problem(struct request *request, const struct sluice_answer *
     service_outcome(&request->call, answer->status, answer->detail);
     if (watch__ask_to_reconnect(request, answer->status, answer->detail))
         return;
-    unsigned http = (unsigned)sluice_status_http(answer->status);
+    unsigned http = influx__error_status(request, (unsigned)sluice_status_http(answer->status));
     struct emit extra = {0};
     answer_extra(answer, &extra);
     const char *members = extra.out.size > 0 && !extra.failed ? (const char *)extra.out.data : NULL;
     struct MHD_Response *response =
-        problem_response(answer->status, http, answer->detail, members, answer->retry_after_ms);
+        problem_response(request, answer->status, http, answer->detail, members, answer->retry_after_ms);
     emit_free(&extra);
     if (response != NULL && answer->object_count == 1 && answer->objects[0].version > 0) {
         char text[EMIT_ETAG_BYTES];

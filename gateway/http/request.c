@@ -8,6 +8,7 @@
 #include "core/base/memory/shared.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
+#include "gateway/http/influx/influx.h"
 #include "gateway/http/integrity.h"
 #include "gateway/http/labels.h"
 #include "gateway/http/large.h"
@@ -373,6 +374,7 @@ static uint64_t body_limit(const struct request *request)
     case BODY_BACKUP: /* a block: a page of versions, the last one perhaps of the largest size */
         return values + HTTP_BACKUP_BYTES_MAX;
     case BODY_LINES:
+    case BODY_POINTS:
         return INT64_MAX;
     case BODY_JSON:
     case BODY_NONE:
@@ -423,7 +425,7 @@ static bool check_length(struct request *request)
         return request->upload != NULL;
     }
     bool gathered = request->endpoint->body != BODY_NONE && request->endpoint->body != BODY_LAMBDA &&
-                    request->endpoint->body != BODY_LINES;
+                    !body__is_bulk(request->endpoint->body);
     if (request->endpoint->body == BODY_VALUE)
         collect_shared(request, size);
     if (gathered && size > 0 && !collect__reserve(&request->body, size, size)) {
@@ -446,7 +448,7 @@ static bool check_representation(struct request *request)
         return false;
     }
     bool stored_as_sent = body == BODY_VALUE && request->method != METHOD_PATCH;
-    if (stored_as_sent || media_is_identity(request->headers.content_encoding))
+    if (stored_as_sent || body == BODY_POINTS || media_is_identity(request->headers.content_encoding))
         return true;
     reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
                    "only the value of a put can have a Content-Encoding; send this body unencoded");
@@ -474,8 +476,9 @@ static bool admit(struct request *request)
     struct service_call *call = &request->call;
     size_t size = 0;
     const char *authorization = request->headers.authorization, *ticket = find_ticket(&request->target, &size);
-    bool admitted = ticket != NULL
-                        ? service_admit_ticket(call, ticket, size)
+    bool admitted = ticket != NULL ? service_admit_ticket(call, ticket, size)
+                    : influx__is_write(request)
+                        ? influx__admit(request)
                         : service_admit(call, authorization, authorization != NULL ? strlen(authorization) : 0);
     /* What reads the target from here on sees only separators. */
     if (ticket != NULL)

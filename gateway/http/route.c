@@ -4,6 +4,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/bulk.h"
+#include "gateway/http/influx/influx.h"
 #include "gateway/http/invoke.h"
 #include "gateway/http/large.h"
 #include "gateway/http/series.h"
@@ -40,6 +41,9 @@ static const struct endpoint special[] = {
     {.name = "snapshot", .body = BODY_JSON, .run = snapshot__run},
     {.name = "batch", .body = BODY_BATCH, .run = batch__run},
     {.name = "putMany", .body = BODY_LINES, .check = lines__check, .run = lines__run},
+    {.name = "influxWrite", .body = BODY_POINTS, .check = influx__check, .run = influx__run},
+    {.name = "influxWriteV2", .body = BODY_POINTS, .check = influx__check, .run = influx__run},
+    {.name = "influxPing", .run = influx__ping},
     {.name = "watch", .no_head = true, .check = watch__check, .run = watch__run},
     {.name = "appendToUpload", .body = BODY_CHUNKS, .check = upload__check, .run = upload__append},
     {.name = "backup", .no_head = true, .run = backup__run},

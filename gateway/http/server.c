@@ -12,6 +12,7 @@
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "gateway/http/bulk.h"
+#include "gateway/http/influx/influx.h"
 #include "gateway/http/integrity.h"
 #include "gateway/http/large.h"
 #include "gateway/http/linger.h"
@@ -276,10 +277,11 @@ ssize_t server__send(struct request *request, const void *data, size_t size)
 /* libmicrohttpd sends no response in the middle of a body, and a chunked body need never end. */
 static void interrupt_body(struct request *request, enum sluice_status status, const char *detail)
 {
-    struct emit problem = {0}, out = {0};
+    struct emit problem = {0}, out = {0}, members = {0};
     const char *origin = request->headers.origin;
-    unsigned http = (unsigned)sluice_status_http(status);
-    reply__problem_emit(&problem, status, http, detail, NULL);
+    unsigned http = influx__error_status(request, (unsigned)sluice_status_http(status));
+    reply__problem_emit(&problem, status, http, detail, influx__error_members(request, detail, &members));
+    emit_free(&members);
     emit_text(&out, "HTTP/1.1 ");
     emit_u64(&out, http);
     emit_char(&out, ' ');
@@ -331,7 +333,7 @@ static bool take_chunks(struct request *request, const char *data, size_t size)
 static bool take_lines(struct request *request, const char *data, size_t size)
 {
     const char *why = NULL;
-    enum sluice_status status = lines__take(request, data, size, &why);
+    enum sluice_status status = (influx__is_write(request) ? influx__take : lines__take)(request, data, size, &why);
     if (status != SLUICE_OK)
         interrupt_body(request, status, why);
     return status == SLUICE_OK;
@@ -369,7 +371,7 @@ static bool take_body(struct request *request, const char *data, size_t size)
         data = collect__data(&request->body) + request->body.size;
     if (request->digest != NULL)
         digest_update(request->digest, data, size);
-    if (request->endpoint->body == BODY_LINES)
+    if (body__is_bulk(request->endpoint->body))
         return take_lines(request, data, size);
     if (request->upload != NULL ||
         (request->endpoint->body == BODY_VALUE && request->body_bytes > SERVICE_VALUE_BYTES_MAX))
@@ -457,7 +459,7 @@ static bool in_time(struct request *request)
 {
     uint64_t waited_ms = (clock_monotonic_ns() - request->started_ns) / NS_PER_MS;
     if (request->call.store.timeout_ms == 0 || request->headers.processing_timeout != NULL ||
-        request->endpoint->body == BODY_LINES)
+        body__is_bulk(request->endpoint->body))
         return true;
     if (waited_ms >= request->call.store.timeout_ms) {
         reply__problem(
@@ -597,7 +599,9 @@ void http_log_cut(const struct http_server *self)
     const struct request *request = self->in_flight;
     for (unsigned lines = 0; request != NULL && lines < CUT_LINES_MAX; request = request->next, lines++) {
         struct emit target = {0};
-        emit_string(&target, request->storage, strnlen(request->storage, 200));
+        /* InfluxDB's clients put a password into the query, on any of their paths. */
+        const size_t shown = strcspn(request->storage, strncmp(request->storage, "/v1/", 4) == 0 ? "" : "?");
+        emit_string(&target, request->storage, shown < 200 ? shown : 200);
         LOG_WARN("gateway", "shutdown cuts off %s %.*s after %llu ms, %s; %llu bytes were received",
                  request->stage == STAGE_NEW || request->method == METHOD_OTHER ? "a request for"
                                                                                 : route__methods[request->method],

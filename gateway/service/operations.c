@@ -51,6 +51,8 @@
 #define STEPS      {QUERY("step", TEXT), .required = true, .hint = "a duration such as 1h", .field = "step_ns"}, \
                    {QUERY("origin", TEXT), .field = "origin_ns"}, {QUERY("gaps", FLAG)}, LIMIT, \
                    {QUERY("time_zone", TEXT)}, {QUERY("increase", FLAG)}
+#define POINTS     {QUERY("precision", TEXT)}, {QUERY("backfill", FLAG)}, {QUERY("evict", FLAG)}, \
+                   {QUERY("replace", FLAG)}, {BODY("points", BYTES)}
 #define ADDRESSES  {MEMBER("addresses", TEXTS)}
 
 /* REST tries the paths in this order, so one with a suffix comes before the same one without. */
@@ -126,6 +128,18 @@ const struct operation operation_table[] = {
                          {QUERY("events", CHOICE), .choices = {"put", "delete"}}, LABEL,
                          {QUERY("min_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)},
                          {QUERY("max_size", NUMBER), RANGE(0, SLUICE_LARGE_BYTES_MAX)}, {QUERY("content_type", TEXT)})},
+
+    /* InfluxDB's write API. The first parameter names the database. */
+    {"influxWrite", "POST", "/write", NULL,
+     .role = AUTH_WRITE, .scope = SCOPE_EACH,
+     .parameters = TAKES({QUERY("db", TEXT), .required = true}, {QUERY("rp", TEXT)}, {QUERY("u", TEXT)},
+                         {QUERY("consistency", TEXT)}, POINTS)},
+    {"influxWriteV2", "POST", "/api/v2/write", NULL,
+     .role = AUTH_WRITE, .scope = SCOPE_EACH,
+     .parameters = TAKES({QUERY("bucket", TEXT), .required = true}, {QUERY("org", TEXT)}, {QUERY("orgID", TEXT)},
+                         {QUERY("u", TEXT)}, POINTS)},
+    {"influxPing", "GET", "/ping", NULL,
+     .scope = SCOPE_PUBLIC},
 
     /* Removal. These have paths of their own, so that no DELETE with a mistyped or empty key becomes one. */
     {"deletePrefix", "POST", "/v1/delete-prefix", "/sluice.v1.Store/DeletePrefix",

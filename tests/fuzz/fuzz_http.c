@@ -65,6 +65,7 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
     atexit(stop);
     expect_success("POST /v1/bulk\nContent-Type: application/x-ndjson\n\n{\"key\":\"a\",\"value\":1}");
     expect_success("GET /v1/aggregates/a?step=1h");
+    expect_success("GET /v1/aggregates/a?step=1h\nAccept: text/csv");
     expect_success("GET /v1/columns/a");
     return 0;
 }

@@ -144,6 +144,16 @@ static void emit_encoded(struct emit *key, struct slice name, char also)
     emit_bytes(key, text + start, name.size - start);
 }
 
+/* InfluxDB accepts an equals sign without a backslash as the first byte only. */
+static struct slice take_tag_value(struct reader *self)
+{
+    char *const start = self->out;
+    if (skip(self, '='))
+        *self->out++ = '=';
+    (void)take_text(self, ENDS_NAME | ENDS_PAIR, ENDS_NAME | ENDS_PAIR);
+    return (struct slice){start, (size_t)(self->out - 1 - start)};
+}
+
 static const char *read_tags(struct reader *self)
 {
     self->point->pairs.size = 0;
@@ -152,7 +162,9 @@ static const char *read_tags(struct reader *self)
         if (tag.name.size == 0)
             return "a tag has no name";
         if (skip(self, '='))
-            tag.value = take_text(self, ENDS_PAIR, ENDS_NAME | ENDS_PAIR);
+            tag.value = take_tag_value(self);
+        if (skip(self, '='))
+            return "an equals sign in a tag's value needs a backslash";
         if (tag.value.size == 0)
             return "a tag has no value";
         if (pair_count(self->point) == INFLUX_PAIRS_MAX)

@@ -37,6 +37,8 @@ size_t influx_split(struct influx_splitter *self, const char *data, size_t size,
             *ended = true;
             return at + 1;
         }
+        if (self->line_breaks == 0 && self->section == INFLUX_INDENT && c != '\0' && strchr("\ufeff", c) != NULL)
+            continue; /* a byte order mark */
         self->section = next_section(self->section, c, self->escaped);
         self->escaped = c == '\\' && !(self->escaped && self->section == INFLUX_STRING);
     }

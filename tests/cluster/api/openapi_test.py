@@ -300,6 +300,20 @@ def many(port):
     call(port, "GET", "/v1/watch?regex=(", 400)
 
 
+def points(port):
+    call(port, "PUT", "/v1/pools/points/bell", 200, b'{"kind":"trigger","shards":1}', JSON)
+    for path in ("/write?db=points", "/api/v2/write?bucket=points"):
+        call(port, "POST", path, 204, b"air,room=north celsius=21.5")
+        call(port, "POST", path, 400, b"air")
+        call(port, "POST", path, 405, b"bell,door=a rings=1")
+        call(port, "POST", path, 413, headers=(f"Content-Length: {2**63}",), seconds=3)
+        call(port, "POST", path, 415, b"air v=1", ("Content-Encoding: br",))
+        call(port, "POST", path, 422, b"air v=1 1\n" * 1025)
+    call(port, "GET", "/v1/aggregates?prefix=points/&step=1h", 200, None, ("Accept: text/csv",))
+    call(port, "GET", "/ping", 204)
+    call(port, "GET", "/ping?x=1", 400)
+
+
 def blocks(body):
     """The blocks of a backup that hold versions, each with its header."""
     at, found = 0, []
@@ -866,7 +880,7 @@ def test_undeclared_fields_are_found_at_any_depth():
 
 def test_the_gateway_gives_every_documented_response_and_no_other():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, mirrors, inputs, quotas, long_targets):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, points, mirrors, inputs, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

@@ -9,6 +9,8 @@ BY_OPERATION = {
     "snapshot": {"keys": [KEY]},
     "batch": {"operations": [(KEY, b"x")]},
     "putMany": {"records": [(KEY, b"x")]},
+    "influxWrite": {"db": KEY, "points": b"m v=1"},
+    "influxWriteV2": {"bucket": KEY, "points": b"m v=1"},
     "pipeline": {"pipeline": {"puts": [{"key": KEY, "data": ""}]}},
     "watch": {"prefix": f"{KEY}/"},
     "preview": {"preview": {"entries": []}},

@@ -33,11 +33,11 @@ def test_each_token_may_do_what_the_table_says(store, name):
 
 def test_the_table_keeps_the_rules_of_the_manual():
     """The matrix would pass with a wrong table, so these rules are stated a second time."""
-    assert {name for name, row in TABLE.items() if row["scope"] == "public"} == {"getHealth", "getReadiness", "getInterface", "getConsole", "getConsoleFile"}
+    assert {name for name, row in TABLE.items() if row["scope"] == "public"} == {"getHealth", "getReadiness", "getInterface", "getConsole", "getConsoleFile", "influxPing"}
     assert {name for name, row in TABLE.items() if row["role"] == "metrics"} == {"getMetrics"}
     for name, row in TABLE.items():
         changes = row["method"] != "GET" and name not in ("snapshot", "createTicket", "callMirrorSource")
-        of_objects = row["path"].startswith(("/v1/objects", "/v1/call", "/v1/uploads", "/v1/reservations", "/v1/inputs/", "/v1/batch", "/v1/bulk", "/v1/withdraw", "/v1/pipeline", "/v1/delete-prefix", "/v1/mirror-"))
+        of_objects = row["path"].startswith(("/v1/objects", "/v1/call", "/v1/uploads", "/v1/reservations", "/v1/inputs/", "/v1/batch", "/v1/bulk", "/write", "/api/v2/write", "/v1/withdraw", "/v1/pipeline", "/v1/delete-prefix", "/v1/mirror-"))
         if changes:
             assert row["role"] == "admin" or (of_objects and row["role"] == "write"), name
         if changes and row["path"].startswith(("/v1/cluster", "/v1/restore", "/v1/holds", "/v1/lambda-keys")):

@@ -7,7 +7,8 @@ from harness import ROOT
 from transports import TABLE, method_of
 
 OPENAPI = yaml.load((ROOT / "openapi.yaml").read_text(), yaml.CSafeLoader)
-REST_ONLY = {"getColumns", "getDetections", "getHealth", "getReadiness", "getMetrics", "getInterface", "getConsole", "getConsoleFile", "callMirrorTarget", "callMirrorSource"}
+REST_ONLY = {"getColumns", "getDetections", "getHealth", "getReadiness", "getMetrics", "getInterface", "getConsole", "getConsoleFile", "callMirrorTarget", "callMirrorSource",
+             "influxWrite", "influxWriteV2", "influxPing"}
 JSON_TYPES = {"flag": "boolean", "number": "integer", "fraction": "number", "texts": "array", "numbers": "array"}
 
 
