@@ -29,6 +29,7 @@ export const iconButton = (name, label, onclick, props = {}) =>
 export const keyName = (text) => h('bdi.key', {}, visible(text));
 export const badge = (tone, text) => h('span.badge', { class: tone }, text);
 export const note = (...children) => h('p.note', {}, children);
+export const loading = (text = 'Loading…') => h('p.loading', { role: 'status' }, text);
 export const problem = (error) => h('p.problem', {}, sentence(error.message));
 export const commands = (...lines) => h('pre.commands', { tabindex: 0 }, lines.join('\n'));
 
@@ -45,7 +46,7 @@ export function table(headings, rows) {
   return h('div.scroll', {}, h('table', {},
     h('thead', {}, h('tr', {}, headings.map((text, index) => h('th', { scope: 'col', class: align(index) }, text.replace('#', ''))))),
     h('tbody', {}, rows.map(({ key, cells, current }) => h('tr', { key, 'aria-current': current && 'true' },
-      cells.map((cell, index) => h('td', { class: align(index) }, cell)))))));
+      cells.map((cell, index) => h('td', { class: align(index), 'data-heading': headings[index].replace('#', '') }, cell)))))));
 }
 
 export function toast(text, tone = 'good') {

@@ -1,6 +1,7 @@
 // What the Cameras page says where it finds nothing, or not everything.
+import { access } from '../base/access.js';
 import { h } from '../base/dom.js';
-import { sentence } from '../base/format.js';
+import { sentence, shellWord } from '../base/format.js';
 import { commands, iconButton, keyName, note } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { formatTime, timeOf } from '../time/time.js';
@@ -45,12 +46,14 @@ export function additions(added, folded) {
 }
 
 export function noCameras({ prefix, error, partial }, added) {
-  const reason = error?.status === 403 ? 'Your token may not list these keys. Enter its prefix.' : error ? sentence(error.message) : partial && PARTIAL;
+  const reason = error?.status === 403 ? 'Your token may not list these keys. Enter another prefix.' : error ? sentence(error.message) : partial && PARTIAL;
+  const [writable] = error ? [] : access.within('write');
   return h('div.page', {}, h('section#welcome.welcome', {},
     h('h1', {}, 'No cameras found'),
     reason && h('p', {}, reason),
     (reason || prefix) && prefixForm(prefix),
-    !error && [additions(added, false), h('p', {}, 'To record a camera:'), commands('sluice bridge camera rtsp://camera.local/stream cams/gate')]));
+    !error && additions(added, false),
+    writable !== undefined && [h('p', {}, 'To record a camera:'), commands(`sluice bridge camera rtsp://camera.local/stream ${shellWord(`${writable}cams/gate`)}`)]));
 }
 
 // `problems` maps result keys to why their events are incomplete.

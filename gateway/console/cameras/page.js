@@ -2,7 +2,7 @@
 import { element, h, render } from '../base/dom.js';
 import { sentence } from '../base/format.js';
 import { loop, mapLimited } from '../base/loop.js';
-import { icon, iconButton, toast } from '../base/parts.js';
+import { icon, iconButton, loading, toast } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { openDownload } from '../clips/download.js';
 import { lateSpans } from '../objects/late.js';
@@ -83,6 +83,7 @@ class Page {
     route.addEventListener('change', () => this.navigate(), { signal: life });
     addEventListener('resize', () => this.draw(), { signal: life });
     this.navigate();
+    this.draw();
   }
 
   get prefix() {
@@ -129,6 +130,7 @@ class Page {
     this.timeline.selection = from && to && from <= to ? { from, to } : null;
     if (this.site && this.site.prefix !== this.prefix) {
       Object.assign(this, { site: null, stored: null, found: null, screens: [] });
+      this.draw();
       for (const each of Object.values(this.loops)) each.restart();
     }
     if (this.found && this.found.day.name !== this.day?.name) {
@@ -344,6 +346,7 @@ class Page {
     this.grid = layout(screens, this.root.querySelector('#wall')?.getBoundingClientRect() ?? {});
     render(this.root,
       failure && h('p#failure.notice.bad', {}, sentence(failure.message)),
+      !failure && (site ? site.cameras.length > 0 && screens.length === 0 && loading() : loading('Looking for cameras…')),
       site && (site.cameras.length === 0 ? noCameras(site, this.added) : [
         h('div.review', { class: failure && 'stale' }, wall(screens, this.grid.columns, this.timeline.shown, screens.length === 1 && site.cameras.length > 1), this.panel),
         this.bar,

@@ -4,13 +4,11 @@ import { compareKeys } from '../base/format.js';
 import { mapLimited } from '../base/loop.js';
 import { decodeText } from '../objects/decode.js';
 import { detectionsOf, frameOf, keyInLabel } from '../objects/detections.js';
-import { list } from '../objects/reads.js';
 import { valueOf } from '../objects/values.js';
+import { walk } from '../objects/walk.js';
 import { max, min, timeOf } from '../time/time.js';
 import { hasCameraName, isCamera, isReading, samples } from './samples.js';
 
-const PAGE = 500;
-const FOLDERS_MAX = 64;
 const RESULT_KEYS_MAX = 256; // and as many deleted ones
 const SMALL_KEYS_MAX = 2048; // whose values are read, so that sensors do not take those places
 const SMALL_BYTES_MAX = 1024;
@@ -20,27 +18,6 @@ const causes = new Map(); // result key -> the key of the frame that caused one 
 let recent = null;
 
 const lastSegment = (key) => key.slice(key.lastIndexOf('/') + 1);
-
-// A folder with many keys is searched by its subfolders, breadth first, so that it does not hide the others.
-async function walk(root, deleted, signal) {
-  const versions = new Map();
-  let now;
-  const read = async (query) => {
-    const page = await list({ ...query, limit: PAGE, deleted }, {}, signal);
-    for (const each of page.objects) versions.set(each.key, each);
-    now = BigInt(page.at_ns);
-    return page;
-  };
-  let partial = false;
-  for (let folders = [root], left = FOLDERS_MAX; folders.length > 0;) {
-    const visited = folders.slice(0, left);
-    const pages = await mapLimited(visited, async (prefix) => ((await read({ prefix })).cursor ? read({ prefix, delimiter: '/' }) : { prefixes: [] }), 4);
-    partial ||= folders.length > left || pages.some(({ cursor }) => cursor);
-    left -= visited.length;
-    folders = pages.map(({ prefixes }) => prefixes).sort((a, b) => a.length - b.length).flat();
-  }
-  return { versions: [...versions.values()], partial, now };
-}
 
 // Deleted keys must not use up the limits of the others.
 async function latestVersions(root, signal) {

@@ -1,4 +1,5 @@
 // Keeps the cluster's status current, for the header of every page and for the Cluster page.
+import { access } from '../base/access.js';
 import { get, orError, session } from '../base/api.js';
 import { sentence } from '../base/format.js';
 import { loop } from '../base/loop.js';
@@ -31,19 +32,18 @@ class Health extends EventTarget {
       update({ cluster, failure: null });
       return POLL_MS;
     }, (failure) => update({ failure }));
-    // A token for a prefix may not list mirrors or lambdas. Asking again would fill the audit log with denials.
-    loop(new AbortController().signal, async (signal) => {
-      const { mirrors = [], error } = await get('v1/mirrors', {}, signal).catch(orError);
-      if (error?.status >= 500) throw error;
-      update({ mirroring: { mirrors } });
-      return error ? Infinity : MIRRORS_MS;
-    }, (failure) => update({ mirroring: { ...this.mirroring, failure } }));
-    loop(new AbortController().signal, async (signal) => {
-      const { lambdas = [], error } = await get('v1/lambdas', {}, signal).catch(orError);
-      if (error?.status >= 500) throw error;
-      update({ lambdas });
-      return error ? Infinity : LAMBDAS_MS;
-    }, () => update({ lambdas: [] }));
+    // A request that the token may not make would fill the audit log with denials.
+    const follow = (name, allowed, pause, done, failed) => {
+      const { wake } = loop(new AbortController().signal, async (signal) => {
+        const { [name]: items = [], error } = allowed() ? await get(`v1/${name}`, {}, signal).catch(orError) : {};
+        if (error?.status >= 500) throw error;
+        update(done(items));
+        return error || !allowed() ? Infinity : pause;
+      }, (failure) => update(failed(failure)));
+      access.addEventListener('change', wake);
+    };
+    follow('mirrors', () => access.may('read', ''), MIRRORS_MS, (mirrors) => ({ mirroring: { mirrors } }), (failure) => ({ mirroring: { ...this.mirroring, failure } }));
+    follow('lambdas', () => access.anywhere('admin'), LAMBDAS_MS, (lambdas) => ({ lambdas }), () => ({ lambdas: [] }));
   }
 
   // `headline` is set if requests fail.

@@ -3,7 +3,7 @@ import { get } from '../base/api.js';
 import { h, render } from '../base/dom.js';
 import { count, duration, plural, sentence, size, visible } from '../base/format.js';
 import { loop } from '../base/loop.js';
-import { badge, card, facts, keyName, note, table } from '../base/parts.js';
+import { badge, card, facts, keyName, loading, note, table } from '../base/parts.js';
 import { href, route } from '../base/route.js';
 import { activitiesCard } from './activities.js';
 import { diskTone, isDown, members, offset, poolName } from './findings.js';
@@ -105,6 +105,7 @@ export function mount(root, life) {
     const { cluster, failure } = health;
     render(root, h('div.page', { class: failure && 'stale' },
       failure && h('p#failure.notice.bad', {}, sentence(failure.message), cluster && ' This is the last status that arrived.'),
+      !cluster && !failure && loading(),
       cluster && [
         !failure && summary(cluster),
         h('div.nodes', {}, members(cluster).map((node) => nodeCard(node, cluster))),

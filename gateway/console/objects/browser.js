@@ -1,4 +1,5 @@
 // The list of keys and folders beside the board.
+import { access } from '../base/access.js';
 import { h } from '../base/dom.js';
 import { count, plural, size } from '../base/format.js';
 import { icon, keyName, note, problem } from '../base/parts.js';
@@ -39,16 +40,20 @@ function onSubmit(change) {
   };
 }
 
-function forbidden() {
-  const open = (text) => { location.hash = toFolder(text.replace(/^\//, '').replace(/\/?$/, '/')); };
-  return h('form#prefix', { onsubmit: onSubmit(open) }, note('Your token may not list these keys. Enter a prefix that it may read.'),
-    h('div.row', {}, h('input', { 'aria-label': 'Prefix', placeholder: 'farm/', required: true }), h('button', {}, 'Open')));
+// In place of a listing that the token may not read.
+function ownFolders(view) {
+  const inside = access.within('read', view.prefix);
+  const folders = inside.length > 0 ? inside : access.within('read');
+  return [
+    note(inside.length > 0 ? 'Your token may read these folders.' : 'Your token may not read these keys. It may read:'),
+    entryList({ entries: folders.map((name) => ({ name, version: null })), view: { ...view, prefix: '' } }),
+  ];
 }
 
 function contents(frame) {
   const { entries, view, error, hasNext } = frame;
   if (error?.status === 410 && entries.length > 0) return [note('A pool here no longer keeps this time. These are the present folders; open one to see its past.'), entryList(frame)];
-  if (error) return error.status === 403 ? forbidden() : problem(error);
+  if (error) return access.may('read', view.prefix) ? problem(error) : ownFolders(view);
   const nothing = view.q ? 'No key matches.' : view.at === null ? `No keys here.${view.prefix && ' To see deleted ones, type an earlier time below, such as -5m.'}` : 'No keys here at this time.';
   return [
     entries.length > 0 ? entryList(frame) : note(nothing),
@@ -62,11 +67,12 @@ function contents(frame) {
 // `searched` counts the keys that a running search has read.
 export function browser(view, frame, searched) {
   const find = (text) => route.go({ q: text, after: null });
+  const [writable] = access.within('write', view.prefix);
   return h('aside#browser', { 'aria-label': 'Keys' },
     trail(view.prefix),
-    h('form.row', { role: 'search', onsubmit: onSubmit(find) },
+    access.may('read', view.prefix) && h('form.row', { role: 'search', onsubmit: onSubmit(find) },
       h('input#search', { type: 'search', 'aria-label': 'Search keys', placeholder: 'Search keys', value: route.get('q') ?? '', oninput: (event) => event.target.value === '' && find('') }),
-      h('button', { type: 'button', onclick: () => openUpload(view.prefix) }, 'Upload')),
+      writable !== undefined && h('button', { type: 'button', onclick: () => openUpload(writable) }, 'Upload')),
     searched > 0 && note(`Searching… ${count(searched)} keys so far`),
     frame && contents(frame));
 }

@@ -1,4 +1,5 @@
 // From a result to the event that caused it, and to the store as the lambda saw it.
+import { access } from '../base/access.js';
 import { h } from '../base/dom.js';
 import { duration, plural, sentence } from '../base/format.js';
 import { card, facts, keyName, note, problem } from '../base/parts.js';
@@ -19,9 +20,10 @@ export function causeCard(cause) {
     prefix: route.get('prefix') ?? '', ...(event && !event.key.startsWith(route.get('prefix') ?? '') && { prefix: folderOf(event.key) }),
     key: event?.key, at: cut.at_ns, seen: object.key, seen_version: object.version, pin: route.values.getAll('pin'),
   });
+  const writer = lambda ? `Lambda ${lambda}` : 'A lambda';
   return card('cause', 'Cause', seen && h('a.button', { href: seen }, 'See the store as the lambda saw it'),
     facts([
-      ['Written by', lambda ? h('a', { href: href('pipelines', { lambda }) }, `Lambda ${lambda}`) : 'A lambda'],
+      ['Written by', lambda && access.may('admin', object.key) ? h('a', { href: href('pipelines', { lambda }) }, writer) : writer],
       [cause.batch ? 'Last event of its batch' : cause.replayed ? 'Replayed event' : 'Event', event && versionLink(event)],
       ['After the event', event && duration(BigInt(object.time_ns) - BigInt(event.time_ns))],
       ['After the first write', origin && cause.hops > 1 && `${duration(BigInt(object.time_ns) - BigInt(origin.time_ns))}, ${plural(cause.hops, 'run')}`],

@@ -1,4 +1,5 @@
 // The selected key: its value at the cut, its versions, and what changed.
+import { access } from '../base/access.js';
 import { h } from '../base/dom.js';
 import { count, size, visible } from '../base/format.js';
 import { act, badge, card, facts, icon, keyName, note, table } from '../base/parts.js';
@@ -21,10 +22,11 @@ function numberForm(id, label, placeholder, value, change) {
 
 function valueCard({ key, version: current, value, absent }, live) {
   const version = value?.version ?? current;
+  const writable = access.may('write', key);
   const tools = [
     version && h('button', { onclick: () => act(() => download(version)) }, 'Download'),
-    h('button', { onclick: () => openUpload(key) }, 'New version'),
-    version && live && h('button', { onclick: () => confirmDelete(current) }, 'Delete'),
+    writable && h('button', { onclick: () => openUpload(key) }, 'New version'),
+    writable && version && live && h('button', { onclick: () => confirmDelete(current) }, 'Delete'),
     pinButton(key),
     h('a.button.square.quiet', { href: toKey(null), title: 'Close', 'aria-label': 'Close' }, icon('close')),
   ];

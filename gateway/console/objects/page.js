@@ -1,8 +1,9 @@
 // The Objects page. One loop loads frames for the slider's instant, and a slower one reads the histories around them.
+import { access } from '../base/access.js';
 import { h, render } from '../base/dom.js';
 import { count, sentence, visible } from '../base/format.js';
 import { loop } from '../base/loop.js';
-import { toast } from '../base/parts.js';
+import { loading, toast } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { createBar } from '../time/bar.js';
 import { formatTime } from '../time/time.js';
@@ -56,7 +57,9 @@ class Page {
     root.ondrop = (event) => {
       if (event.dataTransfer.files.length === 0) return;
       event.preventDefault();
-      openUpload(this.view.prefix, event.dataTransfer.files);
+      const [writable] = access.within('write', this.view.prefix);
+      if (writable === undefined) toast('Your token may not write here.', 'bad');
+      else openUpload(writable, event.dataTransfer.files);
     };
     this.draw();
   }
@@ -148,12 +151,13 @@ class Page {
 
   draw() {
     const { frame, failure, view } = this;
-    const empty = frame && !frame.error && frame.view.at === null && frame.view.scope === '["",null,null]' && frame.entries.length + frame.tiles.length === 0 && !frame.detail;
+    const empty = frame && !frame.error && frame.view.at === null && frame.view.scope === '["",null,null]' && frame.entries.length + frame.tiles.length === 0 && !frame.detail && access.may('write', '');
     render(this.root,
       h('div.panes', { class: failure && 'stale', 'data-at': frame?.cut.at, 'data-clock': frame?.cut.clock },
         browser(frame?.view ?? view, frame, this.searched),
         h('div#content', {},
           failure && h('p#failure.notice.bad', {}, sentence(failure.message), frame?.cut.at && ` The page still shows ${formatTime(frame.cut.at)}.`),
+          !failure && frame?.view.subject !== view.subject && loading(),
           empty ? welcome() : frame && this.content(frame))),
       !empty && this.bar);
     this.markBusy();

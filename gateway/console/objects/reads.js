@@ -1,13 +1,19 @@
 // Reads of metadata at a cut, {at, clock}. An `at` of null is the present.
-import { get, orError, path, request } from '../base/api.js';
+import { access } from '../base/access.js';
+import { ApiError, get, orError, path, request } from '../base/api.js';
 import { parseTime } from '../time/time.js';
 
 const SEARCH_PAGE = 10_000;
 
-export const list = (query, cut, signal) => get('v1/objects', { ...query, at: cut.at, clock: cut.clock }, signal);
+// A live page repeats its listings, so one that the gateway would deny is not sent: it would fill the audit log.
+export async function list(query, cut, signal) {
+  if (!access.may('read', query.prefix)) throw new ApiError(403, 'Your token may not list these keys.');
+  return get('v1/objects', { ...query, at: cut.at, clock: cut.clock }, signal);
+}
 
 export async function clusterTime(prefix, signal) {
-  return BigInt((await get('v1/objects', { prefix, limit: 1 }, signal)).at_ns);
+  const [readable] = [...access.within('read', prefix), ...access.within('read')];
+  return BigInt((await list({ prefix: readable ?? prefix, limit: 1 }, {}, signal)).at_ns);
 }
 
 // Some versions of a key. A key without any has an empty history.

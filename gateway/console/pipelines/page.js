@@ -3,7 +3,7 @@ import { get, orError, path } from '../base/api.js';
 import { h, render } from '../base/dom.js';
 import { count, duration, percent, rate, sentence, visible } from '../base/format.js';
 import { loop } from '../base/loop.js';
-import { act, badge, card, commands, note, problem, table } from '../base/parts.js';
+import { act, badge, card, commands, loading, note, problem, table } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { drawing, stateBadge } from './graph.js';
 import { busyWorkers, healthBadge, healthNotice, resultAge, skippedShare } from './health.js';
@@ -81,6 +81,7 @@ export function mount(root, life) {
     render(root, h('div.page', { class: failure && 'stale' },
       denied && h('section.welcome', {}, h('h1', {}, 'Pipelines need an admin token'), h('p', {}, 'Sign in with a token that has the admin role for a prefix or for all keys.')),
       failure && !denied && h('p#failure.notice.bad', {}, sentence(failure.message), state && ' These are the last figures that arrived.'),
+      !state && !failure && loading(),
       state && !denied && content(state)));
   }
 
