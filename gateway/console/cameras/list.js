@@ -39,6 +39,13 @@ export function row(event, { image, why } = {}, current, onclick) {
       h('small', {}, keyName(camera)))));
 }
 
+export function gapList(gaps, show) {
+  const item = (gap) => h('button.gap', { key: `${gap.from} ${gap.camera}`, onclick: () => show(gap) },
+    h('time', {}, formatClock(gap.from, 0)), h('span.length', {}, duration(gap.to - gap.from)), keyName(gap.camera));
+  return gaps.length > 0 && h('details#gaps', {}, h('summary', {}, `${plural(gaps.length, 'gap')} in the recording`),
+    gaps.slice(0, ROWS).map(item), gaps.length > ROWS && note(`The last ${ROWS} are listed.`));
+}
+
 export function pager(first, total, turn) {
   return total > ROWS && h('footer', {},
     h('button', { disabled: first === 0, onclick: () => turn(first - ROWS) }, 'Later'),

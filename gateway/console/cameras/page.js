@@ -8,12 +8,13 @@ import { openDownload } from '../clips/download.js';
 import { lateSpans } from '../objects/late.js';
 import { clusterTime, history } from '../objects/reads.js';
 import { createBar } from '../time/bar.js';
-import { SECOND, TIME_MAX, clamp, dayAround, max, min, parseTime, timeOf } from '../time/time.js';
+import { SECOND, TIME_MAX, clamp, compareTimes, dayAround, max, min, parseTime, timeOf } from '../time/time.js';
 import { Timeline } from '../time/timeline.js';
 import { LANES_MAX } from '../time/track.js';
 import { searchAdded } from './added.js';
 import { DayEvents } from './events.js';
-import { ROWS, filters, pager, row, summary } from './list.js';
+import { DayGaps } from './gaps.js';
+import { ROWS, filters, gapList, pager, row, summary } from './list.js';
 import { additions, noCameras, notices } from './notices.js';
 import { searchHistory } from './samples.js';
 import { findSite, isOutdated } from './site.js';
@@ -54,8 +55,10 @@ class Page {
   failures = new Map();
   added = new Map(); // key in the address -> what searchAdded() has found, once it has
   site = null;
-  stored = null; // {from, to} of all frames and results of its `site`
+  stored = null; // {from, to} of all frames and results of its `site`, and the time `now` of that reading
   found = null; // DayEvents
+  recordings = new Map(); // camera key -> {recording, gaps}: its DayGaps, and their latest result
+  gaps = []; // {camera, from, to} of the cameras that pass the filter, newest first
   searched = null; // the DayEvents for whose day the site's unknown keys have been searched
   events = []; // those that pass the filters
   labels = [];
@@ -78,7 +81,7 @@ class Page {
     });
     this.loops = {
       site: repeat(this.nextSite), screens: repeat(this.nextScreens), events: repeat(this.nextEvents), thumbnails: repeat(this.nextThumbnail),
-      unknown: repeat(this.nextUnknown), late: repeat(this.nextLate), added: repeat(this.nextAdded),
+      unknown: repeat(this.nextUnknown), late: repeat(this.nextLate), added: repeat(this.nextAdded), gaps: repeat(this.nextGaps),
     };
     route.addEventListener('change', () => this.navigate(), { signal: life });
     addEventListener('resize', () => this.draw(), { signal: life });
@@ -112,7 +115,8 @@ class Page {
 
   restartEvents() {
     this.found = null;
-    for (const name of ['events', 'unknown', 'late']) this.loops[name].restart();
+    this.recordings.clear();
+    for (const name of ['events', 'unknown', 'late', 'gaps']) this.loops[name].restart();
   }
 
   readAdded() {
@@ -130,6 +134,7 @@ class Page {
     this.timeline.selection = from && to && from <= to ? { from, to } : null;
     if (this.site && this.site.prefix !== this.prefix) {
       Object.assign(this, { site: null, stored: null, found: null, screens: [] });
+      this.recordings.clear();
       this.draw();
       for (const each of Object.values(this.loops)) each.restart();
     }
@@ -143,6 +148,7 @@ class Page {
     if (filter !== this.filter) {
       this.turn(0);
       this.loops.events.wake();
+      this.loops.gaps.wake();
     }
     if (choice !== this.choice) this.applyFilters();
     Object.assign(this, { filter, choice });
@@ -199,9 +205,26 @@ class Page {
       this.setExtent();
       this.applyFilters();
       this.loops.screens.wake();
+      this.loops.gaps.wake();
     }, signal);
     this.drawList();
     return SITE_MS;
+  }
+
+  // The extent is taken before the frames are read, or the time since then would count as a gap.
+  async nextGaps(signal) {
+    const { found, cameras, timeline: { extent } } = this;
+    if (!found?.started || !this.stored) return Infinity;
+    const started = performance.now();
+    const complete = await mapLimited(cameras, async ({ key }) => {
+      const recording = this.recordings.get(key)?.recording ?? new DayGaps(key, found.day);
+      await recording.update(signal);
+      signal.throwIfAborted();
+      this.recordings.set(key, { recording, gaps: recording.within(extent) });
+      return recording.complete;
+    });
+    this.applyFilters();
+    return complete.includes(false) ? performance.now() - started : Math.max(EVENTS_MS, 10 * (performance.now() - started));
   }
 
   async nextScreens(signal) {
@@ -229,6 +252,7 @@ class Page {
     const started = performance.now();
     await this.readEnds(signal);
     this.setExtent();
+    if (this.recordings.size === 0) this.loops.gaps.wake();
     return Math.max(EVENTS_MS, 4 * (performance.now() - started));
   }
 
@@ -238,14 +262,15 @@ class Page {
     const { site, stored } = this;
     const from = stored?.site === site ? stored.from : min(TIME_MAX, ...await read('asc'));
     const to = stored?.to > this.day.to ? stored.to : max(1n, ...await read('desc'));
+    const now = await clusterTime(this.prefix, signal);
     signal.throwIfAborted();
-    this.stored = { site, from, to };
+    this.stored = { site, from, to, now };
   }
 
-  // The timeline covers the part of the day that has data.
+  // The timeline covers the part of the day that has data. Today it ends now, so that a stopped recording shows.
   setExtent() {
     const { day, stored, timeline } = this;
-    const [from, to] = stored ? [max(day.from, stored.from), min(day.to, stored.to)] : [day.from, min(day.to, this.site.newest)];
+    const [from, to] = stored ? [max(day.from, stored.from), min(day.to, stored.now <= day.to && stored.now >= day.from ? max(stored.to, stored.now) : stored.to)] : [day.from, min(day.to, this.site.newest)];
     const spans = [{ from, to }, ...keysOf(this.site).flatMap(lateSpans)].filter((each) => each.from <= each.to);
     if (!timeline.held) timeline.extent = spans.length > 0 ? spans.reduce((a, b) => ({ from: min(a.from, b.from), to: max(a.to, b.to) })) : day;
     timeline.changed();
@@ -267,8 +292,9 @@ class Page {
     this.labels = [...new Set(seen.map((each) => each.label))].sort();
     this.events = seen.filter((each) => label === null || each.label === label);
     if (this.first >= this.events.length) this.first = 0;
+    this.gaps = cameras.flatMap(({ key }) => this.recordings.get(key)?.gaps.map((gap) => ({ ...gap, camera: key })) ?? []).sort((a, b) => compareTimes(b.from, a.from));
     timeline.lanes = (cameras.length > LANES_MAX ? [{ key: '', hue: 0 }] : cameras).map(({ key, hue }) => ({
-      key, hue, name: key || 'All cameras',
+      key, hue, name: key || 'All cameras', gaps: this.gaps.filter((each) => key === '' || each.camera === key),
       samples: this.events.filter((each) => key === '' || each.camera === key).map(({ from, to }) => ({ time: from, end: to, deleted: false })),
     }));
     timeline.changed();
@@ -310,6 +336,12 @@ class Page {
     timeline.play(to);
   }
 
+  showGap({ camera, from, to }) {
+    this.timeline.pause();
+    route.go({ show: camera, at: from, from, to });
+    this.timeline.zoomAround((from + to) / 2n, max(ZOOM, 2n * (to - from)));
+  }
+
   isSelected(event) {
     const { selection } = this.timeline;
     return selection?.from === this.around(event).from && selection.to <= event.to + MARGIN && event.camera === (route.get('show') ?? event.camera);
@@ -334,6 +366,7 @@ class Page {
       h('header', {}, filters(site.cameras, this.labels, this.day), summary(events.length, cameras.length === 0 || this.finished)),
       h('div.rows', { onscroll: this.loops.thumbnails.wake },
         additions(this.added, true),
+        gapList(found ? this.gaps : [], (gap) => this.showGap(gap)),
         h('ul', {}, events.slice(first, first + ROWS).map((each) => row(each, this.thumbnails.of(each), this.isSelected(each), () => this.play(each)))),
         pager(first, events.length, (next) => this.turn(next)),
         notices(site, cameras, found?.problems)),

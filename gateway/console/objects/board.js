@@ -27,8 +27,9 @@ function heightAmong(values) {
   return (value) => (high > low ? 38 - 36 * (value - low) / (high - low) : 20).toFixed(2);
 }
 
-// A value holds until the next version, so the curve has steps. It ends at a version that is no number.
-function curveOf({ samples, field }, span) {
+// A value holds until the next version, so the curve has steps. It ends at a version that is no number, and at the
+// key's last one.
+function curveOf({ samples, field, end }, span) {
   const values = samples.map(({ numbers }) => numbers?.get(field));
   const known = values.filter((value) => value !== undefined);
   const height = heightAmong(known);
@@ -36,7 +37,7 @@ function curveOf({ samples, field }, span) {
     const x = across(span, time);
     const before = values[index - 1] === undefined ? '' : `H${x}`;
     return values[index] === undefined ? before : `${before || `M${x} `}${before && 'V'}${height(values[index])}`;
-  }).join('') + (values.at(-1) === undefined ? '' : 'H200');
+  }).join('') + (values.at(-1) === undefined || samples.at(-1).time === end ? '' : 'H200');
 }
 
 function bandOf(steps, span) {

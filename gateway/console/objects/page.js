@@ -74,7 +74,7 @@ class Page {
     }
     if (this.view.scope !== before.scope || this.view.clock !== before.clock) {
       this.timeline.fit();
-      Object.assign(this.timeline, { extent: null, lanes: [] });
+      Object.assign(this.timeline, { extent: null, written: null, lanes: [] });
       this.timeline.changed();
     }
     this.searched = 0;

@@ -4,21 +4,29 @@ import { duration, plural, sentence, visible } from '../base/format.js';
 import { card, note } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { labels, positionOf, timeAt } from '../time/axis.js';
-import { formatTime } from '../time/time.js';
+import { SECOND, formatTime } from '../time/time.js';
 import { chooseField, fieldName } from './decode.js';
 
-function curve(samples, field, span) {
+const STEP_WIDTH_MIN = 0.002; // of the plot's width, so that a short burst shows beside a long silence
+const SILENCE = 10n * SECOND; // after which the caption gives the age of the last version
+
+// The line is dashed after the key's last version, because nothing has confirmed the value since.
+function curve({ samples, end }, field, span) {
   const data = samples.map((sample) => ({ x: Math.max(positionOf(span, sample.time), 0), y: sample.numbers?.get(field) ?? NaN, sample }));
   const radius = data.length <= 60 ? 2.5 : 0;
   data.push({ ...data.at(-1), x: 1 });
-  return { data, pointRadius: ({ dataIndex }) => (dataIndex < data.length - 1 ? radius : 0) };
+  const borderDash = ({ p1DataIndex }) => (p1DataIndex === data.length - 1 && samples.at(-1).time === end ? [3, 5] : undefined);
+  return { data, segment: { borderDash }, pointRadius: ({ dataIndex }) => (dataIndex < data.length - 1 ? radius : 0) };
 }
 
 // Two lines and the area between them, with a gap where steps have no numbers.
 function band(steps, span) {
   const line = (name) => steps.flatMap((step, index) => {
-    const point = (time, y) => ({ x: positionOf(span, time), y, step });
-    return [point(step.from, step[name]), ...(steps[index + 1]?.from === step.to ? [] : [point(step.to, step[name]), point(step.to, NaN)])];
+    const point = (x, y) => ({ x, y, step });
+    const from = positionOf(span, step.from);
+    const to = Math.max(positionOf(span, step.to), from + STEP_WIDTH_MIN);
+    const continues = index + 1 < steps.length && positionOf(span, steps[index + 1].from) <= to;
+    return [point(from, step[name]), ...(continues ? [] : [point(to, step[name]), point(to, NaN)])];
   });
   return [{ label: 'Maximum', data: line('max'), pointRadius: 0, fill: '+1' }, { label: 'Minimum', data: line('min'), pointRadius: 0 }];
 }
@@ -73,7 +81,8 @@ export class Plot {
             afterBuildTicks: (scale) => { scale.ticks = axis().map(({ position }) => ({ value: position })); },
             ticks: { color: () => color('muted'), maxRotation: 0, callback: (_, index) => axis()[index]?.text },
           },
-          y: { grid: { color: () => color('line') }, ticks: { color: () => color('muted'), maxTicksLimit: 6 } },
+          // A border would cover a history that a long silence has squeezed to the left edge.
+          y: { grid: { color: () => color('line'), drawBorder: false }, ticks: { color: () => color('muted'), maxTicksLimit: 6 } },
         },
       },
     });
@@ -85,7 +94,7 @@ export class Plot {
     if (inputs.every((each, index) => each === this.#drawn[index])) return;
     this.#drawn = inputs;
     this.#chart ??= this.#create();
-    const lines = !lane.dense || lane.extremes.error ? [curve(lane.samples, field, span)] : band(lane.field === field ? lane.extremes.steps : [], span);
+    const lines = !lane.dense || lane.extremes.error ? [curve(lane, field, span)] : band(lane.field === field ? lane.extremes.steps : [], span);
     this.#chart.data.datasets = lines.map((line) => ({ stepped: 'before', borderWidth: 1.5, clip: 4, borderColor: hue, backgroundColor: hue, ...line }));
     this.#canvas.setAttribute('aria-label', `Plot of ${lane.key} ${fieldName(field)}`);
     this.#chart.update();
@@ -102,6 +111,9 @@ export class Plot {
     this.#placeCursor(this.#chart);
     const choice = field !== '' && h('select#field', { 'aria-label': 'Field', value: field, onchange: (event) => route.replace({ field: event.target.value }) },
       lane.fields.map((each) => h('option', { key: each, value: each }, visible(fieldName(each)))));
-    return card('plot', 'Plot', choice, this.#holder, note(caption(lane, field)));
+    const silence = this.timeline.at === null && at - lane.end > SILENCE && ` The last version is ${duration(at - lane.end)} old.`;
+    const squeezed = !this.timeline.zoomed && this.timeline.written && positionOf(span, this.timeline.written.to) < 0.5;
+    const tools = [squeezed && h('button', { onclick: () => this.timeline.toggleFit() }, 'Zoom to the versions'), choice];
+    return card('plot', 'Plot', tools, this.#holder, note(caption(lane, field), silence));
   }
 }

@@ -1,7 +1,7 @@
 // Reads the histories of the keys on the page, for the slider's lanes, the plots and the film.
 import { fromBase64, orError, path, readLines, request } from '../base/api.js';
 import { mapLimited } from '../base/loop.js';
-import { max, min, timeOf } from '../time/time.js';
+import { SECOND, max, min, timeOf } from '../time/time.js';
 import { FIELDS_MAX, chooseField, decodeText, numbersOf } from './decode.js';
 import { detectionsOf } from './detections.js';
 import { readExtremes } from './extremes.js';
@@ -10,6 +10,7 @@ import { history } from './reads.js';
 const EXACT_MAX = 1000; // versions in the visible span; a longer history is sampled
 const SAMPLES = 500n;
 const PLOTTED_BYTES_MAX = 8192;
+const IMPORTED_AFTER = 86_400n * SECOND; // from a version's event time to its commit
 const STREAM_BYTES_MAX = 16 * 1024 * 1024;
 
 // Null if the stream is too long, which values that are much larger than the latest one can cause.
@@ -68,9 +69,13 @@ export async function survey(frame, timeline, signal) {
   const times = versions.map((each) => max(timeOf(each, clock), 1n));
   // Keys beyond the board may have been written at any time up to now.
   if (frame.moreKeys && clock === 'platform') times.push(frame.present.now || frame.cut.at);
+  const written = times.length > 0 ? { from: min(...times), to: max(...times) } : null;
+  // A live page ends now, so that a silent sensor shows. That would only squeeze an import of old readings.
+  if (frame.view.at === null && versions.some((each) => timeOf(each, 'platform') - timeOf(each, clock) < IMPORTED_AFTER)) times.push(frame.cut.at);
   if (timeline.extent !== null) times.push(timeline.extent.from, timeline.extent.to);
   signal.throwIfAborted();
   if (timeline.held) return;
+  timeline.written = written;
   timeline.extent = times.length > 0 ? { from: min(...times), to: max(...times) } : null;
 
   const { span } = timeline;
@@ -85,7 +90,7 @@ export async function survey(frame, timeline, signal) {
     const extremes = !dense || field === undefined ? null
       : known?.field === field ? known.extremes : await readExtremes(key, field, grid, clock, signal).catch(orError);
     const hue = Math.max(frame.tiles.findIndex((tile) => tile.key === key), 0) % 6;
-    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp, samples, dense, newest: each.newest, grid, fields, field, extremes };
+    return { key, name: key.startsWith(prefix) ? key.slice(prefix.length) || key : key, hue, stamp, samples, dense, newest: each.newest, end: timeOf(last, clock), grid, fields, field, extremes };
   });
   signal.throwIfAborted();
   timeline.lanes = lanes;

@@ -77,7 +77,7 @@ export function createBar(timeline, { neighbor, present, unit = 'version', tools
         h('span.length', {}, span && duration(span.to - span.from)),
         h('div.group.zoom', {},
           iconButton('minus', 'Zoom out', () => timeline.zoom(2), idle),
-          iconButton('fit', 'Show the whole history', () => timeline.fit(), idle),
+          iconButton('fit', 'Show the whole history', () => timeline.toggleFit(), idle),
           iconButton('plus', 'Zoom in', () => timeline.zoom(0.5), idle))),
       track(timeline, step));
   }

@@ -3,7 +3,7 @@
 export const MS = 1_000_000n;
 export const SECOND = 1000n * MS;
 export const TIME_MAX = 2n ** 63n - 1n;
-const UNITS = { ns: 1n, us: 1000n, µs: 1000n, ms: MS, s: SECOND, m: 60n * SECOND, min: 60n * SECOND, h: 3600n * SECOND, d: 86_400n * SECOND };
+const UNITS = { ns: 1n, us: 1000n, µs: 1000n, ms: MS, s: SECOND, m: 60n * SECOND, min: 60n * SECOND, h: 3600n * SECOND, d: 86_400n * SECOND, w: 7n * 86_400n * SECOND, y: 365n * 86_400n * SECOND };
 const EXAMPLES = 'Write a time like 2026-11-23 14:05:09.5, 14:05, -5m or 1795401600s.';
 const CALENDAR = /^(?:(\d{4})-(\d\d?)-(\d\d?))?(?:(?:^|[t ]\s*)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*(z|utc|gmt|[+-]\d\d(?::?\d\d)?)?)?$/;
 
@@ -58,7 +58,7 @@ function parseCalendar(match, shown) {
 }
 
 function parseAny(text, now, shown) {
-  const number = /^(-)?\s*(\d+)(?:\.(\d+))?\s*(ns|us|µs|ms|s|min|m|h|d)?( ago)?$/.exec(text);
+  const number = /^(-)?\s*(\d+)(?:\.(\d+))?\s*(ns|us|µs|ms|s|min|m|h|d|w|y)?( ago)?$/.exec(text);
   if (number === null) {
     const calendar = text === '' ? null : CALENDAR.exec(text);
     if (calendar === null) throw new Error(EXAMPLES);

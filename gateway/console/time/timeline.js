@@ -9,7 +9,8 @@ const WAIT_MS = 200; // during playback, the handle waits this long for the page
 
 export class Timeline extends EventTarget {
   extent = null; // {from, to} of the histories on the page; null: there are none
-  lanes = []; // {key, samples, dense}; a sample with an `end` is a span
+  written = null; // the part of the extent that has versions, if the page tells
+  lanes = []; // {key, samples, dense, gaps}; a sample with an `end` is a span, and a gap is {from, to}
   selection = null; // {from, to}
   shown = null; // the instant that the page shows, which follows `at` once its data has arrived
   now = 0n; // the latest cluster time seen
@@ -98,20 +99,30 @@ export class Timeline extends EventTarget {
     if (this.zoomed) this.#setZoom(null);
   }
 
+  // Shows the whole extent, and from there the part that has versions: a long silence squeezes that.
+  toggleFit() {
+    const { written, extent } = this;
+    if (this.zoomed || written === null || extent === null || written.to >= extent.to) return this.fit();
+    this.seek(clamp(this.at ?? written.to, written.from, written.to));
+    this.#setZoom(written);
+  }
+
   // Plays from the chosen instant, or from the start if that is the end. It pauses at `until`, or else is live at the end.
+  // It leaves out the time after the last version.
   play(until) {
     const span = this.span;
     if (span === null) return;
-    let at = this.at === null || this.at >= this.extent.to ? span.from : max(this.at, this.extent.from);
+    const last = () => (this.written ?? this.extent).to;
+    let at = this.at === null || this.at >= last() ? span.from : max(this.at, this.extent.from);
     let before = null;
     let moved = -Infinity;
     const tick = (clock) => {
       if (this.span === null) return this.pause();
-      const seconds = Number(this.span.to - this.span.from) / Number(SECOND);
+      const seconds = Number(min(this.span.to, last()) - this.span.from) / Number(SECOND);
       const speed = this.speed === 'auto' ? Math.max(1, seconds / AUTO_SECONDS) : Number(this.speed);
       at += BigInt(Math.round(Math.min(clock - (before ?? clock), 1000) * 1e6 * speed));
       before = clock;
-      const end = min(until ?? TIME_MAX, this.extent.to);
+      const end = min(until ?? TIME_MAX, last());
       if (at >= end) return this.seek(until ? end : null);
       this.#playing = requestAnimationFrame(tick);
       if (this.shown !== this.at && clock - moved < WAIT_MS) return; // a slow computer needs the time for the page

@@ -30,6 +30,13 @@ function lane(each, span) {
     h('path', { d: puts }), h('path.deletes', { d: deletes }));
 }
 
+// Drawn over the lanes, in a drawing of its own for the hatching.
+function gapsOf({ key, gaps = [] }, span) {
+  const x = (time) => (within(positionOf(span, time)) * WIDTH).toFixed(1);
+  const d = gaps.filter(({ from, to }) => to > span.from && from < span.to).map(({ from, to }) => `M${x(from)} 0v1H${x(to)}v-1z`).join('');
+  return h('svg.gaps', { key, viewBox: `0 0 ${WIDTH} 1`, preserveAspectRatio: 'none', 'aria-hidden': 'true' }, h('path', { d }, h('title', {}, 'No recording')));
+}
+
 function pointerPosition(event) {
   const box = event.currentTarget.getBoundingClientRect();
   return within((event.clientX - box.left) / box.width);
@@ -45,7 +52,7 @@ function handlers(timeline, step) {
     PageDown: () => timeline.nudge(-0.1), PageUp: () => timeline.nudge(0.1),
     Home: () => timeline.extent && timeline.seek(timeline.extent.from), End: () => timeline.seek(null),
     ' ': () => timeline.togglePlay(),
-    '+': () => timeline.zoom(0.5), '=': () => timeline.zoom(0.5), '-': () => timeline.zoom(2), 0: () => timeline.fit(),
+    '+': () => timeline.zoom(0.5), '=': () => timeline.zoom(0.5), '-': () => timeline.zoom(2), 0: () => timeline.toggleFit(),
   };
   return {
     onpointerdown(event) {
@@ -84,6 +91,7 @@ export function track(timeline, step) {
       'aria-valuetext': at === null ? 'Live' : formatZoned(at), 'data-from': span?.from, 'data-to': span?.to, ...handlers(timeline, step),
     },
     h('div.marks', {}, lanes.map((each) => lane(each, span))),
+    lanes.some(({ gaps }) => gaps?.length > 0) && h('div.unrecorded', {}, lanes.map((each) => gapsOf(each, span))),
     h('div.future', { style: { left: along(position) } }),
     selection && span && h('div.selection', { style: { left: along(within(positionOf(span, selection.from))), right: along(1 - within(positionOf(span, selection.to))) } }),
     h('div.axis', {}, axis.map((each) => h('span', { style: { left: along(each.position) } }, each.text))),

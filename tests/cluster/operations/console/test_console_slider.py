@@ -60,6 +60,8 @@ def test_dragging_shows_only_consistent_cuts(page, three_nodes, versions, clock)
     open_river(page, three_nodes)
     page.click(".clocks button", clock)
     times = sorted(int(each["object_time_ns" if clock == "Event time" else "time_ns"]) for each in versions)
+    page.until(lambda: page.attributes("#slider", "data-from") == [str(times[0])])
+    page.click("button", "Show the whole history")  # without the time since the last version
     page.until(lambda: page.attributes("#slider", "data-from") == [str(times[0])] and page.attributes("#slider", "data-to") == [str(times[-1])])
     record_changes(page)
     chance = random.Random(SEED)
@@ -96,7 +98,7 @@ def test_the_keyboard_steps_through_every_change_and_plays(page, three_nodes, ve
     see_cut(page, versions[5]["time_ns"])
     page.press("ARROW_LEFT")
     see_cut(page, versions[4]["time_ns"])
-    page.press("+")
+    page.press("0", "+")
     whole = int(versions[-1]["time_ns"]) - int(versions[0]["time_ns"])
     assert abs(int(page.attributes("#slider", "data-to")[0]) - int(page.attributes("#slider", "data-from")[0]) - whole / 2) < 2
     page.press("0")
