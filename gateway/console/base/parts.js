@@ -40,10 +40,11 @@ export const card = (id, title, tools, ...children) =>
 export const facts = (pairs) => h('dl.facts', {}, pairs.filter(([, value]) => value != null && value !== false && value !== '')
   .map(([term, value]) => h('div', { key: term }, h('dt', {}, term), h('dd', {}, value))));
 
-// A heading that starts with # is that of a column of numbers. `rows` are {key, cells, current}.
-export function table(headings, rows) {
+// A heading that starts with # is that of a column of numbers. `rows` are {key, cells, current}. On a phone, each row
+// of a `stacked` table is a block of labeled values.
+export function table(headings, rows, { stacked = false } = {}) {
   const align = (index) => headings[index].startsWith('#') && 'number';
-  return h('div.scroll', {}, h('table', {},
+  return h('div.scroll', {}, h('table', { class: stacked && 'stacked' },
     h('thead', {}, h('tr', {}, headings.map((text, index) => h('th', { scope: 'col', class: align(index) }, text.replace('#', ''))))),
     h('tbody', {}, rows.map(({ key, cells, current }) => h('tr', { key, 'aria-current': current && 'true' },
       cells.map((cell, index) => h('td', { class: align(index), 'data-heading': headings[index].replace('#', '') }, cell)))))));

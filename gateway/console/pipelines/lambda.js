@@ -52,7 +52,7 @@ function canaryCard({ name, canary, beside_canary: current }, call) {
     key, cells: [`${key} v${trial.version}`, stateBadge(trial.state), percent(share), count(trial.events), count(trial.failures), count(trial.parked), duration(trial.run_ns_mean), duration(trial.run_ns_max)],
   });
   return card('canary', 'Canary', [button('Change share', changeShare), button('Drop', drop), button('Promote', promote, { class: 'primary' })],
-    table(['Version', 'State', '#Keys', '#Events', '#Failed runs', '#Parked', '#Mean run', '#Longest run'], [current && row('Current', current, 1 - canary.share), row('Canary', canary, canary.share)].filter(Boolean)),
+    table(['Version', 'State', '#Keys', '#Events', '#Failed runs', '#Parked', '#Mean run', '#Longest run'], [current && row('Current', current, 1 - canary.share), row('Canary', canary, canary.share)].filter(Boolean), { stacked: true }),
     canary.last_error && h('pre.error', { tabindex: 0 }, 'Last error of the canary: ', visible(canary.last_error)));
 }
 
@@ -77,7 +77,7 @@ function parkedCard(lambda, call) {
     };
   });
   return card('parked', `Parked events (${total})`, [button('Replay all', replay({})), button('Skip all', skip({}, 'all parked events'))],
-    lambda.parked_events ? table(['Event', 'Parked', 'Error', '#Action'], rows) : note('The list is unavailable while a shard does not respond.'),
+    lambda.parked_events ? table(['Event', 'Parked', 'Error', '#Action'], rows, { stacked: true }) : note('The list is unavailable while a shard does not respond.'),
     events.length > PARKED_ROWS && note(`The first ${PARKED_ROWS} are listed.`));
 }
 

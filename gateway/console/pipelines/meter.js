@@ -31,10 +31,11 @@ export class Meter {
     return now > first.time ? { seconds: (now - first.time) / 1000, grown: counters.map((value, index) => value - (first.counters[index] ?? 0)) } : null;
   }
 
-  // Events per second and the mean duration of a run.
-  lambda({ name, events = 0, runs = 0, run_ns: runNs = 0 }) {
-    const window = this.read(`lambda ${name}`, [events, runs, runNs]);
-    return { rate: window && window.grown[0] / window.seconds, run: window?.grown[1] > 0 ? window.grown[2] / window.grown[1] : null };
+  // Events and writes per second, and the mean duration of a run.
+  lambda({ name, events = 0, runs = 0, run_ns: runNs = 0, effects = 0 }) {
+    const window = this.read(`lambda ${name}`, [events, runs, runNs, effects]);
+    const perSecond = (index) => window && window.grown[index] / window.seconds;
+    return { rate: perSecond(0), writes: perSecond(3), run: window?.grown[1] > 0 ? window.grown[2] / window.grown[1] : null };
   }
 
   flow(graph, { from, to, count, buckets = [] }) {

@@ -1,21 +1,28 @@
-// The Pipelines page: a graph, the selected lambda, and the list of all lambdas.
+// The Pipelines page: a graph, the pipelines without one, the selected lambda, and the list of all lambdas.
+import { access } from '../base/access.js';
 import { get, orError, path } from '../base/api.js';
 import { h, render } from '../base/dom.js';
 import { count, duration, percent, rate, sentence, visible } from '../base/format.js';
 import { loop } from '../base/loop.js';
 import { act, badge, card, commands, loading, note, problem, table } from '../base/parts.js';
 import { route } from '../base/route.js';
-import { drawing, stateBadge } from './graph.js';
+import { drawing, stateBadge, undeclaredDrawing } from './graph.js';
 import { busyWorkers, healthBadge, healthNotice, resultAge, skippedShare } from './health.js';
 import { lambdaPanel } from './lambda.js';
 import { followLog } from './log.js';
 import { Meter, WINDOW_MS } from './meter.js';
+import { pipelinesOf, undeclaredLambdas } from './undeclared.js';
 import { openGraphEditor, openLambdaUpload } from './uploads.js';
+import { Writers } from './writers.js';
 
 const POLL_MS = 1000;
-const PAGE_MARGINS = 84; // pixels beside a drawing
+const SEARCH_MS = 5000;
+
+const drawingWidth = (page) => page.clientWidth - (innerWidth > 760 ? 84 : 48); // less the padding of the page and of a card
 
 const uploadButton = () => h('button.primary', { onclick: () => act(() => openLambdaUpload()) }, 'Upload a lambda');
+
+const needsAdmin = () => h('section.welcome', {}, h('h1', {}, 'Pipelines need an admin token'), h('p', {}, 'Sign in with a token that has the admin role for a prefix or for all keys.'));
 
 function firstSteps() {
   return h('section#welcome.welcome', {}, h('h1', {}, 'No lambdas yet'),
@@ -35,6 +42,16 @@ function graphCard(graphs, graph, lambdas, width) {
     note(`Each edge shows its writes per second and its latency (median · 99th percentile) over the last ${WINDOW_MS / 1000} s, and the age of the oldest unfinished event at its end.`));
 }
 
+function undeclaredCard(lambdas, { writes, partial }, failure, width) {
+  const pipelines = pipelinesOf(lambdas, writes ?? []);
+  const found = failure ? `The search for their writes failed. ${sentence(failure.message)}` : writes === null ? 'Looking for their writes…'
+    : `The writes are those that caused the latest versions of ${partial ? 'a sample of the keys, so some can be missing' : 'the stored keys'}.`;
+  return card('undeclared', 'Pipelines without a graph', null,
+    h('div.drawings', {}, pipelines.map((each) => undeclaredDrawing(each, width))),
+    note('Each lambda stands between the keys that it watches and those that it writes. ',
+      pipelines.some(({ edges }) => edges.some(({ joins }) => joins)) && 'A dashed edge is a join. ', found));
+}
+
 function lambdasCard(lambdas) {
   const rows = lambdas.map((lambda) => ({
     key: lambda.name, current: lambda.name === route.get('lambda'),
@@ -47,14 +64,17 @@ function lambdasCard(lambdas) {
     ],
   }));
   return card('lambdas', 'Lambdas', [h('button', { onclick: () => act(() => openGraphEditor()) }, 'Apply a graph'), uploadButton()],
-    table(['Name', 'State', '#Version', '#Rate', '#Run', '#Busy workers', '#Result age', '#Skipped', '#Lag', '#Events', '#Failed runs', '#Parked'], rows),
+    table(['Name', 'State', '#Version', '#Rate', '#Run', '#Busy workers', '#Result age', '#Skipped', '#Lag', '#Events', '#Failed runs', '#Parked'], rows, { stacked: true }),
     lambdas.filter(({ name }) => name !== route.get('lambda')).map(healthNotice));
 }
 
 export function mount(root, life) {
+  if (!access.anywhere('admin')) return render(root, h('div.page', {}, needsAdmin()));
   const meter = new Meter();
-  let state = null; // {graphs, lambdas, selected}
+  const writers = new Writers();
+  let state = null; // {graphs, lambdas, selected, name}; `name` is the lambda that the address asked for
   let failure = null;
+  let searchFailure = null;
   let log = null; // {name, element, life}
 
   function follow(name) {
@@ -64,26 +84,38 @@ export function mount(root, life) {
     log = name === undefined ? null : { name, life: own, element: followLog(name, AbortSignal.any([life, own.signal])) };
   }
 
-  function content({ graphs, lambdas, selected }) {
+  function content({ graphs, lambdas, selected, name: chosen }) {
     if (graphs.length + lambdas.length === 0) return firstSteps();
-    const owner = graphs.find(({ stages }) => stages.some(({ name }) => name === route.get('lambda')));
+    const owner = graphs.find(({ stages }) => stages.some(({ name }) => name === chosen));
     const graph = owner ?? graphs.find(({ name }) => name === route.get('graph')) ?? graphs[0];
-    const missing = owner?.stages.find(({ name }) => name === route.get('lambda')).error;
+    const missing = owner?.stages.find(({ name }) => name === chosen).error;
+    const undeclared = undeclaredLambdas(graphs, lambdas);
+    const width = drawingWidth(root.firstChild);
     return [
-      graph && graphCard(graphs, graph, lambdas, root.firstChild.clientWidth - PAGE_MARGINS),
+      graph && graphCard(graphs, graph, lambdas, width),
+      undeclared.length > 0 && undeclaredCard(undeclared, writers, searchFailure, width),
       selected?.error instanceof Error ? problem(missing ? new Error(missing) : selected.error) : selected && lambdaPanel(selected, owner?.name ?? null, log.element, polls.wake),
       lambdasCard(lambdas),
     ];
   }
 
   function draw() {
-    const denied = failure?.status === 403;
     render(root, h('div.page', { class: failure && 'stale' },
-      denied && h('section.welcome', {}, h('h1', {}, 'Pipelines need an admin token'), h('p', {}, 'Sign in with a token that has the admin role for a prefix or for all keys.')),
-      failure && !denied && h('p#failure.notice.bad', {}, sentence(failure.message), state && ' These are the last figures that arrived.'),
-      !state && !failure && loading(),
-      state && !denied && content(state)));
+      failure && h('p#failure.notice.bad', {}, sentence(failure.message), state && ' These are the last figures that arrived.'),
+      !failure && state?.name !== route.get('lambda') && loading(),
+      state && content(state)));
   }
+
+  const searches = loop(life, async (signal) => {
+    if (!state || undeclaredLambdas(state.graphs, state.lambdas).length === 0) return Infinity;
+    const started = performance.now();
+    await writers.search(signal);
+    searchFailure = null;
+    draw();
+    return Math.max(SEARCH_MS, 20 * (performance.now() - started));
+  }, (error) => {
+    searchFailure = error;
+  });
 
   const polls = loop(life, async (signal) => {
     const name = route.get('lambda');
@@ -96,7 +128,8 @@ export function mount(root, life) {
     if (selected) selected.recent = lambdas.find((each) => each.name === name)?.recent ?? { rate: null, run: null };
     const opened = selected?.name !== undefined && selected.name !== state?.selected?.name;
     follow(selected?.name);
-    state = { graphs, lambdas, selected };
+    if (lambdas.length !== state?.lambdas.length) searches.wake();
+    state = { graphs, lambdas, selected, name };
     failure = null;
     draw();
     if (opened) root.querySelector('#overview').scrollIntoView({ block: 'nearest' });
@@ -106,5 +139,7 @@ export function mount(root, life) {
     draw();
   });
   route.addEventListener('change', polls.restart, { signal: life });
+  route.addEventListener('change', draw, { signal: life });
+  addEventListener('resize', draw, { signal: life });
   draw();
 }
