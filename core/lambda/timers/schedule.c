@@ -140,7 +140,9 @@ static struct pending *pending_create(struct slice key, const struct lambda__tim
         return self;
     memcpy(self->bytes + key.size, value, size);
     self->wake_ns = version == 0 ? 0 : timer->head.due;
-    self->wake_ns += 1 + (timer->timed.kind == LAMBDA__EVERY && timer->head.fired ? timer->timed.span : 0);
+    if (timer->timed.kind == LAMBDA__EVERY && timer->head.fired)
+        self->wake_ns = lambda__timed_next_tick(timer->text, &timer->timed, self->wake_ns);
+    self->wake_ns++;
     return self;
 }
 
@@ -196,7 +198,7 @@ static void add_periodic(struct lambda__schedule *self, const struct lambda *lam
         if (lambda->wanted[i].kind != MAP_WATCH_TIMED || !lambda__timer_init(&timer, lambda->wanted[i].text, "") ||
             timer.timed.kind != LAMBDA__EVERY)
             continue;
-        timer.head.due = (clock_realtime_ns() / timer.timed.span + 1) * timer.timed.span;
+        timer.head.due = lambda__timed_next_tick(timer.text, &timer.timed, clock_realtime_ns());
         lambda__timer_name(&timer, &name);
         lambda__state_key(lambda, name.text, &key);
         learn(self, pending_create((struct slice){key.text, key.size}, &timer, 0, 0));
@@ -224,11 +226,12 @@ static void next_tick(const struct lambda__schedule *self, struct lambda__timer 
 {
     uint64_t period = timer->timed.span;
     uint64_t kept = CATCH_UP_TICKS * period > CATCH_UP_NS ? CATCH_UP_TICKS * period : CATCH_UP_NS;
-    timer->head.due += timer->head.fired ? period : 0;
+    if (timer->head.fired)
+        timer->head.due = lambda__timed_next_tick(timer->text, &timer->timed, timer->head.due);
     if (now <= timer->head.due || now - timer->head.due < kept + period)
         return;
     uint64_t skipped = (now - timer->head.due - kept) / period;
-    timer->head.due += skipped * period;
+    timer->head.due = lambda__timed_next_tick(timer->text, &timer->timed, timer->head.due + skipped * period - 1);
     lambda__print(self->lambda->slot, "%llu ticks of \"%s\" are skipped: the lambda was too far behind",
                   (unsigned long long)skipped, timer->text);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/local_time.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/timed__.h"
 
@@ -28,6 +29,24 @@ static bool span_good(uint64_t span)
     return span >= LAMBDA__SPAN_MIN_NS && span <= LAMBDA__SPAN_MAX_NS;
 }
 
+static bool parse_daily(const char *text, struct lambda__timed *out)
+{
+    char time[sizeof("HH:MM:SS")];
+    int zone_at = 0;
+    (void)sscanf(text, TIMER_DAILY "%8s %n", time, &zone_at);
+    *out = (struct lambda__timed){.kind = LAMBDA__EVERY, .span = 86400 * NS_PER_S, .zone_at = (uint32_t)zone_at};
+    return zone_at != 0 && time_of_day_parse(time, &out->second_of_day);
+}
+
+uint64_t lambda__timed_next_tick(const char *text, const struct lambda__timed *timed, uint64_t after_ns)
+{
+    struct time_zone zone;
+    if (timed->zone_at == 0)
+        return (after_ns / timed->span + 1) * timed->span;
+    (void)time_zone_find(text + timed->zone_at, &zone); /* a zone that was loaded once stays in memory */
+    return time_of_day_next(timed->second_of_day, &zone, after_ns);
+}
+
 const char *lambda__timed_parse(const char *text, struct lambda__timed *out)
 {
     static const char unknown[] = "it registers a kind of timer that this node does not know";
@@ -41,6 +60,8 @@ const char *lambda__timed_parse(const char *text, struct lambda__timed *out)
     }
     if (strlen(text) >= LAMBDA__TIMED_BYTES)
         return unknown;
+    if (strncmp(text, TIMER_DAILY, strlen(TIMER_DAILY)) == 0)
+        return parse_daily(text, out) ? NULL : unknown;
     if (word_take(&text, "every "))
         out->kind = LAMBDA__EVERY;
     else if (word_take(&text, "window "))
@@ -158,6 +179,20 @@ static int every(const struct sluice_host *host, uint64_t period_ns, sluice_call
     return add(host, text, 0, NULL, 0, callback, closure);
 }
 
+static int daily(const struct sluice_host *host, const char *time, const char *time_zone, sluice_callback callback,
+                 void *closure)
+{
+    char text[LAMBDA__TIMED_BYTES];
+    uint32_t second;
+    if (time == NULL || !time_of_day_parse(time, &second))
+        return refuse(host, "a daily timer needs " TIME_OF_DAY_EXPECTED);
+    if (time_zone == NULL || !time_zone_find(time_zone, &(struct time_zone){0}) ||
+        snprintf(text, sizeof(text), TIMER_DAILY "%02u:%02u:%02u %s", second / 3600, second / 60 % 60, second % 60,
+                 time_zone) >= (int)sizeof(text))
+        return refuse(host, "a daily timer's time zone must be " TIME_ZONE_EXPECTED);
+    return add(host, text, 0, NULL, 0, callback, closure);
+}
+
 static int on_window(const struct sluice_host *host, int kind, const char *pattern, uint64_t size_ns, uint64_t step_ns,
                      sluice_callback callback, void *closure)
 {
@@ -179,6 +214,7 @@ void lambda__timed_offer(struct sluice_host *host)
 {
     host->on_timer = on_timer;
     host->every = every;
+    host->daily = daily;
     host->on_window = on_window;
     host->on_all = on_all;
     host->timer_set = lambda__timer_set;
@@ -212,6 +248,8 @@ const char *lambda__timed_error(const struct lambda *lambda)
         const char *why = lambda__timed_parse(lambda->wanted[i].text, &timed);
         if (why != NULL)
             return why;
+        if (timed.zone_at != 0 && !time_zone_find(lambda->wanted[i].text + timed.zone_at, &(struct time_zone){0}))
+            return "this node does not know the time zone of its daily timer; install or update the package tzdata";
         for (size_t back = timed.kind == LAMBDA__WINDOW ? 1 : timed.inputs; back > 0; back--)
             if (back > i || lambda->wanted[i - back].pattern == NULL)
                 return "a window or a fan-in lacks its watches";

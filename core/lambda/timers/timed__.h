@@ -18,16 +18,21 @@
 enum lambda__timed_kind { LAMBDA__TIMER = 1, LAMBDA__EVERY = 2, LAMBDA__WINDOW = 4, LAMBDA__FAN_IN = 8 };
 
 /* A watch of the kind MAP_WATCH_TIMED. Its text identifies it across versions of the lambda, and is frozen:
- * "timer NAME", "every PERIOD", "window SIZE STEP" or "fan-in TIMEOUT INPUTS", in nanoseconds. The watch before a
+ * "timer NAME", "every PERIOD", "window SIZE STEP" or "fan-in TIMEOUT INPUTS", in nanoseconds, or
+ * "every day HH:MM:SS ZONE". The watch before a
  * window is its pattern, and the watches before a fan-in are its inputs. Their callbacks do nothing. */
 struct lambda__timed {
     enum lambda__timed_kind kind;
     uint64_t span; /* the period, size or timeout */
     uint64_t step;
     uint32_t inputs;
+    uint32_t second_of_day;
+    uint32_t zone_at; /* of a daily timer, whose span is a day: where its zone begins in the text; else 0 */
 };
 /* NULL, or what is wrong with the text. */
 const char *lambda__timed_parse(const char *text, struct lambda__timed *out);
+/* Of a periodic timer whose text lambda__timed_error has accepted: its first tick after this time. */
+uint64_t lambda__timed_next_tick(const char *text, const struct lambda__timed *timed, uint64_t after_ns);
 /* The index of the first registration with this text that applies to the key; `count` if there is none. */
 size_t lambda__timed_find(const struct lambda__watch *watches, size_t count, const char *text, const char *key);
 bool lambda__timed_handles(const struct lambda *lambda, const char *text, const char *key);
