@@ -53,6 +53,11 @@ enum sluice_status change__history_pool_removed(struct edit *edit, const struct 
 enum sluice_status change__lambda_key(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 enum sluice_status change__lambda_signed(struct edit *edit, struct map_lambda *lambda) SLUICE_MUST_CHECK;
 
+/* rename.c: gives this name to the lambda that the change continues, whose version is then 0. */
+enum sluice_status change__lambda_rename(struct edit *edit, const char *name) SLUICE_MUST_CHECK;
+/* Sets the first name of a new version. */
+enum sluice_status change__lambda_first_name(struct edit *edit, struct map_lambda *lambda) SLUICE_MUST_CHECK;
+
 /* owners.c: refuses a change whose author does not own what it names. Called before the change, and after it. */
 void change__check_owner(struct edit *edit);
 

@@ -201,6 +201,8 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
     check_wait_for(edit, lambda);
     enum sluice_status status = take_order(edit, lambda);
     if (status == SLUICE_OK)
+        status = change__lambda_first_name(edit, lambda);
+    if (status == SLUICE_OK)
         status = take_permissions(edit, lambda);
     if (status == SLUICE_OK)
         status = lambda_watches(lambda, json_object_get(edit->document, "watches"));
@@ -220,7 +222,9 @@ enum sluice_status change__lambda_put(struct edit *edit)
         change__refuse(edit, SLUICE_INVALID, "%s", map_lambda_name_error(name));
         return SLUICE_OK;
     }
-    enum sluice_status status = change__lambda_fill(edit, &fresh);
+    enum sluice_status status = change__lambda_rename(edit, name);
+    if (status == SLUICE_OK && edit->change->outcome == SLUICE_OK)
+        status = change__lambda_fill(edit, &fresh);
     struct map_lambda *lambda = map_lambda_find(map, name);
     if (status == SLUICE_OK && edit->change->outcome == SLUICE_OK && lambda == NULL) {
         if (map->lambda_count >= LAMBDAS_MAX)
@@ -250,7 +254,8 @@ enum sluice_status change__lambda_put(struct edit *edit)
         } else if (fresh.version <= lambda->version) {
             change__refuse(edit, SLUICE_CONFLICT, "version %llu of %s was uploaded meanwhile",
                            (unsigned long long)lambda->version, name);
-        } else if (lambda->image == NULL && (fresh.before = change__lambda_rollback(map, lambda, &fresh)) == NULL) {
+        } else if (lambda->image == NULL && lambda->version != 0 &&
+                   (fresh.before = change__lambda_rollback(map, lambda, &fresh)) == NULL) {
             status = SLUICE_MEMORY;
         } else {
             if (runs_everywhere(lambda) == runs_everywhere(&fresh) && fresh.from_ns == 0) {

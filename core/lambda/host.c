@@ -52,6 +52,11 @@ void lambda_unref(struct lambda *self)
     lambda__loader_push(self->host, self);
 }
 
+const char *lambda_first_name(const struct lambda *self)
+{
+    return self->first_name;
+}
+
 const char *lambda_name(const struct lambda *self)
 {
     return self->slot->name;

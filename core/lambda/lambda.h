@@ -293,6 +293,8 @@ struct lambda *lambda_ref(struct lambda *self);
 void lambda_unref(struct lambda *self);
 /* The same address for all versions. */
 const char *lambda_name(const struct lambda *self);
+/* As map_lambda_first_name gives it. */
+const char *lambda_first_name(const struct lambda *self);
 enum lambda_placement {
     LAMBDA_LEADER, /* events are handled where their shard is led */
     LAMBDA_ALL, /* on every replica of the shard, each for itself: nothing of it is durable, and it changes nothing */

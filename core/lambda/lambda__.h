@@ -96,6 +96,7 @@ struct lambda {
     uint64_t from_ns;            /* as in struct map_lambda */
     struct json_t *pins;         /* likewise */
     struct map_background background;
+    char first_name[LAMBDA_NAME_BYTES_MAX + 1];
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];
     bool latest;                     /* its order is "latest", see latest.c */
     _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */
@@ -188,8 +189,9 @@ struct lambda__slot {
     _Atomic(struct resource__followed *) followed; /* NULL until it uses a resource */
     /* host->lock */
     bool present;    /* in the map */
-    bool identified; /* `identity` is that of the lambda in the last map */
+    bool identified; /* `identity` and `first_name` are those of the lambda in the last map */
     uint64_t identity;
+    char first_name[LAMBDA_NAME_BYTES_MAX + 1];
     bool enabled;
     bool has_peers;          /* it has had another node to share runs with */
     uint64_t wanted;         /* version of the map */

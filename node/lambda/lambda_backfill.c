@@ -108,7 +108,7 @@ void lambda_backfill__adopt(struct node__feed *feed)
     feed->background.started_ns = background->started_ns;
     feed->background.to_ns = background->to_ns;
     memcpy(feed->background.beside, feed->cursor, sizeof(feed->cursor));
-    map_cursor_name(lambda_name(feed->lambda), background->from_ns, background->started_ns, feed->cursor);
+    map_cursor_name(lambda_first_name(feed->lambda), background->from_ns, background->started_ns, feed->cursor);
 }
 
 bool lambda_backfill__obsolete(const struct node__feed *feed)

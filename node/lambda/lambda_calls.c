@@ -58,13 +58,14 @@ char *lambda_calls__add_cursors(const struct node__lambdas *self, const char *na
         return text;
     free(text);
     if ((strcmp(state, "disabled") == 0 || strcmp(state, "failed") == 0) &&
-        json_object_set_new(entry, "stopped_at", stored_cursors(self, name, lambda->from_ns, lambda->registered_ns)) !=
-            0)
+        json_object_set_new(
+            entry, "stopped_at",
+            stored_cursors(self, map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns)) != 0)
         return NULL;
     const struct map_background *backfill = &lambda->background;
-    if (backfill->started_ns != 0 &&
-        json_object_set_new(entry, "backfill_at",
-                            stored_cursors(self, name, backfill->from_ns, backfill->started_ns)) != 0)
+    if (backfill->started_ns != 0 && json_object_set_new(entry, "backfill_at",
+                                                         stored_cursors(self, map_lambda_first_name(lambda),
+                                                                        backfill->from_ns, backfill->started_ns)) != 0)
         return NULL;
     return json_dumps(status, JSON_COMPACT);
 }

@@ -369,8 +369,8 @@ static void feed_where_missing(void *arg, struct lambda *lambda)
     for (size_t i = 0; everywhere && i < self->replica_count; i++) {
         const struct node__replica *replica = &self->replicas[i];
         if (!is_trigger_shard(self->node, replica->group) && !fed(self, lambda, replica->group, replica->epoch, 0))
-            feed_make(self, lambda, replica->group, replica->epoch, replicas__from(self, lambda_name(lambda), replica),
-                      false);
+            feed_make(self, lambda, replica->group, replica->epoch,
+                      replicas__from(self, lambda_first_name(lambda), replica), false);
     }
 }
 

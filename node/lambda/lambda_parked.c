@@ -120,7 +120,7 @@ static void begin_listing(struct node__feed *feed, uint64_t from)
     self->after = earliest_awaited(node__map(feed->lambdas->node));
     self->oldest = UINT64_MAX;
     self->started_ns = clock_monotonic_ns();
-    (void)snprintf(self->prefix, sizeof(self->prefix), PARKED_PREFIX "%s/%u.%llu.", lambda_name(feed->lambda),
+    (void)snprintf(self->prefix, sizeof(self->prefix), PARKED_PREFIX "%s/%u.%llu.", lambda_first_name(feed->lambda),
                    feed->group, (unsigned long long)feed->epoch);
     if (!inner_post(feed->lambdas->inner, &self->call)) {
         free(self);

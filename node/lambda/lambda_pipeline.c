@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/admin/mirror.h"
 #include "client/lambda/pipeline.h"
 #include "node/lambda/lambda_env.h"
 
@@ -56,7 +57,10 @@ static void writer_read(void *arg, const struct sluice_answer *answer)
         return;
     }
     const json_t *event = json_object_get(cause, "event"), *timer = json_object_get(cause, "timer");
-    (void)snprintf(out->lambda, sizeof(out->lambda), "%s", text_of(cause, "lambda"));
+    /* A window's timer stores the name, and may outlast a rename. */
+    const struct map_lambda *lambda = map_lambda_find(sluice__map(self->client), text_of(cause, "lambda"));
+    (void)snprintf(out->lambda, sizeof(out->lambda), "%s",
+                   lambda != NULL ? map_lambda_first_name(lambda) : text_of(cause, "lambda"));
     (void)snprintf(out->key, sizeof(out->key), "%s", text_of(timer != NULL ? timer : event, "key"));
     out->version = (uint64_t)json_integer_value(json_object_get(event, "version"));
     const struct sluice_get get = {.call = self->options,

@@ -59,7 +59,7 @@ static struct node__reached *reached_find(const struct node__lambdas *self, cons
 
 void replicas__reached(struct node__lambdas *self, const struct node__feed *feed)
 {
-    const char *name = lambda_name(feed->lambda);
+    const char *name = lambda_first_name(feed->lambda);
     struct node__reached *reached = reached_find(self, name, feed->group, feed->epoch);
     if (reached == NULL) {
         struct node__reached *grown = reallocarray(self->reached, self->reached_count + 1, sizeof(*grown));

@@ -62,11 +62,11 @@ static enum sluice_status start(struct lambda_host *self, struct lambda *lambda,
     if (kind == FEED_BACKGROUND) {
         feed->background = lambda->background.started_ns;
         feed->backfill_to = lambda->background.to_ns;
-        map_cursor_name(lambda_name(lambda), lambda->background.from_ns, feed->background, feed->name);
+        map_cursor_name(lambda->first_name, lambda->background.from_ns, feed->background, feed->name);
     }
     feed->beside_split = kind == FEED_LIVE && backfill_is_split(&lambda->background, lambda->registered_ns);
     feed->client = author_feed(feed->name, shard, epoch);
-    feed->parked_client = lambda__parked_client(lambda_name(lambda), shard, epoch);
+    feed->parked_client = lambda__parked_client(lambda->first_name, shard, epoch);
     feed->durable = before;
     feed->marks[0] = (struct lambda__mark){.revision = before, .at_ns = clock_monotonic_ns()};
     feed->mark_count = 1;

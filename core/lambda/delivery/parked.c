@@ -71,7 +71,7 @@ static void note_key(const struct lambda__event *event, char out[NOTE_KEY_BYTES]
     if (event->replays && !lambda__event_resumed(event))
         snprintf(out, NOTE_KEY_BYTES, "%s", lambda__event_key(event));
     else
-        snprintf(out, NOTE_KEY_BYTES, PARKED_PREFIX "%s/%u.%llu.%llu.%u", feed->slot->name, feed->shard,
+        snprintf(out, NOTE_KEY_BYTES, PARKED_PREFIX "%s/%u.%llu.%llu.%u", event->lambda->first_name, feed->shard,
                  (unsigned long long)feed->epoch, (unsigned long long)event->revision, event->operation);
 }
 

@@ -33,7 +33,7 @@ void lambda__state_prefix(const char *lambda, uint64_t identity, struct lambda__
 void lambda__state_key(const struct lambda *lambda, const char *name, struct lambda__state_key *out)
 {
     size_t size = strlen(name + 1);
-    lambda__state_prefix(lambda_name(lambda), lambda->identity, out);
+    lambda__state_prefix(lambda->first_name, lambda->identity, out);
     char *at = out->text + out->size;
     at[0] = name[0];
     if (out->size + 2 + size <= WIRE_KEY_BYTES_MAX && text_key_error(name + 1, size) == NULL) {

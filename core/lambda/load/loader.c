@@ -74,7 +74,8 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->pins = json_incref(entry->pins);
     self->background = entry->background;
     json_incref(self->background.pins);
-    map_cursor_name(slot->name, entry->from_ns, self->registered_ns, self->cursor);
+    (void)snprintf(self->first_name, sizeof(self->first_name), "%s", map_lambda_first_name(entry));
+    map_cursor_name(self->first_name, entry->from_ns, self->registered_ns, self->cursor);
     self->latest = strcmp(map_lambda_order(entry), "latest") == 0;
     /* Another leader may skip other events or form other batches, so its runs are not the same. */
     if (self->latest || self->options.batch > 1)
@@ -82,8 +83,8 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->config = strdup(entry->config == NULL ? "{}" : entry->config);
     self->wanted = calloc(entry->watch_count + 1, sizeof(*self->wanted));
     if (self->config == NULL || self->wanted == NULL ||
-        lambda__parked_pattern(slot->name, &self->replays) != SLUICE_OK ||
-        lambda__resumed_pattern(slot->name, &self->resumed) != SLUICE_OK)
+        lambda__parked_pattern(self->first_name, &self->replays) != SLUICE_OK ||
+        lambda__resumed_pattern(self->first_name, &self->resumed) != SLUICE_OK)
         goto fail;
     if ((self->selects || self->placement == LAMBDA_SPREAD || self->placement == LAMBDA_AUTO) &&
         (self->routes = calloc(lambda__routes_count(self), sizeof(*self->routes))) == NULL)

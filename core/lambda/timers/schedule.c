@@ -3,6 +3,7 @@
  * A feed on its lambda's state shard has a schedule: the pending timers by due time, from one listing and the feed's
  * versions. A schedule may be stale, because firing is a write that is conditional on the timer's version. The reactor
  * hands everything over through a list without locks. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,7 +57,7 @@ struct chore {
     struct message message;
     struct chore *next;
     const struct lambda__slot *slot;
-    uint64_t identity, at_ns;
+    uint64_t at_ns;
     struct lambda__state_key prefix;
 };
 
@@ -209,7 +210,7 @@ static void list(const struct lambda_env *env, struct lambda__schedule *self)
 {
     const struct lambda_call call = call_of(self->lambda->slot, LIST_NS);
     struct lambda__state_key prefix;
-    lambda__state_prefix(lambda_name(self->lambda), self->lambda->identity, &prefix);
+    lambda__state_prefix(self->lambda->first_name, self->lambda->identity, &prefix);
     prefix.text[prefix.size++] = LAMBDA__STATE_TIMER;
     self->list_ns = 0;
     enum sluice_status status = env->state_list(env->arg, &call, prefix.text, prefix.size, true, listed, self);
@@ -351,6 +352,20 @@ static bool sweep_add(void *arg, const struct lambda_object *object)
     return ++self->count < BATCH_MAX;
 }
 
+/* Has the lambda been renamed or restored, rather than removed? */
+static bool state_in_use(struct lambda_host *host, const struct lambda__state_key *prefix)
+{
+    bool used = false;
+    pthread_mutex_lock(&host->lock);
+    for (const struct lambda__slot *slot = host->slots; slot != NULL && !used; slot = slot->next) {
+        struct lambda__state_key own;
+        lambda__state_prefix(slot->first_name, slot->identity, &own);
+        used = slot->identified && strcmp(own.text, prefix->text) == 0;
+    }
+    pthread_mutex_unlock(&host->lock);
+    return used;
+}
+
 /* One step; true: it is finished. */
 static bool chore_step(struct lambda__scheduler *self, const struct chore *chore)
 {
@@ -362,10 +377,7 @@ static bool chore_step(struct lambda__scheduler *self, const struct chore *chore
         static const char key[] = RUN_STATE_POOL "/none/none";
         return env->state(env->arg, &call, key, sizeof(key) - 1, &none) == SLUICE_NOT_FOUND;
     }
-    pthread_mutex_lock(&self->host->lock);
-    bool restored = chore->slot->present && chore->slot->identity == chore->identity;
-    pthread_mutex_unlock(&self->host->lock);
-    if (restored)
+    if (state_in_use(self->host, &chore->prefix))
         return true;
     enum sluice_status status =
         env->state_list(env->arg, &call, chore->prefix.text, chore->prefix.size, false, sweep_add, &sweep);
@@ -504,7 +516,7 @@ void lambda_feed_locate(struct lambda_feed *feed, const struct map *map)
 {
     const struct map_pool *pool = map_pool_find(map, RUN_STATE_POOL, strlen(RUN_STATE_POOL));
     struct lambda__state_key prefix;
-    lambda__state_prefix(feed->slot->name, feed->serving->identity, &prefix);
+    lambda__state_prefix(feed->serving->first_name, feed->serving->identity, &prefix);
     feed->has_state = pool != NULL && !feed->forgetful && feed->host->scheduler != NULL &&
                       map_shard_of(pool, prefix.text, prefix.size - 1) == feed->shard;
 }
@@ -587,10 +599,9 @@ static void order_chore(struct lambda_host *host, const struct lambda__slot *slo
         return;
     chore->message.kind = MESSAGE_CHORE;
     chore->slot = slot;
-    chore->identity = slot->identity;
     chore->at_ns = sweeps ? clock_realtime_ns() + SWEEP_AFTER_NS : 0;
     if (sweeps)
-        lambda__state_prefix(slot->name, slot->identity, &chore->prefix);
+        lambda__state_prefix(slot->first_name, slot->identity, &chore->prefix);
     post(host->scheduler, &chore->message);
 }
 
@@ -614,5 +625,7 @@ void lambda__scheduler_map(struct lambda_host *host, const struct map *map)
             order_chore(host, slot, false);
         slot->identified = entry != NULL;
         slot->identity = entry != NULL ? entry->identity : 0;
+        (void)snprintf(slot->first_name, sizeof(slot->first_name), "%s",
+                       entry != NULL ? map_lambda_first_name(entry) : "");
     }
 }

@@ -233,7 +233,7 @@ bool lambda__timed_adopt(struct lambda *lambda)
             lambda->timed |= timed.kind;
     if (lambda->timed == 0)
         return true;
-    lambda__state_prefix(lambda_name(lambda), lambda->identity, &prefix);
+    lambda__state_prefix(lambda->first_name, lambda->identity, &prefix);
     prefix.text[prefix.size++] = LAMBDA__STATE_TIMER;
     return pattern_compile(SLUICE_PREFIX, prefix.text, prefix.size, &lambda->timers, error, sizeof(error)) == SLUICE_OK;
 }

@@ -21,7 +21,7 @@ static bool may_be_unfinished(const struct replica *replica, const struct map_la
     /* Nodes do not report a backlog of recent events. */
     if (started_ns > clock__before(replica->host, replica->host->options.retain_kept_ns))
         return true;
-    map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
+    map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, name);
     for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next)
         if (feed->feed.lambda != NULL && strcmp(feed->feed.lambda, name) == 0)
             return backlog__needed(feed) <= started_ns;

@@ -180,7 +180,7 @@ static void survey_if_due(struct host *host, uint64_t now)
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        map_cursor_name(map_lambda_first_name(entry), entry->from_ns, entry->registered_ns, name);
         /* Each shard waits for a disabled lambda by itself. */
         if (entry->enabled && is_unknown(host, map, entry, name))
             add(&unknown, (struct backlog){author_feed(name, 0, 0), earliest_event(entry)});
@@ -205,7 +205,7 @@ static bool may_read(const struct host__reader *feed)
     for (size_t i = 0; i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-        map_cursor_name(entry->name, entry->from_ns, entry->registered_ns, name);
+        map_cursor_name(map_lambda_first_name(entry), entry->from_ns, entry->registered_ns, name);
         if (strcmp(name, feed->feed.lambda) == 0)
             return permissions_reach_pool(entry, map->pools[shard->pool].prefix);
     }

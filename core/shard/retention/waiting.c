@@ -151,8 +151,9 @@ static void tell_cursors(struct inquiry *self)
     for (size_t i = 0; i < self->map->lambda_count; i++) {
         const struct map_lambda *lambda = &self->map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1], beside[sizeof(name)];
-        map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
-        map_cursor_name(lambda->name, lambda->background.from_ns, lambda->background.started_ns, beside);
+        map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, name);
+        map_cursor_name(map_lambda_first_name(lambda), lambda->background.from_ns, lambda->background.started_ns,
+                        beside);
         const bool watches = select_lambda(self, lambda);
         const bool backfill = watches && lambda->background.started_ns != 0 && !lambda->background.cancelled &&
                               cursor_of(replica, beside) <= versions_applied(replica->versions, NULL);
@@ -249,9 +250,10 @@ static const struct map_lambda *watcher_of(const struct inquiry *self, const cha
 /* Has an earlier restore queued this event for the lambda? */
 static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
 {
-    const size_t start = strlen(RESUME_PREFIX), end = start + strlen(self->lambda->name);
+    const char *name = map_lambda_first_name(self->lambda);
+    const size_t start = strlen(RESUME_PREFIX), end = start + strlen(name);
     return resume_is_key(key, size) && asked(self, "background") == 0 && size > end && key[end] == '/' &&
-           memcmp(key + start, self->lambda->name, end - start) == 0 &&
+           memcmp(key + start, name, end - start) == 0 &&
            !resume_is_obsolete(key, size, self->map->history.restore.until_ns);
 }
 
