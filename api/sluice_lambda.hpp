@@ -1341,6 +1341,13 @@ template <class F> void every(std::chrono::nanoseconds period, F function)
 {
     detail::timed<event>(std::move(function), &sluice_host::every, detail::span_of(period));
 }
+/* Calls function(event, context) once a day at a local time, as in daily("06:00", "Europe/Berlin", f). */
+template <class F> void daily(const std::string &time, const std::string &time_zone, F function)
+{
+    if (detail::beginning != nullptr && detail::beginning->host->size <= offsetof(sluice_host, daily))
+        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no daily timers: upgrade it");
+    detail::timed<event>(std::move(function), &sluice_host::daily, time.c_str(), time_zone.c_str());
+}
 /* Calls function(window, context) once for each window of each key that has a version in it. With a step equal to the
  * size, windows are tumbling. `kind` says what the pattern is: SLUICE_KEY, _PREFIX, _GLOB or _REGEX. */
 template <class F>

@@ -17,6 +17,17 @@ static int register_fan_in(const struct sluice_host *host, PyObject *prefixes, u
     return count < 0 ? 0 : host->on_all(host, texts, (size_t)count, timeout_ns, callback, closure);
 }
 
+static int register_daily(const struct sluice_host *host, const char *time, PyObject *arguments,
+                          sluice_callback callback, void *closure)
+{
+    const char *time_zone;
+    if (host->size <= offsetof(struct sluice_host, daily)) {
+        PyErr_Format(PyExc_NotImplementedError, "this store has no daily timers: upgrade it");
+        return 0;
+    }
+    return PyArg_ParseTuple(arguments, "s", &time_zone) ? host->daily(host, time, time_zone, callback, closure) : 0;
+}
+
 int python_timed_register(const struct sluice_host *host, PyObject *what, sluice_callback callback, void *closure)
 {
     const char *call, *text;
@@ -33,6 +44,8 @@ int python_timed_register(const struct sluice_host *host, PyObject *what, sluice
         return host->on_timer(host, text, callback, closure);
     if (strcmp(call, "every") == 0)
         return host->every(host, span, callback, closure);
+    if (strcmp(call, "daily") == 0)
+        return register_daily(host, text, prefixes, callback, closure);
     if (strcmp(call, "window") == 0)
         return host->on_window(host, kind, text, span, step, callback, closure);
     return register_fan_in(host, prefixes, span, callback, closure);

@@ -261,6 +261,11 @@ def every(seconds: _Seconds) -> Callable[[_Handler], _Handler]:
     return _timers.every(seconds)
 
 
+def daily(time: str, *, time_zone: str) -> Callable[[_Handler], _Handler]:
+    """Calls the function with (event, context) once a day at a local time: @daily("06:00", time_zone="Europe/Berlin")."""
+    return _timers.daily(time, time_zone=time_zone)
+
+
 def on_window(prefix: str | None = None, *, size: _Seconds, step: _Seconds | None = None, key: str = "", glob: str = "",
               regex: str = "") -> Callable[[_WindowHandler], _WindowHandler]:
     """Calls the function with (window, context) once for each window of each key that has a version in it."""

@@ -26,10 +26,10 @@ class Deadline(BaseException):
 class Handler:
     function: Callable[[Any, Any], Any]
     kind: str
-    """change, batch, timer, every, window or fan-in."""
+    """change, batch, timer, every, daily, window or fan-in."""
     pattern_kind: int
     pattern: str
-    """Of a timer: its name."""
+    """Of a timer: its name. Of a daily timer: its time of day, whose zone is the only item of `prefixes`."""
     span: int = 0
     step: int = 0
     prefixes: tuple[str, ...] = ()

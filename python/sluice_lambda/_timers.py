@@ -71,6 +71,13 @@ def every(seconds: Seconds) -> Decorator:
     return _decorator(("every", 0, "", _nanoseconds("the period", seconds), 0, ()))
 
 
+def daily(time: str, *, time_zone: str) -> Decorator:
+    """Calls the function with (event, context) once a day, when the clocks of the zone show the time."""
+    if not isinstance(time, str) or not isinstance(time_zone, str):
+        raise TypeError('daily takes two texts: @daily("06:00", time_zone="Europe/Berlin")')
+    return _decorator(("daily", 0, time, 0, 0, (time_zone,)))
+
+
 class Window:
     """The event times of one key from start_ns up to, but not including, end_ns."""
 

@@ -40,6 +40,9 @@ class Event:
 
 def _registration(handler: Handler) -> str:
     """As a lambda's status lists its timers."""
+    if handler.kind == "daily":
+        hour, minute, second = (*handler.pattern.split(":"), "00", "00")[:3]
+        return f"every day {hour:0>2}:{minute}:{second} {handler.prefixes[0]}"
     details = {"timer": handler.pattern, "every": handler.span, "window": f"{handler.span} {handler.step}", "fan-in": f"{handler.span} {len(handler.prefixes)}"}
     return f"{handler.kind} {details.get(handler.kind)}"
 
@@ -137,7 +140,7 @@ class Finder:
         parked = [each for each in self._parked(version) if name is None or each.get("timer") in [*map(_registration, named)]]
         if parked and all("timer" in each for each in parked):
             event = self._parked_timer(parked[-1], named)
-        elif (name or not self._key) and (timers := [each for each in named if each.kind in ("timer", "every")]):
+        elif (name or not self._key) and (timers := [each for each in named if each.kind in ("timer", "every", "daily")]):
             event = self._timer(timers[:1], self._now())
         elif matching := [each for each in named if name or watches(each, self._key)]:
             event = self._change(self._stored(version), matching)

@@ -87,6 +87,8 @@ int sluice_lambda_initialize(const struct sluice_host *given, const char *config
     if (strstr(config, "windows") != NULL)
         return host->on_window(host, SLUICE_PREFIX, "in/", 200 * MS, 0, window, NULL) ||
                host->on_window(host, SLUICE_GLOB, "in/*", 500 * MS, 150 * MS, window, NULL);
+    if (strstr(config, "daily") != NULL)
+        return host->daily(host, "2:30", "Europe/Berlin", due, tick);
     if (strstr(config, "fan-in") != NULL)
         return host->on_all(host, inputs, 3, 600 * MS, joined, NULL);
     return host->watch(host, SLUICE_PREFIX, "in/", heard, NULL) || host->on_timer(host, "silent", due, silent) ||

@@ -34,6 +34,9 @@ SLUICE_LAMBDA(config)
     if (config.find("windows") != std::string::npos) {
         sluice::on_window("in/", 200ms, 200ms, total);
         sluice::on_window("in/*", 500ms, 150ms, total, SLUICE_GLOB);
+    } else if (config.find("daily") != std::string::npos) {
+        sluice::daily("02:30", "Europe/Berlin",
+                      [](auto &event, auto &context) { report(context, "tick", "\"\", " + text(event.time())); });
     } else if (config.find("fan-in") != std::string::npos) {
         sluice::on_all({"line/raw/", "line/left/", "line/right/"}, 600ms, [](auto &inputs, auto &context) {
             std::string items = text(inputs.origin_time());
