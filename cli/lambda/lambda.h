@@ -17,6 +17,7 @@ enum {
     OPTION_PLACEMENT,
     OPTION_ORDER,
     OPTION_FOR_GRAPHS,
+    OPTION_RENAMED_FROM,
     OPTION_SIGN,
     OPTION_CANARY,
     OPTION_OBJECT,
@@ -57,6 +58,7 @@ struct lambda {
     json_t *permissions; /* --read, --write and --owner, or NULL */
     json_t *pins;        /* --pin, or NULL */
     double canary;       /* --canary, or 0 */
+    const char *renamed_from;
     bool for_graphs, force, no_wait, from_now, in_order;
 };
 

@@ -16,6 +16,8 @@
 static const struct argp_option put_options[] = {
     {"name", OPTION_NAME, "NAME", 0,
      "Name of the lambda (default: that in a bundle's sluice.json, or the name of the file or folder)", 0},
+    {"renamed-from", OPTION_RENAMED_FROM, "NAME", 0,
+     "If a lambda has this name, replace it, and keep its position in the events, its state and its timers", 0},
     {"environment", OPTION_ENVIRONMENT, "NAME", 0,
      "Take Python packages from this virtual or conda environment, which is installed on the nodes", 0},
     {"object", OPTION_OBJECT, "KEY", 0,
@@ -213,6 +215,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_NAME:
         self->name = arg;
         return 0;
+    case OPTION_RENAMED_FROM:
+        self->renamed_from = arg;
+        return 0;
     case OPTION_ISOLATION:
         self->isolation = arg;
         return 0;
@@ -369,6 +374,8 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
         json_object_update(manifest, self->given); /* a default value replaces the bundle's too */
     if (self->canary > 0)
         json_object_set_new(manifest, "canary", json_real(self->canary));
+    if (self->renamed_from != NULL)
+        json_object_set_new(manifest, "renamed_from", json_string_nocheck(self->renamed_from));
     if (self->for_graphs)
         json_object_set_new(manifest, "enabled", json_false());
     struct http_request request = {.what = name};
@@ -529,7 +536,8 @@ static error_t parse_set(int key, char *arg, struct argp_state *state)
 static bool needs_upload(int key)
 {
     return key == OPTION_NAME || key == OPTION_ENVIRONMENT || key == OPTION_OBJECT || key == OPTION_VERSION ||
-           key == OPTION_SHA256 || key == OPTION_SIGN || key == OPTION_CANARY || key == OPTION_FOR_GRAPHS;
+           key == OPTION_SHA256 || key == OPTION_SIGN || key == OPTION_CANARY || key == OPTION_FOR_GRAPHS ||
+           key == OPTION_RENAMED_FROM;
 }
 
 int cli_lambda_set(int argc, char **argv)

@@ -5,6 +5,7 @@
 #include "client/call/call__.h"
 #include "client/objects/reads.h"
 #include "protocol/lambda/parked.h"
+#include "protocol/map/rename.h"
 
 #define FIRST_SPAN_NS NS_PER_S /* a retry may come long after the result; each further step doubles the span */
 #define PAGE_RECORDS  16U
@@ -56,7 +57,7 @@ static void read_origin(struct call *self, const struct sluice_range *range, slu
     sluice__range_in(self->calls->client, range, &cut, done, self);
 }
 
-/* The key of a note is PARKED_PREFIX, the lambda's name, a slash and the event's position. */
+/* The key of a note is PARKED_PREFIX, the lambda's first name, a slash and the event's position. */
 static void notes_came(void *arg, const struct sluice_answer *answer)
 {
     struct call *self = arg;
@@ -73,7 +74,8 @@ static void notes_came(void *arg, const struct sluice_answer *answer)
         (void)snprintf(lambda, sizeof(lambda), "%.*s", (int)(found->key_size - strlen(PARKED_PREFIX)),
                        found->key + strlen(PARKED_PREFIX));
         lambda[strcspn(lambda, "/")] = '\0';
-        outcome.lambda = lambda;
+        const struct map_lambda *known = rename_find(self->calls->client->map, lambda);
+        outcome.lambda = known != NULL ? known->name : lambda;
         outcome.reason = REASON_FAILED;
     } else if (self->gaps && outcome.reason <= REASON_UNWATCHED) {
         outcome.reason = REASON_GONE;

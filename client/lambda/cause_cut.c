@@ -163,7 +163,7 @@ static void uploads_counted(struct ask *ask, const struct reply *reply)
         job__fail_reply(&self->job, reply);
         return;
     }
-    self->presumed = reply->status != SLUICE_OK || lambda_of(self) == NULL ||
+    self->presumed = reply->status != SLUICE_OK || lambda_of(self) == NULL || lambda_of(self)->first_name != NULL ||
                      wire_record_next(reply->body, reply->body_size, &offset, &view) != 1 || view.record->version != 1;
     follow_options(self);
 }

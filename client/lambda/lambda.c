@@ -16,6 +16,8 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/kept_files.h"
+#include "protocol/lambda/timer_head.h"
+#include "protocol/map/rename.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)
@@ -374,6 +376,7 @@ static void kept(void *arg, const struct sluice_answer *answer)
         self->order[0] == '\0' ? NULL : self->order, "size", (json_int_t)self->file_size);
     bool again = self->made_of != NULL && !self->unnamed;
     json_t *backfilled = json_object_get(self->manifest, "backfilled");
+    json_t *first_name = json_object_get(self->manifest, FIRST_NAME);
     if (json_object_set(document, "config", self->config) != 0 ||
         (backfilled != NULL && json_object_set(document, "backfilled", backfilled) != 0) ||
         json_object_set(document, "watches", self->watches) != 0 ||
@@ -387,6 +390,9 @@ static void kept(void *arg, const struct sluice_answer *answer)
          json_object_set_new(document, "to", json_sprintf("%llu", (unsigned long long)self->to_ns)) != 0) ||
         (self->pinning.pins != NULL && json_object_set(document, LAMBDA_PINS, self->pinning.pins) != 0) ||
         (self->identity[0] != '\0' && json_object_set_new(document, "identity", json_string(self->identity)) != 0) ||
+        (self->renamed_from[0] != '\0' &&
+         json_object_set_new(document, RENAMED_FROM, json_string(self->renamed_from)) != 0) ||
+        (first_name != NULL && json_object_set(document, FIRST_NAME, first_name) != 0) ||
         ((self->idle || self->paused) && json_object_set_new(document, "enabled", json_false()) != 0) ||
         (self->share != 0 && json_object_set_new(document, "share", json_integer(self->share)) != 0) ||
         (self->signature[0] != '\0' && json_object_set_new(document, "signature", json_string(self->signature)) != 0) ||
@@ -531,6 +537,10 @@ static const char *is_ahead(const struct lambda_job *self)
             return "delta codecs need a higher cluster level; upgrade all nodes first";
         if (kind == MAP_WATCH_TIMED && level < MAP_LEVEL_IDENTITY)
             return "timers, windows and fan-in need cluster level 4; finish upgrading the nodes";
+        const char *text = json_string_value(json_object_get(watch, "pattern"));
+        if (kind == MAP_WATCH_TIMED && level < TIMER_DAILY_LEVEL && text != NULL &&
+            strncmp(text, TIMER_DAILY, strlen(TIMER_DAILY)) == 0)
+            return "daily timers need cluster level 7; finish upgrading the nodes";
         if (kind == MAP_WATCH_TIMED && self->options.batch > 1)
             return "timers, windows and fan-in work on single events; upload this lambda without batch";
     }
@@ -540,7 +550,7 @@ static const char *is_ahead(const struct lambda_job *self)
 /* An upload inherits nothing from the version in service, so a forgotten option can end its isolation. */
 static void warn_if_leaving_sandbox(struct lambda_job *self)
 {
-    const struct map_lambda *serving = map_lambda_find(self->job.client->map, self->job.name);
+    const struct map_lambda *serving = lambda_job__replaced(self);
     if (serving == NULL || strcmp(serving->isolation, "process") != 0 || strcmp(self->isolation, "inprocess") != 0)
         return;
     json_decref(self->warning);
@@ -665,7 +675,7 @@ static void choose_validator(struct lambda_job *self)
  * conventions anyway, unless it resets them. */
 static void keep_conventions(struct lambda_job *self)
 {
-    const struct map_lambda *serving = map_lambda_find(self->job.client->map, self->job.name);
+    const struct map_lambda *serving = lambda_job__replaced(self);
     if (self->made_of != NULL || json_object_get(self->manifest, "conventions") != NULL)
         return;
     const bool same = serving != NULL && strcmp(serving->sha256, self->sha256) == 0;

@@ -6,6 +6,7 @@
 #include "client/grants__.h"
 #include "client/lambda/lambda_settings__.h"
 #include "protocol/bom.h"
+#include "protocol/map/rename.h"
 
 static void fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
 {
@@ -133,7 +134,7 @@ void sluice_lambda_configure(struct sluice_client *client, const struct sluice_c
 void sluice__lambda_patch(struct sluice_client *client, const struct sluice_call *call, const char *name, json_t *patch,
                           sluice_done done, void *arg)
 {
-    static const char *const fixed[] = {"name", "object", "canary", "identity"};
+    static const char *const fixed[] = {"name", "object", "canary", "identity", RENAMED_FROM, FIRST_NAME};
     struct lambda_job *self = lambda_job__create(client, call, name, done, arg);
     if (self == NULL)
         return;

@@ -31,9 +31,10 @@ struct lambda_job {
     bool implies_model;  /* its profile is "model" if the cluster's level allows that */
     struct lambda_options options;
     struct pinning pinning;
-    uint64_t from_ns;  /* 0: no backfill */
-    uint64_t to_ns;    /* 0: it does not run in the background */
-    char identity[24]; /* in decimal, from a backup; "": the map chooses it */
+    uint64_t from_ns;                                 /* 0: no backfill */
+    uint64_t to_ns;                                   /* 0: it does not run in the background */
+    char identity[24];                                /* in decimal, from a backup; "": the map chooses it */
+    char renamed_from[MAP_LAMBDA_NAME_BYTES_MAX + 1]; /* "": none */
     char placement[32];
     char isolation[32];                       /* "": as the nodes have it */
     char order[32];                           /* of events; "": a canary's, as with the version in service */
@@ -81,5 +82,7 @@ bool lambda_job__watches_permitted(struct lambda_job *self);
 
 /* lambda_adopt.c */
 void lambda_job__roll_back(struct lambda_job *self);
+/* The lambda that the upload replaces, which has its name or is renamed to it. NULL: it is new. */
+const struct map_lambda *lambda_job__replaced(const struct lambda_job *self);
 
 #endif

@@ -8,6 +8,7 @@
 #include "core/base/timestamp.h"
 #include "protocol/bom.h"
 #include "protocol/lambda/bundle.h"
+#include "protocol/map/rename.h"
 
 static bool take_text(struct lambda_job *self, const json_t *manifest, const char *name, const char *otherwise,
                       char *out, size_t size)
@@ -126,7 +127,8 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
     char error[LAMBDA_OPTION_ERROR_BYTES];
     const json_t *from = json_object_get(manifest, "from"), *identity = json_object_get(manifest, "identity");
     const char *why = NULL;
-    if (!take_text(self, manifest, "identity", "", self->identity, sizeof(self->identity)) ||
+    if (!take_text(self, manifest, RENAMED_FROM, "", self->renamed_from, sizeof(self->renamed_from)) ||
+        !take_text(self, manifest, "identity", "", self->identity, sizeof(self->identity)) ||
         !pinning__take(&self->pinning, &self->job, json_object_get(manifest, LAMBDA_PINS)))
         return false;
     char time_error[TIMESTAMP_ERROR_BYTES];
@@ -156,6 +158,13 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
     else if ((from != NULL || identity != NULL) && self->share != 0)
         why = "from and identity cannot be given for a canary, which shares the events and the state of the current "
               "version";
+    else if (json_object_get(manifest, RENAMED_FROM) != NULL &&
+             (map_lambda_name_error(self->renamed_from) != NULL || identity != NULL || self->share != 0))
+        why = "renamed_from must be the name of a lambda, and cannot be given for a canary or with an identity";
+    else if (json_object_get(manifest, FIRST_NAME) != NULL &&
+             (map_lambda_name_error(json_string_value(json_object_get(manifest, FIRST_NAME))) != NULL ||
+              identity == NULL))
+        why = "first_name is for a restore, which gives it with the identity; to rename a lambda, give renamed_from";
     else if (from != NULL && self->idle)
         why = "from cannot be given for a lambda that runs only in graphs; give it at the vertex";
     else if (from == NULL && self->pinning.pins != NULL)
@@ -192,9 +201,9 @@ static bool take_limits(struct lambda_job *self)
 
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",     "config",      "placement", "isolation",  "order",
-                                        "enabled",  "signature",   "canary",    "from",       "to",
-                                        "identity", "permissions", LAMBDA_PINS, "backfilled", "in_order"};
+    static const char *const known[] = {"name",      "config",     "placement", "isolation",  "order",    "enabled",
+                                        "signature", "canary",     "from",      "to",         "identity", "permissions",
+                                        LAMBDA_PINS, "backfilled", "in_order",  RENAMED_FROM, FIRST_NAME};
     json_error_t where = {0};
     const char *name;
     json_t *value;
@@ -228,15 +237,14 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
         while (i < sizeof(known) / sizeof(known[0]) && strcmp(known[i], name) != 0)
             i++;
         if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
-            job__refuse(
-                &self->job, SLUICE_UNPROCESSABLE,
-                "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
-                "isolation, order, enabled, signature, canary, object, from, pins, permissions" LAMBDA_OPTION_NAMES
-                "%s",
-                name,
-                self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)
-                    ? "; and in " BUNDLE_MANIFEST ", entry, exclude, environment and platform"
-                    : "");
+            job__refuse(&self->job, SLUICE_UNPROCESSABLE,
+                        "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
+                        "isolation, order, enabled, signature, canary, object, from, pins, renamed_from, "
+                        "permissions" LAMBDA_OPTION_NAMES "%s",
+                        name,
+                        self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)
+                            ? "; and in " BUNDLE_MANIFEST ", entry, exclude, environment and platform"
+                            : "");
             good = false;
         }
     }

@@ -4,12 +4,15 @@
 
 #include "client/grants__.h"
 #include "client/lambda/lambda_job__.h"
+#include "protocol/map/rename.h"
 
 /* Adds what the manifest leaves out. A version that was stored before is complete as it is. False: out of memory. */
 static bool complete(const struct lambda_job *self, json_t *wanted)
 {
     const json_t *grants = self->job.grants;
     const struct map_lambda *former = self->job.client->map == NULL ? NULL : grants__lambda(&self->job, self->job.name);
+    if (former == NULL && self->job.client->map != NULL)
+        former = grants__lambda(&self->job, self->renamed_from);
     bool good = true;
     if (grants != NULL && json_object_get(wanted, "owner") == NULL)
         good = json_object_set(wanted, "owner",
@@ -65,11 +68,32 @@ bool lambda_job__take_permissions(struct lambda_job *self, const json_t *manifes
     return false;
 }
 
+static bool rename_permitted(struct lambda_job *self)
+{
+    char words[256];
+    const struct map *map = self->job.client->map;
+    const struct map_lambda *renamed = map_lambda_find(map, self->renamed_from);
+    enum sluice_status status = SLUICE_OK;
+    if (renamed != NULL && !grants_own_lambda(self->job.grants, renamed)) {
+        status = SLUICE_FORBIDDEN;
+        (void)snprintf(words, sizeof(words), "renamed_from names a lambda that this token does not own");
+    } else if (renamed != NULL && strcmp(renamed->name, self->job.name) != 0) {
+        status = rename_admit(map, renamed, self->job.name, words, sizeof(words));
+    } else if (json_object_get(self->manifest, FIRST_NAME) != NULL && map->level < RENAME_LEVEL) {
+        status = SLUICE_UNPROCESSABLE;
+        (void)snprintf(words, sizeof(words), "a renamed lambda needs cluster level %u; upgrade all nodes first",
+                       RENAME_LEVEL);
+    }
+    if (status != SLUICE_OK)
+        job__fail(&self->job, status, words);
+    return status == SLUICE_OK;
+}
+
 bool lambda_job__name_permitted(struct lambda_job *self)
 {
     const struct map_lambda *former = map_lambda_find(self->job.client->map, self->job.name);
     if (former == NULL || grants_own_lambda(self->job.grants, former))
-        return true;
+        return rename_permitted(self);
     job__fail(&self->job, SLUICE_CONFLICT,
               "a lambda that this token does not own has this name; names are shared by all teams, so choose another");
     return false;

@@ -3,9 +3,10 @@
 #include "client/lambda/lambda_settings__.h"
 #include "protocol/lambda/placement.h"
 
-static const struct map_lambda *in_service(const struct lambda_job *self)
+const struct map_lambda *lambda_job__replaced(const struct lambda_job *self)
 {
-    return map_lambda_find(self->job.client->map, self->job.name);
+    const struct map_lambda *renamed = map_lambda_find(self->job.client->map, self->renamed_from);
+    return renamed != NULL ? renamed : map_lambda_find(self->job.client->map, self->job.name);
 }
 
 /* As a manifest's "enabled": a lambda that an operator has paused still counts. */
@@ -22,7 +23,7 @@ static json_t *time_json(uint64_t ns)
 /* An upload without "from" continues a backfill, so it does not differ in that. */
 static json_t *current_settings(const struct lambda_job *self)
 {
-    const struct map_lambda *lambda = in_service(self);
+    const struct map_lambda *lambda = lambda_job__replaced(self);
     if (lambda == NULL)
         return NULL;
     const struct map_background *background = &lambda->background;
@@ -45,9 +46,11 @@ static const char *text_or(const char *text, const json_t *current, const char *
 
 static json_t *new_settings(const struct lambda_job *self, const json_t *current)
 {
-    const char *placement = self->placement[0] == '\0' && self->share == 0
-                                ? lambda_default_placement(self->job.client->map, self->job.name)
-                                : self->placement;
+    const struct map_lambda *replaced = lambda_job__replaced(self);
+    const char *placement =
+        self->placement[0] == '\0' && self->share == 0
+            ? lambda_default_placement(self->job.client->map, replaced != NULL ? replaced->name : "")
+            : self->placement;
     json_auto_t *settings = json_pack(
         "{s:s, s:o, s:s*, s:s*, s:s*, s:b, s:s*, s:O*, s:o*, s:o*}", "sha256", self->sha256, "config",
         json_loads(json_string_value(self->config), 0, NULL), "placement", text_or(placement, current, "placement"),
@@ -65,7 +68,7 @@ bool lambda_settings__unchanged(const struct lambda_job *self)
 
 json_t *lambda_settings__reset(const struct lambda_job *self)
 {
-    if (self->made_of != NULL || in_service(self) == NULL)
+    if (self->made_of != NULL || lambda_job__replaced(self) == NULL)
         return NULL;
     json_auto_t *current = current_settings(self), *settings = new_settings(self, current), *reset = json_object();
     const char *name;
@@ -95,12 +98,12 @@ static json_t *all_watches(const struct map_lambda *lambda)
 
 void lambda_settings__respond(struct lambda_job *self)
 {
-    json_auto_t *current = in_service(self) != NULL ? current_settings(self) : json_null();
+    json_auto_t *current = lambda_job__replaced(self) != NULL ? current_settings(self) : json_null();
     job__answer_document(&self->job, json_pack("{s:s, s:o, s:O, s:o, s:O*}", "name", self->job.name, "settings",
                                                new_settings(self, current), "current", current, "registrations",
                                                self->watches != NULL ? json_incref(self->watches)
                                                : self->unchecked     ? json_array()
-                                                                     : all_watches(in_service(self)),
+                                                                     : all_watches(lambda_job__replaced(self)),
                                                "warning", self->warning));
 }
 

@@ -7,6 +7,7 @@
 #include "client/lambda/lambda_status__.h"
 #include "protocol/lambda/health.h"
 #include "protocol/lambda/permissions.h"
+#include "protocol/map/rename.h"
 
 const void *lambda__entry(const struct gather_node *node, const char *name)
 {
@@ -193,6 +194,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         return NULL;
     (void)lambda_options_write(&lambda->options, true, document);
     json_object_set_new(document, "identity", json_sprintf("%llu", (unsigned long long)lambda->identity));
+    if (lambda->first_name != NULL)
+        json_object_set_new(document, FIRST_NAME, json_string(lambda->first_name));
     if (lambda->permissions != NULL)
         json_object_set(document, "permissions", lambda->permissions);
     json_object_set_new(document, "timers", timers_json(lambda));

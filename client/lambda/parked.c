@@ -19,6 +19,8 @@ struct job *parked__list(struct job *job, const char *lambda, uint32_t timeout_m
                          void *arg)
 {
     char prefix[sizeof(PARKED_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    const struct map_lambda *known = lambda == NULL ? NULL : map_lambda_find(job->client->map, lambda);
+    lambda = known != NULL ? map_lambda_first_name(known) : lambda;
     snprintf(prefix, sizeof(prefix), PARKED_PREFIX "%s%s", lambda == NULL ? "" : lambda, lambda == NULL ? "" : "/");
     const struct sluice_list request = {.call = {.timeout_ms = timeout_ms, .admin = true},
                                         .prefix = prefix,
@@ -41,7 +43,7 @@ static bool replaying(const struct sluice_object *note, const struct map_lambda 
 static bool visible(const struct job *job, const struct sluice_object *note, const struct map_lambda *lambda)
 {
     static const char former[] = "/" PARKED_FORMER;
-    const size_t at = strlen(PARKED_PREFIX) + strlen(lambda->name), size = sizeof(former) - 1;
+    const size_t at = strlen(PARKED_PREFIX) + strlen(map_lambda_first_name(lambda)), size = sizeof(former) - 1;
     bool restored_former = note->key_size >= at + size && memcmp(note->key + at, former, size) == 0;
     return job->grants == NULL || (note->time_ns > lambda->registered_ns && !restored_former);
 }
@@ -76,20 +78,20 @@ static bool cut_short(const struct map_lambda *lambda, const struct sluice_answe
     if (answer->cursor == NULL)
         return false;
     const struct sluice_object *last = &answer->objects[answer->object_count - 1];
-    size_t size = (size_t)snprintf(prefix, sizeof(prefix), PARKED_PREFIX "%s/", lambda->name);
+    size_t size = (size_t)snprintf(prefix, sizeof(prefix), PARKED_PREFIX "%s/", map_lambda_first_name(lambda));
     return memcmp(last->key, prefix, last->key_size < size ? last->key_size : size) <= 0;
 }
 
 void parked__show(void *document, const struct job *job, const struct map_lambda *lambda,
                   const struct sluice_answer *answer)
 {
-    size_t name_size = strlen(lambda->name), at = strlen(PARKED_PREFIX);
+    size_t name_size = strlen(map_lambda_first_name(lambda)), at = strlen(PARKED_PREFIX);
     json_t *events = json_array();
     json_int_t count = 0;
     bool values = false;
     for (size_t i = 0; i < answer->object_count; i++) {
         const struct sluice_object *note = &answer->objects[i];
-        if (note->key_size <= at + name_size || memcmp(note->key + at, lambda->name, name_size) != 0 ||
+        if (note->key_size <= at + name_size || memcmp(note->key + at, map_lambda_first_name(lambda), name_size) != 0 ||
             note->key[at + name_size] != '/' || !visible(job, note, lambda))
             continue;
         count++;

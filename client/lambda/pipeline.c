@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "client/lambda/lambda__.h"
+#include "protocol/map/rename.h"
 
 /* UINT64_MAX: the cursor has no such member. */
 static uint64_t time_of(const json_t *cursor, const char *name)
@@ -64,6 +65,7 @@ static bool is_timed(const struct map_lambda *lambda)
 struct progress_job {
     struct job job; /* its name is the lambda's */
     struct gather gather;
+    char asked[MAP_LAMBDA_NAME_BYTES_MAX + 1]; /* the name that the nodes know */
     struct change change;
     struct pipeline_progress *out;
     bool closing;
@@ -93,11 +95,18 @@ static json_t *joined_lists(const struct gather *gather, const struct map_lambda
     return json_incref(all);
 }
 
+/* Windows know the lambdas that they wait for by their first names. */
+static const struct map_lambda *find_lambda(const struct job *job)
+{
+    const struct map_lambda *lambda = map_lambda_find(job->client->map, job->name);
+    return lambda != NULL ? lambda : rename_find(job->client->map, job->name);
+}
+
 static void gathered(struct gather *gather)
 {
     struct progress_job *self = LIST__OF(gather, struct progress_job, gather);
     const struct sluice_client *client = self->job.client;
-    const struct map_lambda *lambda = map_lambda_find(client->map, self->job.name);
+    const struct map_lambda *lambda = find_lambda(&self->job);
     if (lambda == NULL) {
         if (!change__renew(&self->change, &self->job, ask_nodes))
             job__fail(&self->job, SLUICE_NOT_FOUND, "there is no such lambda");
@@ -124,9 +133,12 @@ static void gathered(struct gather *gather)
 static void ask_nodes(struct job *job)
 {
     struct progress_job *self = (struct progress_job *)job;
+    const struct map_lambda *lambda = find_lambda(job);
+    (void)snprintf(self->asked, sizeof(self->asked), "%s", lambda != NULL ? lambda->name : job->name);
     self->gather.prompt = true;
     /* The NUL after the name asks for closed times, which can cost a sync. Earlier releases ignore it. */
-    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, job->name, strlen(job->name) + self->closing, gathered))
+    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, self->asked, strlen(self->asked) + self->closing,
+                       gathered))
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
 }
 

@@ -38,6 +38,7 @@ struct resume_job {
     struct ask ask;
     json_t *page, *events, *ends;
     const char *lambda;
+    char first_name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
     json_int_t at, first;
     uint32_t shards[RESUME_EVENTS_MAX]; /* by event; 0: it is queued */
     uint32_t last_shard;                /* that was sent the ends */
@@ -57,7 +58,7 @@ static bool append_event(struct resume_job *self, size_t index)
 {
     char key[sizeof(RESUME_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + 48];
     const json_t *event = json_array_get(self->events, index);
-    const size_t key_size = (size_t)snprintf(key, sizeof(key), RESUME_PREFIX "%s/%lld.%llu", self->lambda, self->at,
+    const size_t key_size = (size_t)snprintf(key, sizeof(key), RESUME_PREFIX "%s/%lld.%llu", self->first_name, self->at,
                                              (unsigned long long)self->first + index);
     const size_t value_size = json_dumpb(event, NULL, 0, JSON_COMPACT);
     const struct wire_operation operation = {.kind = WIRE_PUT,
@@ -193,6 +194,9 @@ static void resume_go(struct job *job)
     if (change__renew(&self->change, job, resume_go))
         return;
     const struct map *map = job->client->map;
+    const struct map_lambda *lambda = map_lambda_find(map, self->lambda);
+    (void)snprintf(self->first_name, sizeof(self->first_name), "%s",
+                   lambda != NULL ? map_lambda_first_name(lambda) : "");
     if (map->level < WAITING_LEVEL)
         level__refuse(job, resume_go, SLUICE_INVALID,
                       "restoring waiting events needs cluster level 6; finish upgrading the nodes");
@@ -200,7 +204,7 @@ static void resume_go(struct job *job)
         job__fail(job, SLUICE_CONFLICT, "this store was not restored to the time of these events' backup");
     else if (self->ends != NULL)
         write_ends(self);
-    else if (map_lambda_find(map, self->lambda) == NULL)
+    else if (lambda == NULL)
         job__fail(job, SLUICE_INVALID, "the lambda of these events is not installed");
     else if (!find_shards(self))
         job__fail(job, SLUICE_INVALID, "a waiting event has no valid key");

@@ -12,6 +12,7 @@
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/permissions.h"
+#include "protocol/map/rename.h"
 
 #define EVENTS_MAX       100000U /* of one lambda */
 #define OUTBOX_BYTES_MAX (128U << 20)
@@ -328,9 +329,9 @@ static void begin_feed(struct archive_writer *writer)
         return;
     self->backfill_to = MIN(lambda->background.to_ns, writer->plan.at);
     if (background)
-        map_cursor_name(lambda->name, lambda->background.from_ns, lambda->background.started_ns, name);
+        map_cursor_name(map_lambda_first_name(lambda), lambda->background.from_ns, lambda->background.started_ns, name);
     else
-        map_cursor_name(lambda->name, lambda->from_ns, lambda->registered_ns, name);
+        map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, name);
     const json_t *cursor = json_object_get(json_object_get(shard_facts(self), "cursors"), name);
     if (background && cursor == NULL)
         return;
@@ -427,7 +428,7 @@ struct state_prefix {
 static struct state_prefix state_prefix_of(const struct map_lambda *lambda)
 {
     struct state_prefix prefix;
-    (void)snprintf(prefix.text, sizeof(prefix.text), RUN_STATE_POOL "/%s.%llx/", lambda->name,
+    (void)snprintf(prefix.text, sizeof(prefix.text), RUN_STATE_POOL "/%s.%llx/", map_lambda_first_name(lambda),
                    (unsigned long long)lambda->identity);
     return prefix;
 }
@@ -484,8 +485,9 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
                        record->key + strlen(PARKED_PREFIX));
         *strchrnul(name, '/') = '\0';
         keep_tags(writer, origin_time(event));
-        if (number_of(event, "version") != 0 && map_lambda_find(sluice__map(writer->client), name) != NULL)
-            count(writer->waiting, name, "parked");
+        const struct map_lambda *lambda = rename_find(sluice__map(writer->client), name);
+        if (number_of(event, "version") != 0 && lambda != NULL)
+            count(writer->waiting, lambda->name, "parked");
     }
     if (answer->cursor != NULL)
         list_parked(writer, answer->cursor);
