@@ -223,8 +223,8 @@ static struct timestamp convert_time(const struct argp_state *state, const char 
     else if (strcmp(text, "now") != 0)
         why = timestamp_parse(text, strlen(text), &time);
     if (why != NULL)
-        argp_error(state, "\"%s\": %s\n(expected a time, or \"now\", or an age such as -5m, in ms, s, m, h or d)", text,
-                   why);
+        argp_error(state, "\"%s\": %s\n(expected a time, or \"now\", or an age such as -5m, in ms, s, m, h, d, w or y)",
+                   text, why);
     /* The gateway may take a small number for a version, or for a time in the pool's unit. */
     if (time.form == TIMESTAMP_BARE || time.ns >= TIMESTAMP_SMALL || time.ns == 0)
         snprintf(out, CLI_TIME_BYTES, "%llu", (unsigned long long)time.ns);
