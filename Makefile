@@ -394,7 +394,7 @@ $(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show 
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
 $(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell column_type convert last_line likeness read_csv read_lines row_time split survey table write_csv)) $(call objects,cli/dates)
 $(out)/sluice $(out)/fuzz_table: LDLIBS += -lcsv
-$(out)/fuzz_site: $(patsubst %,$(out)/cli/%.c.o,common/common common/show apply/document apply/source)
+$(out)/fuzz_site: $(patsubst %,$(out)/cli/%.c.o,common/common common/show apply/document apply/slips apply/source)
 $(out)/sluice $(out)/fuzz_site: LDLIBS += -lyaml
 $(out)/fuzz_scrub: $(out)/core/shard/scrub/message.c.o
 $(out)/fuzz_options: $(out)/node/options.c.o

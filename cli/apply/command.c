@@ -1,11 +1,17 @@
 /* sluice apply: reads a site file, checks all of it, and then makes the changes in order. */
 #include "cli/apply/command.h"
 
+#include <sys/param.h>
+
+#include "cli/apply/leftovers.h"
+#include "cli/apply/record.h"
 #include "cli/apply/site.h"
 #include "cli/common/confirm.h"
 #include "cli/site/sections.h"
 
-enum { OPTION_DIFF = 256, OPTION_VAR, OPTION_VARS, OPTION_SUPERVISED };
+#define FAILED_TIMEOUT_MS 2000U
+
+enum { OPTION_DIFF = 256, OPTION_PRUNE, OPTION_VAR, OPTION_VARS, OPTION_SUPERVISED };
 
 static void read_variables(struct site *self, const char *path)
 {
@@ -14,8 +20,9 @@ static void read_variables(struct site *self, const char *path)
         exit(CLI_ERROR);
     const bool good = document_read_variables(&self->document, &text);
     bytes_free(&text);
+    site_report_document(self, path);
     if (!good)
-        exit(site_document_error(self, path));
+        exit(CLI_ERROR);
 }
 
 static error_t parse(int key, char *arg, struct argp_state *state)
@@ -27,6 +34,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     case OPTION_DIFF:
         self->diff = true;
         return 0;
+    case OPTION_PRUNE:
+        self->prune = true;
+        return 0;
     case OPTION_SUPERVISED:
         self->supervised = true;
         return 0;
@@ -35,7 +45,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_VAR:
         if (!document_set_variable(&self->document, arg))
-            argp_error(state, "--var: %s", self->document.error.text);
+            argp_error(state, "--var: expected NAME=VALUE in UTF-8, with a value that is not empty");
         return 0;
     case OPTION_VARS:
         read_variables(self, arg);
@@ -55,37 +65,68 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 
 enum step { READ, INSPECT, PLAN };
 
-/* The step READ goes on after an error, so that one run reports the mistakes of all entries. */
+/* It goes on after an entry's error, so that one run reports those of all entries. */
 static int run_step(struct site *self, enum step step)
 {
-    int code = CLI_OK;
-    for (size_t i = 0; i < self->count && (code == CLI_OK || step == READ); i++) {
-        const struct site_section *section = self->entries[i].section;
+    for (struct site_entry *entry = self->entries; entry < self->entries + self->count; entry++) {
+        const struct site_section *section = entry->section;
         typeof(section->read) run = step == READ ? section->read : step == INSPECT ? section->inspect : section->plan;
-        site_focus(self, &self->entries[i], "");
-        const int result = run != NULL ? run(self, &self->entries[i]) : CLI_OK;
-        code = code != CLI_OK ? code : result;
+        site_focus(self, entry, "");
+        const int code = run != NULL && !entry->failed ? run(self, entry) : CLI_OK;
+        if (code == CLI_UNAVAILABLE)
+            return code;
+        entry->failed |= code != CLI_OK;
+        self->failed |= entry->failed;
     }
+    return CLI_OK;
+}
+
+/* An empty preview checks the release and the token, and brings the gateway's map up to date. Errors in the file do not
+ * wait long for a store that is down. */
+static int reach_store(struct site *self)
+{
+    const uint32_t timeout_ms = self->common.timeout_ms;
+    self->common.timeout_ms = self->failed ? MIN(timeout_ms, FAILED_TIMEOUT_MS) : timeout_ms;
+    const int code = site_preview(self, 0);
+    self->common.timeout_ms = timeout_ms;
     return code;
 }
 
-static int check(struct site *self)
+static size_t count_failed(const struct site *self)
 {
-    int code = site_read(self);
-    if (code == CLI_OK) {
-        const int services = site_read_services(self);
-        code = run_step(self, READ);
-        code = code != CLI_OK ? code : services;
-    }
-    /* An empty preview checks the release and the token, and brings the gateway's map up to date. */
-    code = code == CLI_OK ? site_preview(self, 0) : code;
+    size_t count = 0;
+    for (size_t i = 0; i < self->count; i++)
+        count += self->entries[i].failed;
+    return count;
+}
+
+static int check_with_store(struct site *self)
+{
+    const size_t failures = count_failed(self);
+    int code = reach_store(self);
+    code = code == CLI_OK ? record_load(self) : code;
     code = code == CLI_OK ? run_step(self, INSPECT) : code;
     code = code == CLI_OK ? site_preview(self, self->count) : code;
+    /* Validation runs the file's code. A limited token that is refused an entry may be the wrong one for this file. */
+    if (self->record == NULL && count_failed(self) > failures)
+        return CLI_ERROR;
     code = code == CLI_OK ? run_step(self, PLAN) : code;
     for (size_t i = 0; code == CLI_OK && i < self->count; i++)
         if (site_changes(&self->entries[i]))
             return site_preview(self, self->count);
     return code;
+}
+
+static int check(struct site *self)
+{
+    self->failed = site_read(self) != CLI_OK;
+    if (self->document.sections == NULL)
+        return CLI_ERROR;
+    self->failed |= site_read_services(self) != CLI_OK;
+    (void)run_step(self, READ);
+    const int code = check_with_store(self);
+    site_focus(self, NULL, "");
+    return self->failed ? CLI_ERROR : code != CLI_OK ? code : leftovers_find(self);
 }
 
 /* Says what the changes delete, and asks unless that is confirmed already or will not happen. */
@@ -115,13 +156,17 @@ static int apply_all(struct site *self, size_t total)
     for (struct site_entry *entry = self->entries; code == CLI_OK && entry < end; entry++) {
         site_focus(self, entry, "");
         code = site_changes(entry) ? entry->section->apply(self, entry) : CLI_OK;
-        done += code == CLI_OK && site_changes(entry) && entry->deletes == NULL;
+        entry->done = code == CLI_OK && site_changes(entry);
+        done += entry->done && entry->deletes == NULL;
     }
+    code = code == CLI_OK ? leftovers_remove(self, &done) : code;
     for (struct site_entry *entry = self->entries; code == CLI_OK && entry < end; entry++) {
         site_focus(self, entry, "");
         code = entry->deletes != NULL ? site_put(self, entry) : CLI_OK;
         done += code == CLI_OK && entry->deletes != NULL;
     }
+    if (code != CLI_UNAVAILABLE)
+        record_save(self);
     site_focus(self, NULL, "");
     if (code != CLI_OK)
         (void)site_error(NULL, NULL, "stopped after %zu of %zu changes; run it again to continue", done, total);
@@ -135,9 +180,11 @@ static int run(struct site *self)
     for (size_t i = 0; code == CLI_OK && i < self->count; i++) {
         if (!site_changes(&self->entries[i]))
             continue;
-        site_show(self, &self->entries[i]);
+        site_show(self, &self->entries[i], self->entries[i].current == NULL ? "create" : "update");
         total++;
     }
+    const size_t unchanged = self->count - total;
+    total += code == CLI_OK ? leftovers_show(self) : 0;
     if (code == CLI_OK)
         code = confirm(self);
     if (code != CLI_OK) {
@@ -147,7 +194,7 @@ static int run(struct site *self)
     }
     code = self->diff ? CLI_OK : apply_all(self, total);
     if (code == CLI_OK && !self->common.json)
-        printf("%zu %s, %zu unchanged\n", total, self->diff ? "to change" : "changed", self->count - total);
+        printf("%zu %s, %zu unchanged\n", total, self->diff ? "to change" : "changed", unchanged);
     if (code == CLI_OK && json_array_size(self->services) > 0 && !self->supervised)
         (void)site_error(NULL, NULL,
                          "cameras, mqtt and backups run under `sluice run` or `sluice up --site`; send "
@@ -159,6 +206,7 @@ static void read_arguments(struct site *self, int argc, char **argv)
 {
     static const struct argp_option options[] = {
         {"diff", OPTION_DIFF, NULL, 0, "Check the file and show the changes, but do not make them", 0},
+        {"prune", OPTION_PRUNE, NULL, 0, "Remove what the file once applied and no longer has, but no pool or data", 0},
         {"var", OPTION_VAR, "NAME=VALUE", 0, "Set a variable of the file; repeatable", 0},
         {"vars", OPTION_VARS, "FILE", 0, "Set variables from a YAML mapping; repeatable, and the last value counts", 0},
         {"yes", 'y', NULL, 0, "Confirm a shorter retention, which deletes data", 0},
@@ -170,17 +218,17 @@ static void read_arguments(struct site *self, int argc, char **argv)
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "FILE",
-        .doc =
-            "Creates or updates the quotas, pools, objects, lambdas, graphs and mirrors that a YAML file declares. It "
-            "checks the whole file first, and leaves alone what the file does not name. The default timeout is 60 "
-            "seconds for each request.\v"
-            "Each section maps names to the fields of the REST API:\n"
-            "  pools: {cams: {retention: {age: 1h}}}\n"
-            "  objects: {models/detector.onnx: {file: detector.onnx}}\n"
-            "  lambdas: {detect: {file: detect/, order: latest}}\n"
-            "Examples:\n"
-            "  sluice apply site.yaml --diff\n"
-            "  sluice apply site.yaml --vars north.yaml --var keep=7d\n" CLI_EXIT_DOC};
+        .doc = "Creates or updates the quotas, pools, objects, lambdas, graphs, mirrors and expectations that a YAML "
+               "file declares. It "
+               "checks the whole file first, and removes nothing without --prune. The default timeout is 60 "
+               "seconds for each request.\v"
+               "Each section maps names to the fields of the REST API:\n"
+               "  pools: {cams: {retention: {age: 1h}}}\n"
+               "  objects: {models/detector.onnx: {file: detector.onnx}}\n"
+               "  lambdas: {detect: {file: detect/, order: latest}}\n"
+               "Examples:\n"
+               "  sluice apply site.yaml --diff\n"
+               "  sluice apply site.yaml --vars north.yaml --var keep=7d\n" CLI_EXIT_DOC};
     *self = (struct site){.common.timeout_ms = CLI_PATIENCE_MS, .private_files = cli_must(json_array())};
     cli_parse(&argp, argc, argv, self);
 }
@@ -199,7 +247,8 @@ json_t *apply_outline(int argc, char **argv)
     struct site self;
     json_t *outline = NULL;
     read_arguments(&self, argc, argv);
-    if (site_read(&self) == CLI_OK && site_read_services(&self) == CLI_OK)
+    const int code = site_read(&self);
+    if (self.document.sections != NULL && site_read_services(&self) == CLI_OK && code == CLI_OK)
         outline = cli_must(json_pack("{s:O, s:[]}", "services", self.services, "pools"));
     for (size_t i = 0; outline != NULL && i < self.count; i++)
         if (self.entries[i].section == &site_pools)

@@ -18,8 +18,11 @@ static int read_graph(struct site *site, struct site_entry *entry)
     const json_t *vertices = json_object_get(entry->fields, "vertices");
     struct graph *graph = NULL;
     int code = site_forbid(entry->fields, "name, state, stages, times, flows");
-    for (size_t i = 0; code == CLI_OK && i < json_array_size(vertices); i++)
-        code = site_convert_units(json_array_get(vertices, i));
+    for (size_t i = 0; i < json_array_size(vertices); i++) {
+        json_t *vertex = json_array_get(vertices, i);
+        site_warn_of_pattern(vertex, "prefix", site_text(vertex, "prefix"));
+        code |= site_convert_units(vertex);
+    }
     if (code == CLI_OK)
         code = parse(site, entry, &graph);
     graph_destroy(graph);
@@ -49,6 +52,8 @@ static int plan_stage(struct site *site, struct site_entry *entry, const struct 
 {
     const struct graph_vertex *vertex = &graph->vertices[index];
     const struct site_entry *declared = site_find(site, &site_lambdas, vertex->lambda);
+    if (declared != NULL && declared->failed)
+        return CLI_OK; /* without a manifest, the stage is not checked */
     json_auto_t *lambda = declared != NULL ? json_incref(declared->wanted) : NULL, *running = NULL;
     struct lambda_options options = {0};
     char name[GRAPH_STAGE_BYTES_MAX + 1];
@@ -157,10 +162,10 @@ static int plan_graph(struct site *site, struct site_entry *entry)
     int code = site_request(site, "GET", "graphs", entry->name, NULL, &entry->current);
     if (entry->current != NULL)
         compare_documents(entry, graph);
-    for (size_t i = 0; code == CLI_OK && i < graph->vertex_count; i++) {
+    for (size_t i = 0; code != CLI_UNAVAILABLE && i < graph->vertex_count; i++) {
         focus_on_vertex(site, entry, i);
-        if (graph->vertices[i].lambda != NULL)
-            code = plan_stage(site, entry, graph, i, &stages[i]);
+        const int planned = graph->vertices[i].lambda != NULL ? plan_stage(site, entry, graph, i, &stages[i]) : CLI_OK;
+        code = planned != CLI_OK ? planned : code;
     }
     if (code == CLI_OK && site_changes(entry))
         code = check_stages(site, entry, graph, stages);

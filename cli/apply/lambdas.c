@@ -6,12 +6,12 @@
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
-#include "protocol/map/map.h"
+#include "protocol/map/rename.h"
 
 #define LOADING_POLL_US 250000
 #define LOADING_WAIT_NS (300 * NS_PER_S)
 
-static bool runs_in_graph(const struct site *site, const char *name)
+bool site_runs_in_graph(const struct site *site, const char *name)
 {
     for (const struct site_entry *entry = site->entries; entry < site->entries + site->count; entry++) {
         const json_t *vertices = entry->section == &site_graphs ? json_object_get(entry->fields, "vertices") : NULL;
@@ -24,36 +24,69 @@ static bool runs_in_graph(const struct site *site, const char *name)
     return false;
 }
 
-static int read_lambda(struct site *site, struct site_entry *entry)
+static int check_rename(const struct site *site, const struct site_entry *entry)
 {
-    char error[LAMBDA_OPTION_ERROR_BYTES];
-    if (site_forbid(entry->fields, "name, object, canary, identity, backfilled, dry_run, validate") != CLI_OK ||
-        site_expect_texts(entry->fields, "file, environment, sign") != CLI_OK ||
-        site_convert_units(entry->fields) != CLI_OK)
-        return CLI_ERROR;
-    const char *why = map_lambda_name_error(entry->name);
-    if (why != NULL || !lambda_options_read(&(struct lambda_options){0}, entry->fields, error, sizeof(error))) {
-        cli_complain(&site->common, "%s", why != NULL ? why : error);
-        return CLI_ERROR;
+    const char *former = site_text(entry->fields, RENAMED_FROM);
+    for (const struct site_entry *other = site->entries; former != NULL && other < site->entries + site->count;
+         other++) {
+        const char *also = other < entry ? site_text(other->fields, RENAMED_FROM) : NULL;
+        if (other != entry && other->section == &site_lambdas &&
+            (strcmp(other->name, former) == 0 || (also != NULL && strcmp(also, former) == 0)))
+            return site_error(entry->fields, RENAMED_FROM, "renamed_from: the lambda %s of this file also continues %s",
+                              other->name, former);
     }
-    if (site_text(entry->fields, "file") == NULL)
+    return CLI_OK;
+}
+
+static int check_file(const struct site *site, const struct site_entry *entry)
+{
+    if (json_object_get(entry->fields, "file") == NULL)
         return site_error(NULL, NULL, "expected \"file\", the path of its code or folder");
-    if (json_object_get(entry->fields, "enabled") == NULL && runs_in_graph(site, entry->name)) {
-        if (json_object_get(entry->fields, "config") != NULL)
-            return site_error(entry->fields, "config",
-                              "a graph's stage takes its config from its vertex; move it there, or add enabled: true "
-                              "to run the lambda outside the graph too");
-        json_object_set(entry->fields, "enabled", json_false());
-    }
-    char *path = site_path(site, site_text(entry->fields, "file"));
+    char *path = site_path(site, site_text(entry->fields, "file") ?: ".");
     const int code =
         access(path, R_OK) == 0 ? CLI_OK : site_error(entry->fields, "file", "%s: %s", path, strerror(errno));
     free(path);
     return code;
 }
 
+static int read_lambda(struct site *site, struct site_entry *entry)
+{
+    char error[LAMBDA_OPTION_ERROR_BYTES];
+    int code = site_forbid(entry->fields, "name, object, canary, identity, first_name, backfilled, dry_run, validate");
+    code |= site_expect_texts(entry->fields, "file, environment, sign, " RENAMED_FROM);
+    code |= site_convert_units(entry->fields);
+    const char *why = map_lambda_name_error(entry->name);
+    if (why != NULL || !lambda_options_read(&(struct lambda_options){0}, entry->fields, error, sizeof(error))) {
+        cli_complain(&site->common, "%s", why != NULL ? why : error);
+        code = CLI_ERROR;
+    }
+    if (json_object_get(entry->fields, "enabled") == NULL && site_runs_in_graph(site, entry->name)) {
+        if (json_object_get(entry->fields, "config") != NULL)
+            code = site_error(entry->fields, "config",
+                              "a graph's stage takes its config from its vertex; move it there, or add enabled: true "
+                              "to run the lambda outside the graph too");
+        json_object_set(entry->fields, "enabled", json_false());
+    }
+    code |= check_rename(site, entry);
+    return code | check_file(site, entry);
+}
+
+/* The field stays in the file after the rename, and is then not sent. */
+static int inspect_lambda(struct site *site, struct site_entry *entry)
+{
+    const char *former = site_text(entry->fields, RENAMED_FROM);
+    json_auto_t *status = NULL;
+    const int code = former != NULL && strcmp(former, entry->name) != 0 && map_lambda_name_error(former) == NULL
+                         ? site_request(site, "GET", "lambdas", former, NULL, &status)
+                         : CLI_OK;
+    entry->renamed_from = status != NULL ? former : NULL;
+    if (status == NULL && map_lambda_name_error(former) == NULL)
+        json_object_del(entry->fields, RENAMED_FROM);
+    return code;
+}
+
 /* Reads or packs the code, and signs it. */
-static int load(struct site *site, struct site_entry *entry)
+static int load(struct site *site, struct site_entry *entry, json_t *maybe_secret)
 {
     char *path = site_path(site, site_text(entry->fields, "file"));
     char *key = site_text(entry->fields, "sign") != NULL ? site_path(site, site_text(entry->fields, "sign")) : NULL;
@@ -61,7 +94,8 @@ static int load(struct site *site, struct site_entry *entry)
                                       .environment = site_text(entry->fields, "environment"),
                                       .secret = key,
                                       .private_files = site->private_files,
-                                      .lacks_wheels = site->diff ? &entry->lacks_wheels : NULL};
+                                      .lacks_wheels = site->diff || site->failed ? &entry->lacks_wheels : NULL,
+                                      .maybe_secret = maybe_secret};
     struct bytes signature = {0};
     int code = CLI_OK;
     if (cli_folder_holds(path, ".") || bundle.environment != NULL)
@@ -115,8 +149,8 @@ static int warn_if_stopped(struct site *site, const struct site_entry *entry)
 
 static int plan_lambda(struct site *site, struct site_entry *entry)
 {
-    json_auto_t *response = NULL;
-    int code = load(site, entry);
+    json_auto_t *response = NULL, *maybe_secret = cli_must(json_array());
+    int code = load(site, entry, maybe_secret);
     if (code == CLI_OK)
         code = upload(site, entry, entry->fields, true, &response);
     if (code != CLI_OK)
@@ -124,10 +158,15 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
     if (site_text(response, "warning") != NULL)
         (void)site_error(NULL, NULL, "warning: %s", site_text(response, "warning"));
     if (entry->lacks_wheels)
-        (void)site_error(NULL, NULL, "warning: its code was not validated, because --diff stores no new wheels");
+        (void)site_error(NULL, NULL, "warning: its code was not validated, because %s stores no new wheels",
+                         site->diff ? "--diff" : "a file with errors");
     json_t *current = json_object_get(response, "current");
     entry->current = json_is_object(current) ? json_incref(current) : NULL;
     entry->wanted = json_incref(json_object_get(response, "settings"));
+    if (entry->renamed_from != NULL)
+        site_change(entry, "name: %s -> %s", entry->renamed_from, entry->name);
+    if (!json_equal(json_object_get(current, "sha256"), json_object_get(entry->wanted, "sha256")))
+        cli_bundle_warn_of_secrets(&site->common, maybe_secret);
     site_compare(entry, "", entry->current, entry->current != NULL ? entry->wanted : entry->fields);
     if (json_equal(json_object_get(current, "from"), json_object_get(entry->wanted, "from")) &&
         (site_text(current, "to") == NULL ||
@@ -137,10 +176,12 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         json_object_del(entry->fields, "in_order");
         json_object_del(entry->fields, "pins");
     }
-    if (site_changes(entry))
-        entry->preview = json_incref(entry->wanted);
-    else if (json_is_true(json_object_get(entry->wanted, "enabled")))
+    if (site_changes(entry)) {
+        entry->preview = cli_must(json_copy(entry->wanted));
+        json_object_set(entry->preview, RENAMED_FROM, json_object_get(entry->fields, RENAMED_FROM));
+    } else if (json_is_true(json_object_get(entry->wanted, "enabled"))) {
         code = warn_if_stopped(site, entry);
+    }
     return code == CLI_OK ? site_check_pins(site, entry->fields, json_object_get(entry->wanted, "permissions")) : code;
 }
 
@@ -181,5 +222,6 @@ const struct site_section site_lambdas = {.name = "lambdas",
                                           .kind = "lambda",
                                           .has_file = true,
                                           .read = read_lambda,
+                                          .inspect = inspect_lambda,
                                           .plan = plan_lambda,
                                           .apply = apply_lambda};

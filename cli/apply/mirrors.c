@@ -18,13 +18,13 @@ static int check_target(const struct site *site, const struct site_entry *entry)
 
 static int read_mirror(struct site *site, struct site_entry *entry)
 {
-    if (site_forbid(entry->fields, "paused, replaces, dry_run") != CLI_OK ||
-        site_convert_units(entry->fields) != CLI_OK ||
-        site_expect_texts(entry->fields, "prefix, into, to, from, token, ca") != CLI_OK)
-        return CLI_ERROR;
-    if (site_text(entry->fields, "prefix") == NULL)
+    int code = site_forbid(entry->fields, "paused, replaces, dry_run");
+    code |= site_convert_units(entry->fields);
+    code |= site_expect_texts(entry->fields, "prefix, into, to, from, token, ca");
+    site_warn_of_pattern(entry->fields, "prefix", site_text(entry->fields, "prefix"));
+    if (json_object_get(entry->fields, "prefix") == NULL)
         return site_error(NULL, NULL, "expected \"prefix\", the folder at the source");
-    return site_text(entry->fields, "from") != NULL ? check_target(site, entry) : CLI_OK;
+    return code == CLI_OK && site_text(entry->fields, "from") != NULL ? check_target(site, entry) : code;
 }
 
 static int inspect_mirror(struct site *site, struct site_entry *entry)

@@ -6,8 +6,10 @@
 #include <unistd.h>
 
 #include "api/sluice_labels.h"
+#include "cli/apply/record.h"
 #include "cli/apply/site.h"
 #include "cli/remote/remote.h"
+#include "core/base/clock.h"
 
 #define COMPARE_BYTES  (UINT64_C(8) << 20)
 #define TYPE_BYTES_MAX 255U
@@ -48,16 +50,16 @@ static int read_labels(const struct site_entry *entry, struct sluice_labels *out
     const char *name;
     if (labels != NULL && !json_is_object(labels))
         return site_error(entry->fields, "labels", "labels must be a mapping, such as {stage: test}");
+    int code = CLI_OK;
     json_object_foreach(labels, name, value)
     {
-        char scratch[CLI_NUMBER_BYTES];
-        const char *text = cli_member(labels, name, scratch), *why = "put its value in quotes";
-        if (json_is_string(value) || json_is_integer(value))
+        const char *text = json_string_value(value), *why = "expected a text as its value";
+        if (text != NULL)
             why = sluice_labels_add(out, &(struct sluice_label){name, strlen(name), text, strlen(text)});
         if (why != NULL)
-            return site_error(labels, name, "label %s: %s", name, why);
+            code = site_error(labels, name, "label %s: %s", name, why);
     }
-    return CLI_OK;
+    return code;
 }
 
 /* With 15 digits if those keep every number, so that 0.8 is not stored as 0.80000000000000004. */
@@ -95,21 +97,21 @@ static int read_object(struct site *site, struct site_entry *entry)
     const json_t *given = json_object_get(entry->fields, "value");
     struct sluice_labels labels = {0};
     struct local_value value;
-    if (site_allow(entry->fields, "file, value, content_type, labels") != CLI_OK ||
-        site_expect_texts(entry->fields, "file, content_type") != CLI_OK || read_labels(entry, &labels) != CLI_OK)
-        return CLI_ERROR;
-    if ((given == NULL) == (site_text(entry->fields, "file") == NULL) || json_is_null(given))
-        return site_error(NULL, NULL, "expected either a file or a value");
+    const bool known = site_allow(entry->fields, "file, value, content_type, labels") == CLI_OK;
+    int code = site_expect_texts(entry->fields, "file, content_type") | !known;
+    code |= read_labels(entry, &labels);
+    if (known && ((given == NULL) == (json_object_get(entry->fields, "file") == NULL) || json_is_null(given)))
+        code = site_error(NULL, NULL, "expected either a file or a value");
     if (!is_media_type(type_of(entry)))
-        return site_error(entry->fields, "content_type",
-                          "expected a media type of at most 255 bytes, such as image/png");
+        code =
+            site_error(entry->fields, "content_type", "expected a media type of at most 255 bytes, such as image/png");
     if (json_is_string(given))
         cli_must_status(bytes_append(&entry->content, json_string_value(given), json_string_length(given)));
     else if (given != NULL)
         write_json(given, &entry->content);
     entry->wanted = cli_must(json_pack("{s:s, s:s}", "content_type", type_of(entry), "labels", labels.text));
     entry->preview = cli_must(json_object());
-    const int code = open_value(site, entry, &value);
+    code |= open_value(site, entry, &value);
     close_value(&value);
     return code;
 }
@@ -144,6 +146,46 @@ static void compare_metadata(struct site_entry *entry, const char *name, const c
         site_change(entry, "%s: changed", name);
 }
 
+/* A pool that is created again numbers its versions from the start, so this has the timestamp too. */
+static json_t *version_text(const struct remote_object *object)
+{
+    return cli_must(
+        json_sprintf("%llu@%llu", (unsigned long long)object->version, (unsigned long long)object->time_ns));
+}
+
+static bool is_as_applied(const struct site *site, const struct site_entry *entry, const struct remote_object *object)
+{
+    json_auto_t *version = version_text(object);
+    return json_equal(version, json_object_get(record_find(site, &site_objects, entry->name), "written"));
+}
+
+static void warn_of_edit(const struct site *site, const struct site_entry *entry, const struct remote_object *object)
+{
+    char time[CLOCK_TEXT_BYTES];
+    const bool known = record_find(site, &site_objects, entry->name) != NULL;
+    clock_format_rfc3339(object->time_ns, time);
+    if (entry->current == NULL && known)
+        (void)site_error(NULL, NULL,
+                         "warning: it was deleted or has expired since it was applied; this creates it again");
+    else if (entry->current != NULL && site->record != NULL && !is_as_applied(site, entry, object))
+        (void)site_error(NULL, NULL, "warning: %s; this overwrites its version %llu of %s",
+                         known ? "it was edited since it was applied" : "no site file is known to have written it",
+                         (unsigned long long)object->version, time);
+}
+
+int site_inspect_leftover_object(struct site *site, struct site_entry *entry)
+{
+    struct remote remote = {.common = &site->common};
+    struct remote_object object = {0};
+    char tag[REMOTE_TAG_BYTES];
+    const int error = remote_stat(&remote, entry->name, 0, 0, &object);
+    remote_object_tag(&object, tag);
+    entry->current = error == 0 ? cli_must(json_string(tag)) : NULL;
+    entry->stays = is_as_applied(site, entry, &object) ? NULL : "it stays, because it was edited since it was applied";
+    remote_object_free(&object);
+    return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
+}
+
 static int plan_object(struct site *site, struct site_entry *entry)
 {
     struct remote remote = {.common = &site->common};
@@ -161,6 +203,10 @@ static int plan_object(struct site *site, struct site_entry *entry)
     cli_size_text(value.size, size);
     if (!same)
         site_change(entry, "value: %s", size);
+    if (!site_changes(entry))
+        entry->written = version_text(&object);
+    else if (error == 0 || error == ENOENT || error == ESTALE)
+        warn_of_edit(site, entry, &object);
     remote_object_free(&object);
     close_value(&value);
     return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
@@ -180,6 +226,8 @@ static int apply_object(struct site *site, struct site_entry *entry)
         code = exit_code(&remote, value.fd >= 0
                                       ? remote_put_file(&remote, &write, NULL, value.fd, value.size, &written)
                                       : remote_put(&remote, &write, cli_text(&entry->content), value.size, &written));
+    if (code == CLI_OK)
+        entry->written = version_text(&written);
     remote_object_free(&written);
     close_value(&value);
     return code;

@@ -8,18 +8,16 @@ static int read_pool(struct site *site, struct site_entry *entry)
     json_t *value;
     (void)site;
     /* The API ignores these, and unknown members of "deltas". */
-    if (site_forbid(entry->fields, "prefix, state, misplaced_replicas, missing_replicas") != CLI_OK ||
-        site_allow(json_object_get(entry->fields, "deltas"), "codecs, lambda, chain") != CLI_OK)
-        return CLI_ERROR;
+    int code = site_forbid(entry->fields, "prefix, state, misplaced_replicas, missing_replicas");
+    code |= site_allow(json_object_get(entry->fields, "deltas"), "codecs, lambda, chain");
     if (json_is_array(json_object_get(entry->fields, "shards")))
-        return site_error(entry->fields, "shards", "shards must be a number");
+        code = site_error(entry->fields, "shards", "shards must be a number");
     json_object_foreach(entry->fields, name, value)
     {
-        if (site_convert_units(value) != CLI_OK)
-            return CLI_ERROR;
+        code |= site_convert_units(value);
     }
     entry->preview = json_incref(entry->fields);
-    return site_convert_units(entry->fields);
+    return code | site_convert_units(entry->fields);
 }
 
 static bool is_live(const json_t *pool)

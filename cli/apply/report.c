@@ -47,6 +47,8 @@ static void print_error(const char *path, size_t line, const char *message)
     const struct cli_common direct = {.command = focus.site->common.command};
     if (line == 0 && focus.entry == NULL)
         cli_complain(&direct, "%s", shown);
+    else if (line == 0 && focus.entry->line == 0)
+        cli_complain(&direct, "%s: %s", path, shown);
     else
         cli_complain(&direct, "%s:%zu: %s", path, line != 0 ? line : focus.entry->line, shown);
     free(shown);
@@ -120,11 +122,16 @@ int site_error(const json_t *parent, const char *name, const char *format, ...)
     return CLI_ERROR;
 }
 
-int site_document_error(struct site *self, const char *path)
+void site_report_document(struct site *self, const char *path)
 {
+    const char *message;
+    json_t *line;
     site_focus(self, NULL, "");
-    print_error(path, self->document.error.line, self->document.error.text);
-    return CLI_ERROR;
+    json_object_foreach(self->document.messages, message, line)
+    {
+        print_error(path, (size_t)json_integer_value(line), strchr(message, ' ') + 1);
+    }
+    json_object_clear(self->document.messages);
 }
 
 /* --- Changes --- */
@@ -200,9 +207,8 @@ bool site_changes(const struct site_entry *entry)
     return entry->current == NULL || json_array_size(entry->changes) > 0;
 }
 
-void site_show(const struct site *self, const struct site_entry *entry)
+void site_show(const struct site *self, const struct site_entry *entry, const char *action)
 {
-    const char *action = entry->current == NULL ? "create" : "update";
     char *name = redact(name_of(entry));
     struct bytes text = {0};
     json_auto_t *json =

@@ -22,13 +22,17 @@ static int call(const struct site *self, struct http_request *request, const jso
     return code;
 }
 
+static void write_path(const char *collection, const char *name, struct bytes *out)
+{
+    cli_must_status(bytes_printf(out, "/v1/%s/%s", collection, name[0] == '\0' ? "%2F" : ""));
+    cli_encode(out, name, !source_is_among(collection, "lambdas, graphs, mirrors"));
+}
+
 int site_request(const struct site *self, const char *method, const char *collection, const char *name,
                  const json_t *body, json_t **out)
 {
     struct bytes path = {0};
-    const bool is_path = strcmp(collection, "pools") == 0 || strcmp(collection, "quotas") == 0;
-    cli_must_status(bytes_printf(&path, "/v1/%s/%s", collection, name[0] == '\0' ? "%2F" : ""));
-    cli_encode(&path, name, is_path);
+    write_path(collection, name, &path);
     struct http_request request = {.method = method, .path = cli_text(&path)};
     const int code = call(self, &request, body, strcmp(method, "GET") == 0, out);
     bytes_free(&path);
@@ -40,12 +44,38 @@ int site_put(struct site *self, struct site_entry *entry)
     return site_request(self, "PUT", entry->section->name, entry->name, entry->fields, NULL);
 }
 
-int site_preview(struct site *self, size_t count)
+int site_delete(const struct site *self, const struct site_entry *entry)
+{
+    struct bytes path = {0};
+    write_path(entry->section->name, entry->name, &path);
+    struct http_request request = {.method = "DELETE", .path = cli_text(&path)};
+    http_add_if_match(&self->common, &request, json_string_value(entry->current));
+    const int code = call(self, &request, NULL, true, NULL);
+    bytes_free(&path);
+    return code;
+}
+
+static bool is_previewed(const struct site_entry *entry)
+{
+    return entry->preview != NULL && !entry->failed;
+}
+
+/* A lambda's wait_for needs the lateness of a pool, which may be in an entry that has failed. */
+static bool follows_from_failure(const struct site *self, const char *detail)
+{
+    for (size_t i = 0; detail != NULL && strncmp(detail, "wait_for", strlen("wait_for")) == 0 && i < self->count; i++)
+        if (self->entries[i].section == &site_pools && self->entries[i].failed)
+            return true;
+    return false;
+}
+
+/* The store stops at its first refusal, for which this sets `refused`. */
+static int preview_once(struct site *self, size_t count, bool *refused)
 {
     json_auto_t *body = cli_must(json_pack("{s:[]}", "entries")), *response = NULL;
     struct site_entry *const end = self->entries + count;
     for (const struct site_entry *entry = self->entries; entry < end; entry++)
-        if (entry->preview != NULL)
+        if (is_previewed(entry))
             json_array_append_new(json_object_get(body, "entries"),
                                   cli_must(json_pack("{s:s, s:s, s:O}", "kind", entry->section->kind, "name",
                                                      entry->name, "value", entry->preview)));
@@ -55,16 +85,35 @@ int site_preview(struct site *self, size_t count)
         return code;
     if (response == NULL)
         return site_error(NULL, NULL, "this gateway is of an earlier release; upgrade the cluster to level 6");
-    const json_t *refused = json_object_get(response, "refused");
+    const json_t *position = json_object_get(response, "refused");
     json_int_t index = 0;
     size_t pool = 0;
+    *refused = position != NULL;
     for (struct site_entry *entry = self->entries; entry < end; entry++) {
-        if (entry->preview != NULL && refused != NULL && index++ == json_integer_value(refused)) {
+        if (!is_previewed(entry))
+            continue;
+        if (*refused && index++ == json_integer_value(position)) {
             site_focus(self, entry, "");
-            cli_complain(&self->common, "%s", site_text(response, "detail"));
+            if (!follows_from_failure(self, site_text(response, "detail")))
+                cli_complain(&self->common, "%s", site_text(response, "detail"));
+            entry->failed = self->failed = true;
         }
-        if (entry->section == &site_pools && entry->wanted == NULL)
-            entry->wanted = json_incref(json_array_get(json_object_get(response, "pools"), pool++));
+        json_t *policy =
+            entry->section == &site_pools ? json_array_get(json_object_get(response, "pools"), pool++) : NULL;
+        if (entry->wanted == NULL)
+            entry->wanted = json_incref(policy);
     }
-    return refused == NULL ? CLI_OK : CLI_ERROR;
+    return CLI_OK;
+}
+
+int site_preview(struct site *self, size_t count)
+{
+    for (size_t refusals = 0; refusals < DOCUMENT_MESSAGES_MAX; refusals++) {
+        bool refused = false;
+        const int code = preview_once(self, count, &refused);
+        if (code != CLI_OK || !refused)
+            return code;
+    }
+    site_focus(self, NULL, "");
+    return site_error(NULL, NULL, "stopped after 100 errors");
 }

@@ -9,9 +9,8 @@
 
 #define SECRET_BYTES_MAX (64U << 10)
 
-/* Each can depend on the earlier ones. */
-static const struct site_section *const sections[] = {&site_quotas,  &site_pools,  &site_objects,
-                                                      &site_lambdas, &site_graphs, &site_mirrors};
+const struct site_section *const site_sections[] = {&site_quotas, &site_pools,   &site_objects,     &site_lambdas,
+                                                    &site_graphs, &site_mirrors, &site_expectations};
 
 char *site_path(const struct site *self, const char *path)
 {
@@ -37,50 +36,52 @@ struct site_entry *site_find(const struct site *self, const struct site_section 
 
 /* --- Fields --- */
 
-static bool is_among(const char *name, const char *names)
-{
-    for (size_t size; *names != '\0'; names += size + strspn(names + size, ", ")) {
-        size = strcspn(names, ",");
-        if (size == strlen(name) && memcmp(name, names, size) == 0)
-            return true;
-    }
-    return false;
-}
-
 int site_allow(const json_t *object, const char *names)
 {
     const char *name;
     json_t *value;
+    int code = CLI_OK;
     json_object_foreach((json_t *)object, name, value)
     {
-        if (!is_among(name, names))
-            return site_error(object, name, "unknown field \"%s\"; expected one of %s", name, names);
+        if (!source_is_among(name, names))
+            code = site_error(object, name, "unknown field \"%s\"; expected one of %s", name, names);
     }
-    return CLI_OK;
+    return code;
 }
 
 int site_forbid(const json_t *object, const char *names)
 {
     const char *name;
     json_t *value;
+    int code = CLI_OK;
     json_object_foreach((json_t *)object, name, value)
     {
-        if (is_among(name, names))
-            return site_error(object, name, "a site file cannot set \"%s\"", name);
+        if (source_is_among(name, names))
+            code = site_error(object, name, "a site file cannot set \"%s\"", name);
     }
-    return CLI_OK;
+    return code;
 }
 
 int site_expect_texts(const json_t *object, const char *names)
 {
     const char *name;
     json_t *value;
+    int code = CLI_OK;
     json_object_foreach((json_t *)object, name, value)
     {
-        if (is_among(name, names) && json_string_length(value) == 0)
-            return site_error(object, name, "%s must be a text that is not empty", name);
+        if (source_is_among(name, names) && json_string_length(value) == 0)
+            code = site_error(object, name, "%s must be a text that is not empty", name);
     }
-    return CLI_OK;
+    return code;
+}
+
+void site_warn_of_pattern(const json_t *parent, const char *name, const char *path)
+{
+    if (path != NULL && strpbrk(path, "*?") != NULL)
+        (void)site_error(parent, name,
+                         "warning: %s is not a pattern, so its * or ? stands only for itself; a prefix such as cams/ "
+                         "already covers all keys below it",
+                         path);
 }
 
 static bool ends_with(const char *text, const char *end)
@@ -90,13 +91,14 @@ static bool ends_with(const char *text, const char *end)
 
 bool site_is_duration(const char *name)
 {
-    return is_among(name, "age, ttl, lateness, every, heartbeat") || ends_with(name, "_age");
+    return source_is_among(name, "age, ttl, lateness, every, heartbeat") || ends_with(name, "_age");
 }
 
 int site_convert_units(json_t *object)
 {
     const char *name;
     json_t *value;
+    int code = CLI_OK;
     json_object_foreach(object, name, value)
     {
         const char *text = json_is_string(value) ? json_string_value(value) : "";
@@ -106,15 +108,16 @@ int site_convert_units(json_t *object)
             (!json_is_integer(value) || json_integer_value(value) != 0)) {
             /* The API would take 7 as nanoseconds. */
             if (!duration_parse(text, DURATION_NEEDS_UNIT, &number) || number % NS_PER_MS != 0)
-                return site_error(object, name, "%s: expected " DURATION_EXPECTED ", with its unit", name);
-            json_object_set_new(object, name, cli_must(json_string(cli_duration_text(text, duration))));
+                code = site_error(object, name, "%s: expected " DURATION_EXPECTED ", with its unit", name);
+            else
+                json_object_set_new(object, name, cli_must(json_string(cli_duration_text(text, duration))));
         } else if (ends_with(name, "_ms") && duration_parse_count(text, NS_PER_MS, &number)) {
             json_object_set_new(object, name, cli_must(json_integer((json_int_t)number)));
         } else if (ends_with(name, "_mib") && size_parse(text, strlen(text), &number) && number >> 20 != 0) {
             json_object_set_new(object, name, cli_must(json_integer((json_int_t)(number >> 20))));
         }
     }
-    return CLI_OK;
+    return code;
 }
 
 /* --- Entries --- */
@@ -131,8 +134,6 @@ static char *entry_name(const struct site_section *section, const char *given)
 static int add_entry(struct site *self, const struct site_section *section, const json_t *all, const char *name)
 {
     json_t *value = json_object_get(all, name);
-    if (self->count == PREVIEW_ENTRIES_MAX)
-        return site_error(all, name, "a site file has at most %u entries", PREVIEW_ENTRIES_MAX);
     struct site_entry *entry = &self->entries[self->count++];
     const size_t line = document_line(&self->document, all, name);
     *entry = (struct site_entry){
@@ -141,10 +142,14 @@ static int add_entry(struct site *self, const struct site_section *section, cons
         .line = line != 0 ? line : document_line(&self->document, self->document.sections, section->name),
         .fields = section->has_file && json_is_string(value) ? json_pack("{s:O}", "file", value) : json_incref(value),
         .changes = cli_must(json_array())};
+    if (document_is_broken(&self->document, all, name))
+        return CLI_ERROR;
     /* With a field that lacks its indentation, an entry without a value would make that field another entry. */
     if (!json_is_object(entry->fields) || name[0] == '\0')
         return site_error(all, name, "%s %s: expected a name with indented fields below it, or with {}", section->kind,
                           name);
+    if (section->is_path)
+        site_warn_of_pattern(all, name, name);
     return site_find(self, section, entry->name) == entry ? CLI_OK : site_error(all, name, "%s is given twice", name);
 }
 
@@ -158,17 +163,25 @@ static int add_section(struct site *self, const struct site_section *section)
     json_t *all = json_object_get(self->document.sections, section->name), *value;
     const size_t first = self->count;
     const char *name;
+    int code = CLI_OK;
     if (all != NULL && !json_is_null(all) && !json_is_object(all))
         return site_error(self->document.sections, section->name, "%s must map names to fields, as in NAME: {...}",
                           section->name);
     json_object_foreach(all, name, value)
     {
-        if (add_entry(self, section, all, name) != CLI_OK)
+        if (self->count == PREVIEW_ENTRIES_MAX) {
+            (void)site_error(all, name, "a site file has at most %u entries", PREVIEW_ENTRIES_MAX);
+            json_decrefp(&self->document.sections);
             return CLI_ERROR;
+        }
+        if (add_entry(self, section, all, name) != CLI_OK) {
+            self->entries[self->count - 1].failed = true;
+            code = CLI_ERROR;
+        }
     }
     if (section == &site_pools) /* an enclosing pool comes first */
         qsort(self->entries + first, self->count - first, sizeof(*self->entries), by_name);
-    return CLI_OK;
+    return code;
 }
 
 /* Messages leave out the path, since a user may have written the secret itself in its place. */
@@ -188,6 +201,20 @@ static bool read_secret(void *arg, const char *relative, struct bytes *out, stru
     return good && (out->size <= SECRET_BYTES_MAX || source_fail(error, 1, "its file is over the limit of 64 KiB"));
 }
 
+static int check_top_level(const struct site *self)
+{
+    const json_t *sections = self->document.sections;
+    struct bytes names = {0};
+    cli_must_status(bytes_printf(&names, "name, variables, secrets, "));
+    for (size_t i = 0; i < SITE_SECTION_COUNT; i++)
+        cli_must_status(bytes_printf(&names, "%s, ", site_sections[i]->name));
+    cli_must_status(bytes_printf(&names, DOCUMENT_SERVICE_SECTIONS));
+    const int code = site_allow(sections, cli_text(&names));
+    bytes_free(&names);
+    return document_is_broken(&self->document, sections, "name") ? CLI_ERROR
+                                                                 : code | site_expect_texts(sections, "name");
+}
+
 int site_read(struct site *self)
 {
     struct bytes text = {0};
@@ -195,21 +222,21 @@ int site_read(struct site *self)
     self->document.read_secret = read_secret;
     self->document.arg = self;
     self->entries = cli_must(calloc(PREVIEW_ENTRIES_MAX, sizeof(*self->entries)));
-    site_focus(self, NULL, "");
     if (code == CLI_OK && !document_read(&self->document, &text))
-        code = site_document_error(self, self->path);
+        code = CLI_ERROR;
+    site_report_document(self, self->path);
     bytes_free(&text);
-    if (code == CLI_OK)
-        code = site_allow(self->document.sections, "variables, secrets, quotas, pools, objects, lambdas, graphs, "
-                                                   "mirrors, " DOCUMENT_SERVICE_SECTIONS);
-    for (size_t i = 0; code == CLI_OK && i < sizeof(sections) / sizeof(sections[0]); i++)
-        code = add_section(self, sections[i]);
+    if (self->document.sections != NULL)
+        code |= check_top_level(self);
+    for (size_t i = 0; self->document.sections != NULL && i < SITE_SECTION_COUNT; i++)
+        code |= add_section(self, site_sections[i]);
     return code;
 }
 
-void site_deinit(struct site *self)
+static void free_entries(struct site_entry *entries, size_t count)
 {
-    for (struct site_entry *entry = self->entries; entry < self->entries + self->count; entry++) {
+    for (size_t i = 0; i < count; i++) {
+        struct site_entry *entry = &entries[i];
         free(entry->name);
         json_decref(entry->fields);
         json_decref(entry->current);
@@ -217,9 +244,18 @@ void site_deinit(struct site *self)
         json_decref(entry->changes);
         json_decref(entry->preview);
         json_decref(entry->deletes);
+        json_decref(entry->written);
         bytes_free(&entry->content);
     }
-    free(self->entries);
+    free(entries);
+}
+
+void site_deinit(struct site *self)
+{
+    free_entries(self->entries, self->count);
+    free_entries(self->leftovers, self->leftover_count);
+    json_decref(self->record);
+    json_decref(self->identity);
     json_decref(self->pools);
     json_decref(self->services);
     json_decref(self->private_files);

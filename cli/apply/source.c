@@ -1,12 +1,14 @@
 #include "cli/apply/source.h"
 
+#include <ctype.h>
 #include <iconv.h>
 #include <stdarg.h>
 
 #include "core/base/text.h"
 #include "protocol/bom.h"
 
-#define ANCHORS_MAX 256U
+#define ANCHORS_MAX    256U
+#define DIRECTIVES_MAX 256U
 
 bool source_fail(struct source_error *error, size_t line, const char *format, ...)
 {
@@ -15,6 +17,16 @@ bool source_fail(struct source_error *error, size_t line, const char *format, ..
     (void)vsnprintf(error->text, sizeof(error->text), format, arguments);
     va_end(arguments);
     error->line = line;
+    return false;
+}
+
+bool source_is_among(const char *name, const char *names)
+{
+    for (size_t size; *names != '\0'; names += size + strspn(names + size, ", ")) {
+        size = strcspn(names, ",");
+        if (size == strlen(name) && memcmp(name, names, size) == 0)
+            return true;
+    }
     return false;
 }
 
@@ -134,6 +146,19 @@ static const char *event_error(const yaml_event_t *event, struct counts *counts)
     return opens && ++counts->depth > SOURCE_DEPTH_MAX ? "this is nested more than 32 levels deep" : NULL;
 }
 
+/* libyaml compares all %TAG directives with each other before it reports the first. A directive follows a line break,
+ * which is a control character or ends in a byte above 127. */
+static bool check_directives(struct bytes *text, struct source_error *error)
+{
+    const char *all = cli_text(text);
+    size_t count = 0;
+    for (const char *at = all; (at = strstr(at, "%TAG")) != NULL; at++)
+        if ((at == all || !isprint((unsigned char)at[-1])) && ++count > DIRECTIVES_MAX)
+            return source_fail(error, line_at(text, (size_t)(at - all)),
+                               "the file has more than 256 %%TAG lines; remove them, since tags are not supported");
+    return true;
+}
+
 /* libyaml's time grows with the square of the depth and of the anchors, so those are limited before it loads a file. */
 static bool check_limits(struct bytes *text, struct source_error *error)
 {
@@ -159,7 +184,7 @@ bool source_parse(struct bytes *text, yaml_document_t *out, struct source_error 
 {
     struct bytes marked = {0};
     yaml_parser_t parser;
-    if (!source_decode(text, error))
+    if (!source_decode(text, error) || !check_directives(text, error))
         return false;
     mark_references(cli_text(text), &marked);
     parser_init(&parser, &marked);

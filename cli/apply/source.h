@@ -26,5 +26,7 @@ bool source_decode(struct bytes *text, struct source_error *error);
 bool source_parse(struct bytes *text, yaml_document_t *out, struct source_error *error);
 /* The length of the variable's name with which the text begins, or 0. */
 size_t source_name_length(const char *text);
+/* `names` are separated by ", ". */
+bool source_is_among(const char *name, const char *names);
 
 #endif

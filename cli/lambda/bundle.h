@@ -11,10 +11,16 @@ struct cli_bundle {
     const char *secret;          /* a file that must not be packed, or NULL */
     const json_t *private_files; /* a list of more such files, or NULL */
     bool *lacks_wheels;          /* not NULL: no wheel is stored, and this is set if the store lacks one */
+    /* A list. If the folder holds a site file or a private file, this gets the names of the small files other than code
+     * that were packed, since the secrets of other sites may be among them. */
+    json_t *maybe_secret;
 };
 
 /* Resolves the requirements, stores the wheels, and makes the archive. */
 int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bundle, struct bytes *archive);
+
+/* Does nothing if the list is empty. */
+void cli_bundle_warn_of_secrets(const struct cli_common *common, const json_t *maybe_secret);
 
 bool cli_folder_holds(const char *folder, const char *name);
 

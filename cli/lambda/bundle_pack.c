@@ -14,6 +14,8 @@
 
 #define ARCHIVE_BYTES_MAX (64u << 20)
 #define DEPTH_MAX         32
+#define SECRET_BYTES_MAX  (64u << 10)
+#define NAMES_SHOWN_MAX   20u
 #define DOS_DATE          (1 << 5 | 1) /* 1980-01-01 */
 
 struct packer {
@@ -25,6 +27,7 @@ struct packer {
     uint64_t files, bytes;
     char largest[BUNDLE_NAME_BYTES];
     uint64_t largest_size;
+    bool holds_site; /* or one of its private files */
 };
 
 static bool add(struct packer *self, const char *name, zip_source_t *source, bool executable)
@@ -107,6 +110,49 @@ static bool is_private(const struct cli_bundle *bundle, const struct stat *facts
     return is_file(bundle->secret, facts);
 }
 
+static bool matches(const char *name, const char *pattern)
+{
+    return fnmatch(pattern, name, FNM_EXTMATCH) == 0;
+}
+
+static bool declares_secrets(const char *path)
+{
+    char line[256];
+    bool found = false;
+    FILE *file = fopen(path, "re");
+    while (file != NULL && !found && fgets(line, sizeof(line), file) != NULL)
+        found = matches(line, "?(\xef\xbb\xbf)secrets*( ):*");
+    if (file != NULL)
+        (void)fclose(file);
+    return found;
+}
+
+static void note_if_maybe_secret(struct packer *self, const char *name, const char *path, const struct stat *facts)
+{
+    if (!S_ISREG(facts->st_mode) || facts->st_size == 0 || facts->st_size > SECRET_BYTES_MAX ||
+        matches(name, "@(*.@(py|pyi|c|h|cc|hpp|so|md)|requirements.txt)"))
+        return;
+    self->holds_site |= matches(name, "*.y?(a)ml") && declares_secrets(path);
+    json_array_append_new(self->bundle->maybe_secret, cli_must(json_string_nocheck(name)));
+}
+
+void cli_bundle_warn_of_secrets(const struct cli_common *common, const json_t *maybe_secret)
+{
+    struct bytes list = {0};
+    const size_t count = json_array_size(maybe_secret);
+    for (size_t i = 0; i < count && i < NAMES_SHOWN_MAX; i++)
+        cli_must_status(
+            bytes_printf(&list, "%s%s", i > 0 ? ", " : "", json_string_value(json_array_get(maybe_secret, i))));
+    if (count > NAMES_SHOWN_MAX)
+        cli_must_status(bytes_printf(&list, " and %zu more", count - NAMES_SHOWN_MAX));
+    if (count > 0)
+        cli_complain(common,
+                     "warning: its folder also holds a site's files, and the bundle gets %s; if one of these is a "
+                     "secret, list it under \"exclude\" in " BUNDLE_MANIFEST ", or give the code a folder of its own",
+                     cli_text(&list));
+    bytes_free(&list);
+}
+
 static bool add_folder(struct packer *self, const char *prefix, unsigned depth);
 
 static bool add_entry(struct packer *self, const char *prefix, const char *last, unsigned depth)
@@ -122,9 +168,12 @@ static bool add_entry(struct packer *self, const char *prefix, const char *last,
         cli_complain(self->common, "%s/%s: %s", self->folder, name, strerror(errno));
         return false;
     }
-    if (is_private(self->bundle, &facts) ||
+    const bool private = is_private(self->bundle, &facts);
+    self->holds_site |= private && !is_file(self->bundle->secret, &facts);
+    if (private ||
         (S_ISDIR(facts.st_mode) && (cli_folder_holds(path, "pyvenv.cfg") || cli_folder_holds(path, "conda-meta"))))
         return true;
+    note_if_maybe_secret(self, name, path, &facts);
     if (++self->files > BUNDLE_FILES_MAX - 2) {
         cli_complain(self->common, "%s holds more than a bundle's limit of %u files and folders", self->folder,
                      BUNDLE_FILES_MAX);
@@ -262,6 +311,8 @@ int cli_bundle_pack(const struct cli_common *common, const struct cli_bundle *bu
                 (entry == NULL ? add_folder(&self, "", 0) : add_file(&self, entry, bundle->path, &facts)) &&
                 check_size(&self, source);
     int code = good ? CLI_OK : CLI_ERROR;
+    if (!self.holds_site)
+        json_array_clear(bundle->maybe_secret);
     if (good && json_object_get(self.manifest, "environment") == NULL)
         code = cli_wheels_provide(common, bundle, self.manifest, &lock);
     if (code == CLI_OK && !((lock == NULL || add_document(&self, BUNDLE_LOCK, lock)) && finish(&self, source, archive)))

@@ -403,8 +403,13 @@ static int read_source(struct lambda *self, struct bytes *file)
         return CLI_ERROR;
     if ((packs || bundle_is(file->data, file->size)) && self->common.timeout_ms == TRIAL_TIMEOUT_MS)
         self->common.timeout_ms = CLI_PATIENCE_MS;
-    const struct cli_bundle bundle = {.path = self->argument, .environment = self->environment, .secret = self->sign};
-    return packs ? cli_bundle_pack(&self->common, &bundle, file) : CLI_OK;
+    json_auto_t *maybe_secret = cli_must(json_array());
+    const struct cli_bundle bundle = {
+        .path = self->argument, .environment = self->environment, .secret = self->sign, .maybe_secret = maybe_secret};
+    const int code = packs ? cli_bundle_pack(&self->common, &bundle, file) : CLI_OK;
+    if (code == CLI_OK)
+        cli_bundle_warn_of_secrets(&self->common, maybe_secret);
+    return code;
 }
 
 static char *choose_name(const struct lambda *self, const struct bytes *file)

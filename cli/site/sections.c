@@ -411,6 +411,8 @@ static int read_section(struct site *site, const struct kind *kind, json_t *take
                           ENTRIES_MAX);
     json_object_foreach(all, name, value)
     {
+        if (document_is_broken(&site->document, all, name))
+            continue;
         if (!json_is_object(value) || *name == '\0') {
             errors +=
                 site_error(all, name, "%s %s: expected a name with indented fields below it", section->kind, name);

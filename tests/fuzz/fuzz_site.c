@@ -17,7 +17,13 @@ static json_t *read_as(bool (*read)(struct document *, struct bytes *), const vo
     struct bytes text = {0};
     cli_must_status(bytes_append(&text, data, size));
     const bool good = read(&document, &text);
-    ASSERT(good || (document.error.line >= 1 && document.error.line <= size + 2 && document.error.text[0] != '\0'));
+    const char *message;
+    json_t *line;
+    ASSERT(good || json_object_size(document.messages) > 0);
+    json_object_foreach(document.messages, message, line)
+    {
+        ASSERT(json_integer_value(line) >= 1 && (size_t)json_integer_value(line) <= size + 2 && *message != '\0');
+    }
     json_t *sections = good ? json_incref(document.sections) : NULL;
     document_deinit(&document);
     bytes_free(&text);

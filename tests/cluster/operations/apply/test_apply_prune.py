@@ -1,0 +1,132 @@
+"""What `sluice apply` remembers of earlier runs: entries that a file has dropped, and objects that were edited."""
+
+import concurrent.futures
+import json
+
+import pytest
+from harness import BUILD, Cluster
+
+RELAY = BUILD.resolve() / "lambdas/relay.so"
+
+
+@pytest.fixture(scope="module")
+def store():
+    with Cluster(nodes=1) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def apply(store, tmp_path):
+    def run(text, *options, path="site.yaml", **more):
+        (tmp_path / path).parent.mkdir(exist_ok=True)
+        (tmp_path / path).write_text(text)
+        return store.cli("apply", tmp_path / path, *options, **more)
+
+    return run
+
+
+def relays(*names):
+    return "lambdas:\n" + "".join(f"  {name}: {{file: {RELAY}, config: {{from: in/, to: out/}}}}\n" for name in names)
+
+
+def existing(store, *paths):
+    return [path for path in paths if store.http().call("GET", "/v1/" + path).status == 200]
+
+
+def removals(done):
+    return [f"{each['kind']} {each['name']}" for each in map(json.loads, done.stdout.splitlines()) if each["action"] == "remove"]
+
+
+def test_leftovers_are_named_until_they_are_pruned_but_pools_and_data_stay(store, apply):
+    apply(f"""
+        quotas: {{farm: {{objects: 99}}}}
+        pools: {{farm: {{shards: 1, retention: {{age: 1w}}}}}}
+        objects: {{farm/limits: {{value: 1}}, farm/edited: {{value: 1}}}}
+        lambdas: {{stage: {RELAY}}}
+        graphs: {{line: {{vertices: [{{name: v, prefix: a/, lambda: stage, config: {{from: a/, to: b/}}}}]}}}}
+        mirrors: {{copy: {{prefix: farm/, into: copied/, to: "{store.url}"}}}}
+        expectations: {{farm/scales: {{every: 1w}}}}
+        """)
+    for key in "farm/edited", "farm/cow":
+        store.http().put(key, b"2")
+    stay = ["pools/farm", "objects/farm/edited", "objects/farm/cow"]
+    go = ["expectations/farm/scales", "mirrors/copy", "graphs/line", "lambdas/stage", "objects/farm/limits", "quotas/farm"]
+    names = [path.replace("s/", " ", 1) for path in go]
+    for _ in range(2):
+        done = apply("pools: {}")
+        assert done.stdout == "0 changed, 0 unchanged\n"
+        assert all(f"{name}: warning: it is no longer in the file" in done.stderr for name in [*names, "pool farm", "object farm/edited"])
+    assert removals(apply("pools: {}", "--prune", "--diff", "--json")) == names
+    assert "nothing was changed" in apply("pools: {a: {shard: 1}}", "--prune", status=1).stderr
+    assert existing(store, *stay, *go) == stay + go
+
+    assert apply("pools: {}", "--prune").stdout.endswith("remove quota farm\n6 changed, 0 unchanged\n")
+    assert existing(store, *stay, *go) == stay and apply("pools: {}").stderr == ""
+
+
+def test_what_was_removed_by_hand_is_forgotten(store, apply):
+    apply(relays("manual"))
+    store.cli("lambda", "rm", "manual")
+    assert apply("pools: {}").stderr == ""
+    store.cli("lambda", "put", RELAY, "--name", "manual", "--for-graphs")
+    assert removals(apply("pools: {}", "--prune", "--json")) == []
+
+
+def test_a_file_prunes_nothing_of_other_sites(store, apply):
+    shared = "objects: {common: {value: 1}}\n"
+    template = "variables: {site: , folder: '${site}-x', keep: 1}\nobjects:\n  ${folder}/limits: {value: ${keep}}\n"
+    apply(shared + relays("ours", "moved"))
+    apply(shared + relays("theirs"), path="team/site.yaml")
+    apply(relays("moved"), path="second.yaml")
+    for site in "north", "south":
+        assert apply(template, "--var", f"site={site}", "--prune", path="template.yaml").stderr == ""
+    assert removals(apply("pools: {}", "--prune", "--json")) == ["lambda ours"]
+    fewer = template.replace("/limits", "/bounds")
+    assert removals(apply(fewer, "--var", "site=north", "--var", "keep=2", "--prune", "--json", path="template.yaml")) == ["object north-x/limits"]
+
+
+def test_a_site_is_known_by_its_name_or_by_the_lambdas_of_its_copy(store, apply):
+    apply(relays("kept", "dropped"), path="server/site.yaml")
+    assert removals(apply(relays("kept"), "--prune", "--json", path="laptop/site.yaml")) == ["lambda dropped"]
+    apply("name: east\n" + relays("east"))
+    apply("name: west\n" + relays("west"))
+    assert "name:" in store.cli("apply", "-", "--prune", input="pools: {}", status=1).stderr
+    assert removals(store.cli("apply", "-", "--prune", "--json", input="name: east")) == ["lambda east"]
+
+
+def test_runs_at_the_same_time_record_all_their_entries(store, apply):
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda n: apply(f"objects: {{race/{n}: {{value: 1}}}}", path=f"{n}.yaml"), range(5)))
+    assert all(f"object race/{n}" in apply("pools: {}", path=f"{n}.yaml").stderr for n in range(5))
+
+
+def test_overwriting_an_edit_is_reported(store, apply):
+    site = "objects: {limits: {value: %d}}"
+    assert apply(site % 1).stderr == apply(site % 2).stderr == ""
+    store.http().put("limits", b"7")
+    for options in ["--diff"], []:
+        assert "object limits: warning: it was edited since it was applied; this overwrites its version 3" in apply(site % 2, *options).stderr
+    assert apply(site % 3).stderr == ""
+    store.cli("rm", "limits")
+    assert "it was deleted" in apply(site % 3).stderr
+    store.http().put("foreign", b"7")
+    assert "no site file is known to have written it" in apply("objects: {foreign: {value: 1}}", path="other.yaml").stderr
+
+
+def test_a_renamed_lambda_keeps_its_cursor_and_is_no_leftover(store, apply):
+    site = f"lambdas:\n  %s: {{file: {RELAY}, from: 0, config: {{from: gate/in/, to: gate/out/}}%s}}"
+    client = store.http()
+    client.put("gate/in/a", b"1")
+    apply(site % ("decide", ""))
+    store.wait_for(lambda: client.get("gate/out/a").body == b"1", 60, "the backfill does not run")
+    assert "renamed_from: decide" in apply(site % ("sorter", ""), "--diff").stderr
+    store.cli("lambda", "disable", "decide")
+    client.put("gate/in/a", b"2")
+    renamed = site % ("sorter", ", renamed_from: decide")
+    assert "also continues decide" in apply(renamed + f"\n  decide: {RELAY}", status=1).stderr
+    done = apply(renamed)
+    assert (done.stdout, done.stderr) == ("update lambda sorter\n    name: decide -> sorter\n1 changed, 0 unchanged\n", "")
+    store.wait_for(lambda: client.get("gate/out/a").body == b"2", 60, "the waiting event is lost")
+    assert client.get("gate/out/a").headers["Sluice-Version"] == "2"
+    assert apply(renamed).stdout == "0 changed, 1 unchanged\n"
+    assert removals(apply("pools: {}", "--prune", "--json")) == ["lambda sorter"]
