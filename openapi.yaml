@@ -2102,7 +2102,7 @@ paths:
       summary: Creates a new version with the same file, and changes only the named members of its manifest.
       description: >-
         `null` restores a default. `config` is replaced as a whole, and `permissions` member by member. `name`, `object`,
-        `canary` and `identity` need an upload. A disabled lambda stays disabled.
+        `canary`, `renamed_from` and `identity` need an upload. A disabled lambda stays disabled.
       requestBody:
         required: true
         content:
@@ -3830,9 +3830,9 @@ components:
           type: object
           properties:
             count: {description: Keep this many versions of each object., type: [string, integer]}
-            age: {description: "Remove a version once its successor is this old: nanoseconds, or a number with ms, s, m, h or d.", type: [string, integer]}
+            age: {description: "Remove a version once its successor is this old: nanoseconds, or a number with ms, s, m, h, d, w or y.", type: [string, integer]}
             bytes: {description: "The maximum total size of the pool's superseded versions: a number, or from cluster level 4 a size such as `10G`.", type: [string, integer]}
-            ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h or d, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
+            ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h, d, w or y, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
             max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
         backlog:
           description: "How much history retention keeps for the waiting and parked events of lambdas. Absent or 0: the default. Needs cluster level 6."
@@ -3841,7 +3841,7 @@ components:
             age: {description: "Nanoseconds, or a duration such as `12h`; at least 1 s. The default is one hour.", type: [string, integer, "null"]}
             bytes: {description: "A size such as `20GiB`, divided among the shards. The default is 1 GiB for each shard.", type: [string, integer, "null"]}
         event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it. Needs cluster level 4.", enum: [s, ms, us, ns, ""]}
-        lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h or d. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
+        lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h, d, w or y. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         deltas:
           description: The accepted patch formats, and the longest chain of patches between two full values.
           type: object
@@ -3941,6 +3941,8 @@ components:
         from: {description: "Backfill: handle the changes since this commit timestamp, as well as new ones. Each upload that has it starts again.", type: [string, number]}
         to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key. Needs cluster level 6.", type: [string, number]}
         pins: {$ref: "#/components/schemas/Pins"}
+        renamed_from: {description: "If a lambda has this name, the upload replaces it, and keeps its cursors, state, timers and parked events. Needs cluster level 7.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
+        first_name: {description: "For restores, with `identity`: the first name of a renamed lambda.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones, which is the default. If false, a running lambda's new events wait only if their results depend on the order.", type: boolean}
         backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled.", type: object, additionalProperties: {type: string}}
@@ -4253,6 +4255,7 @@ components:
             pins: {$ref: "#/components/schemas/PinnedVersions"}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
+        first_name: {description: "Only if it was renamed: the name under which its state and parked events are filed. No other lambda can have it.", type: string}
         identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}
         nodes:
           description: The lambda's state on each node.
@@ -4268,7 +4271,7 @@ components:
               error: {description: Why it is not active on this node., type: [string, "null"]}
               runs: {description: "Runs on this node since it started, including runs for other leaders.", type: integer}
               recent: {$ref: "#/components/schemas/LambdaRecent"}
-        timers: {description: "Its timers, periods, windows and fan-in, with durations in nanoseconds.", type: array, items: {type: string}, examples: [["timer silent", "every 5000000000"]]}
+        timers: {description: "Its timers, periods, windows and fan-in, with durations in nanoseconds.", type: array, items: {type: string}, examples: [["timer silent", "every 5000000000", "every day 06:00:00 Europe/Berlin"]]}
         deltas: {description: Its functions as a delta codec; absent if it is not one., enum: [apply, "apply, diff"]}
         parked_more: {description: "Present if counting stopped at a limit, so that more events may be parked than `parked` says.", const: true}
         parked_events:
