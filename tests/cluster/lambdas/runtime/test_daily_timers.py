@@ -47,6 +47,12 @@ def test_a_time_that_the_clocks_repeat_fires_once(tmp_path, language, manifest):
     check_ticks(tmp_path, language, manifest, AUTUMN)
 
 
+def test_a_local_run_calls_the_handler(tmp_path):
+    (tmp_path / "report.py").write_text(REPORT + DAILY)
+    with Cluster(nodes=1) as cluster:
+        assert "out/tick/" in cluster.cli("lambda", "run", tmp_path / "report.py", "--handler", "tick").stdout
+
+
 def test_a_cluster_with_an_earlier_release_refuses_it(released_6):
     with Mixed(nodes_from=released_6, nodes=1) as cluster:
         assert upload_lambda(cluster, "timed", REPORT + DAILY).status == 422

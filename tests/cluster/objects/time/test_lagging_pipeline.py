@@ -81,6 +81,17 @@ def test_each_window_runs_once_with_all_results_of_events_that_were_on_time():
         assert lambda_status(cluster, "timed")["counters"] == {"late_versions": late}
 
 
+@pytest.mark.deep
+def test_open_windows_go_on_waiting_for_a_stage_that_is_renamed():
+    with Cluster(nodes=1) as cluster:
+        start_pipeline(cluster)
+        times = write_backlog(cluster, 20)
+        for old, new in ("first", "other"), ("other", "last"):
+            install_lambda(cluster, new, STAGE.format("in", 0.2, "middle"), cut="origin", renamed_from=old)
+            wait_for(lambda: state_keys(cluster) or reports(cluster, "short"))
+        expect_windows(cluster, times)
+
+
 def test_a_window_waits_for_an_input_that_has_its_timestamp_but_is_not_committed():
     cluster = Cluster(nodes=1)
     disk = slow_disk(cluster)

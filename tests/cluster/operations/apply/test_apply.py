@@ -353,6 +353,18 @@ def test_a_team_applies_only_what_its_token_allows(hub, apply):
         assert "forbidden" in hub.cli("lambda", "set", "own", *option, env=team["env"], status=1).stderr
 
 
+def test_a_team_renames_only_its_own_lambdas_and_cannot_prune(hub, apply):
+    team = {"to": hub, "env": {"SLUICE_TOKEN": TEAM}}
+    site = "lambdas: {%s: {file: relay.so, renamed_from: %s, config: {from: team/c/, to: team/d/}}}"
+    apply(site % ("foreign", "none"), to=hub, env={"SLUICE_TOKEN": ADMIN})
+    apply(site % ("mine", "none"), **team)
+    apply(site % ("ours", "mine"), **team)
+    assert hub.get("lambdas/ours").json["first_name"] == "mine"
+    apply(site % ("taken", "foreign"), **team)  # for this token, there is no such lambda
+    assert hub.get("lambdas/foreign").status == 200 and "first_name" not in hub.get("lambdas/taken").json
+    assert "admin for all keys" in apply("pools: {}", "--prune", status=1, **team).stderr
+
+
 @pytest.mark.long
 def test_a_cluster_gets_signed_code_a_large_model_and_more_replicas(apply, tmp_path):
     site = """
