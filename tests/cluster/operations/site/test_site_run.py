@@ -2,10 +2,12 @@
 
 import contextlib
 import datetime
+import functools
 import json
 import os
 import pathlib
 import signal
+import types
 import zoneinfo
 
 import pytest
@@ -204,3 +206,21 @@ def test_up_stops_if_a_new_site_cannot_be_applied(tmp_path):
     done = run_cli("up", "--site", "site.yaml", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", "--segment-bytes", "8M",
                    cwd=tmp_path, status=1)
     assert "missing.py" in done.stderr and "the site does not start" in done.stderr
+
+
+@pytest.mark.long
+def test_the_site_uses_its_token_which_needs_no_admin_without_applying(tmp_path, footage):
+    port, grpc = free_ports(2)
+    url, admin = f"http://127.0.0.1:{port}", {"SLUICE_TOKEN": "a" * 64}
+    (tmp_path / "tokens.json").write_text(json.dumps({"tokens": [{"token": admin["SLUICE_TOKEN"], "role": "admin", "subject": "root"}]}))
+    (tmp_path / "site.yaml").write_text(f"pools: {{cams: {{}}}}\ncameras: {{cams/gate: {{source: {footage}, loop: true}}}}")
+    (tmp_path / "lane.yaml").write_text(f"lambdas: {{absent: absent.py}}\ncameras: {{cams/lane: {{source: {footage}, loop: true}}}}\n"
+                                        "backups: {nightly: {to: backups, at: 02:30, keep: 1}}")
+    store = types.SimpleNamespace(cli=functools.partial(run_cli, url=url, env=admin))
+    with Supervisor(tmp_path / "up.log", "up", "--site", "site.yaml", "--nodes", 2, "--tokens", "tokens.json", "--segment-bytes", "8M",
+                    "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", cwd=tmp_path, env=admin) as up:
+        up.await_log("site: running")
+        token = store.cli("token", "create", "lane", "--grant", "read", "--grant", "write:cams/lane", "--grant", "write:backups/").stdout.strip()
+        with Supervisor(tmp_path / "run.log", "run", "lane.yaml", "--no-apply", cwd=tmp_path, url=url, env={"SLUICE_TOKEN": token}) as lane:
+            lane.await_log("the next one is due")
+            await_states(store, {"cams/gate": "ok", "cams/lane": "ok", "backups/nightly": "ok"})
