@@ -2,6 +2,9 @@
 # Set SLUICE_URL, SLUICE_TOKEN, and OPTIONS for "sluice run", in @SYSCONFDIR@/sluice/site.env, with mode 600.
 # Paths start at this folder. Only root and the user "sluice-site" should be able to read passwords.
 
+# Each site that shares a cluster needs a name of its own.
+name: site
+
 pools:
 #  cams: {retention: {age: 7d}}
 

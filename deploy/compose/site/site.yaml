@@ -1,5 +1,8 @@
 # What the service "site" applies and runs. Paths start at this folder, whose files user 10001 must be able to read.
 
+# Each site that shares a cluster needs a name of its own.
+name: site
+
 pools:
 #  cams: {retention: {age: 7d}}
 
