@@ -50,7 +50,7 @@ def test_a_time_that_the_clocks_repeat_fires_once(tmp_path, language, manifest):
 def test_a_local_run_calls_the_handler(tmp_path):
     (tmp_path / "report.py").write_text(REPORT + DAILY)
     with Cluster(nodes=1) as cluster:
-        assert "out/tick/" in cluster.cli("lambda", "run", tmp_path / "report.py", "--handler", "tick").stdout
+        assert "out/tick/" in cluster.cli("lambda", "run", tmp_path / "report.py", "").stdout
 
 
 def test_a_cluster_with_an_earlier_release_refuses_it(released_6):
