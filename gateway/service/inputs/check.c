@@ -203,7 +203,7 @@ static void next_notice(struct check *self)
     } else if (self->warning != NULL) {
         conclude(self, MIN(self->verdict.wait_ns, NOTICE_RETRY_NS));
     } else {
-        self->record.status.announced = self->record.status.state == INPUT_SILENT;
+        self->record.status.unannounced = false;
         input_save(&self->caller, &self->record, on_saved);
     }
 }
@@ -212,7 +212,7 @@ static void next_notice(struct check *self)
 
 static void follow_up(struct check *self)
 {
-    if (self->record.status.announced != (self->record.status.state == INPUT_SILENT))
+    if (self->record.status.unannounced)
         next_notice(self);
     else if (self->verdict.forgotten)
         forget(self);
@@ -260,11 +260,25 @@ static void judge(struct check *self)
     self->stored_state = status->state;
     self->verdict = verdict_reach(&self->record, &self->evidence);
     if (self->verdict.changed && json_array_size(self->notice_keys) == 0)
-        status->announced = status->state == INPUT_SILENT;
+        status->unannounced = false;
     if (self->verdict.changed)
         input_save(&self->caller, &self->record, on_saved);
     else
         follow_up(self);
+}
+
+static void add_kept_heartbeat(struct check *self)
+{
+    const struct input_entry *entry = self->entry;
+    struct input_activity *activity = &self->evidence.activity;
+    pthread_mutex_lock(&self->monitor->table->lock);
+    activity->seen_ns = MAX(activity->seen_ns, entry->kept.seen_ns);
+    if (entry->kept.written_ns > activity->written_ns) {
+        activity->written_ns = entry->kept.written_ns;
+        (void)snprintf(activity->error, sizeof(activity->error), "%s",
+                       entry->kept.error != NULL ? entry->kept.error : "");
+    }
+    pthread_mutex_unlock(&self->monitor->table->lock);
 }
 
 static void on_activity(void *arg, const struct sluice_answer *answer)
@@ -286,6 +300,7 @@ static void on_activity(void *arg, const struct sluice_answer *answer)
         activity->written_ns = activity->seen_ns = answer->objects[0].time_ns;
     else if (found)
         input_decode_heartbeat(&answer->objects[0], activity);
+    add_kept_heartbeat(self);
     entry->seen_ns = MAX(entry->seen_ns, activity->seen_ns);
     self->evidence.remembered_ns = entry->seen_ns;
     self->evidence.now_ns = sluice_now_ns(self->caller.client);

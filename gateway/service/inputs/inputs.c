@@ -149,6 +149,16 @@ static void on_last_heartbeat(void *arg, const struct sluice_answer *answer)
                     on_heartbeat_stored);
 }
 
+/* Even a volatile write makes a node sync its clock's ceiling, and its retention for a minute afterward. */
+static bool keep_heartbeat(struct inputs_request *self)
+{
+    const uint64_t now_ns = sluice_now_ns(self->caller.client);
+    if (self->every_ms <= INPUT_FREQUENT_MS &&
+        input_table_keep_heartbeat(self->table, self->record.name, now_ns, service_text(self->call, "error")))
+        self->heartbeat_ns = now_ns;
+    return self->heartbeat_ns != 0;
+}
+
 static void on_heartbeat_record(void *arg, const struct sluice_answer *answer)
 {
     struct inputs_request *self = arg;
@@ -162,7 +172,7 @@ static void on_heartbeat_record(void *arg, const struct sluice_answer *answer)
             "the cluster has its limit of %u inputs that send heartbeats; a dismissed one is forgotten "
             "after a day",
             INPUTS_HEARTBEAT_MAX);
-    else if (self->heartbeat_ns != 0)
+    else if (self->heartbeat_ns != 0 || keep_heartbeat(self))
         update_record(self);
     else if (service_text(self->call, "error") != NULL)
         inputs_get(&self->caller, key, false, on_last_heartbeat);

@@ -2,9 +2,11 @@
 #include <sys/param.h>
 
 #include "core/base/clock.h"
+#include "core/base/random.h"
 #include "gateway/service/inputs/monitor__.h"
 
 #define CHECKS_MAX 64U
+#define STALL_NS   (5 * NS_PER_S)
 #define RELOAD_NS  (600 * NS_PER_S) /* a gateway can fail between a change and its signal */
 
 static void on_checked(struct input_monitor *self);
@@ -62,6 +64,9 @@ static void on_refreshed(void *arg, const struct sluice_answer *answer)
         self->reload_ns = 0; /* the volatile pool may have lost a signal */
         return;
     }
+    if (now_ns - self->refreshed_ns > STALL_NS) /* the store or this process has hung */
+        self->disturbed_ns = now_ns;
+    self->refreshed_ns = now_ns;
     if (self->reload_ns <= now_ns)
         self->reload_ns = now_ns + RELOAD_NS;
     survey__start_due(self);
@@ -69,16 +74,22 @@ static void on_refreshed(void *arg, const struct sluice_answer *answer)
     start_queued(self);
 }
 
+static void on_presence(void *arg, const struct sluice_answer *answer)
+{
+    struct input_monitor *self = arg;
+    if (answer->status == SLUICE_OK)
+        input_table_refresh(self->table, &(struct inputs_caller){.client = self->service->client, .arg = self},
+                            self->reload_ns <= clock_monotonic_ns(), on_refreshed);
+    else
+        on_refreshed(self, answer);
+}
+
 void input_monitor_tick(struct input_monitor *self)
 {
-    struct sluice_client *client = self->service->client;
-    if (!sluice_ready(client))
-        self->disturbed_ns = clock_monotonic_ns();
-    if (self->refreshing || self->service->closing || !inputs_have_pool(client))
+    if (self->refreshing || self->service->closing || !inputs_have_pool(self->service->client))
         return;
     self->refreshing = true;
-    input_table_refresh(self->table, &(struct inputs_caller){.client = client, .arg = self},
-                        self->reload_ns <= clock_monotonic_ns(), on_refreshed);
+    presence__update(self, on_presence);
 }
 
 struct input_monitor *input_monitor_create(struct service *service)
@@ -91,6 +102,7 @@ struct input_monitor *input_monitor_create(struct service *service)
                                    .disturbed_ns = clock_monotonic_ns(),
                                    .last = &self->first,
                                    .surveys = json_object()};
+    (void)emit_u64_text(random_os(), self->id);
     if (self->surveys != NULL)
         return self;
     free(self);

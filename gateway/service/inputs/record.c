@@ -29,6 +29,7 @@ enum input_kind input_kind_find(const char *name)
 
 void input_enter(struct input_status *self, enum input_state state, uint64_t now_ns)
 {
+    self->unannounced |= self->state == INPUT_SILENT || state == INPUT_SILENT;
     self->state = state;
     self->since_ns = MAX(now_ns, self->since_ns + 1);
 }
@@ -49,17 +50,17 @@ bool input_decode(const struct sluice_object *object, struct input_record *out)
     json_auto_t *document = document_of(object);
     const char *name = "", *kind = "", *state = "", *error = "";
     json_int_t every_ms = 0, since_ns = 0, last_seen_ns = 0;
-    int announced = 0;
+    int unannounced = 0;
     if (json_unpack(document, "{s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "name", &name, "kind", &kind, "state", &state,
                     "error", &error, "every_ms", &every_ms, "since_ns", &since_ns, "last_seen_ns", &last_seen_ns,
-                    "announced", &announced) != 0)
+                    "unannounced", &unannounced) != 0)
         return false;
     const struct input_status status = {.kind = input_kind_find(kind),
                                         .state = index_of(input_state_names, INPUT_STATES, state),
                                         .every_ms = (uint64_t)every_ms,
                                         .since_ns = (uint64_t)since_ns,
                                         .last_seen_ns = (uint64_t)last_seen_ns,
-                                        .announced = announced != 0};
+                                        .unannounced = unannounced != 0};
     if (status.kind == INPUT_KINDS || status.state == INPUT_STATES || !is_interval(every_ms) || since_ns < 0 ||
         last_seen_ns < 0 || text_key_error(name, strlen(name)) != NULL || strlen(error) > INPUT_ERROR_BYTES_MAX)
         return false;
@@ -199,7 +200,7 @@ void input_save(const struct inputs_caller *caller, const struct input_record *r
         json_pack("{s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "name", record->name, "kind",
                   input_kind_names[status->kind], "state", input_state_names[status->state], "error", record->error,
                   "every_ms", (json_int_t)status->every_ms, "since_ns", (json_int_t)status->since_ns, "last_seen_ns",
-                  (json_int_t)status->last_seen_ns, "announced", status->announced);
+                  (json_int_t)status->last_seen_ns, "unannounced", status->unannounced);
     const struct sluice_operation put = {.key = inputs_key(INPUT_PREFIX, record->name, key),
                                          .if_absent = record->version == 0,
                                          .if_match = record->version != 0,

@@ -10,17 +10,19 @@
 #include "protocol/input.h"
 #include "protocol/reservation.h"
 
-#define INPUTS_PREFIX      "_sluice/inputs/"
-#define EXPECTATION_PREFIX INPUTS_PREFIX "expectation/" /* sorts before INPUT_PREFIX, so a listing has them first */
-#define INPUT_PREFIX       INPUTS_PREFIX "input/"
-#define HEARTBEAT_PREFIX   RESERVATION_PREFIX "heartbeat/"
-#define INPUTS_CHANGE_KEY  RESERVATION_PREFIX "inputs"
-#define INPUTS_FORMAT      1
+#define INPUTS_PREFIX       "_sluice/inputs/"
+#define EXPECTATION_PREFIX  INPUTS_PREFIX "expectation/" /* sorts before INPUT_PREFIX, so a listing has them first */
+#define INPUT_PREFIX        INPUTS_PREFIX "input/"
+#define HEARTBEAT_PREFIX    RESERVATION_PREFIX "heartbeat/"
+#define INPUTS_CHANGE_KEY   RESERVATION_PREFIX "inputs"
+#define INPUTS_PRESENCE_KEY RESERVATION_PREFIX "gateway"
+#define INPUTS_FORMAT       1
 
 #define INPUTS_SENSORS_MAX   40000U
 #define INPUTS_HEARTBEAT_MAX 10000U /* all other inputs */
 #define EXPECTATIONS_MAX     256U
 #define EXPECTATION_KEYS_MAX 10000U
+#define INPUT_FREQUENT_MS    20000U  /* up to this interval, a lost heartbeat is replaced within the tolerance */
 #define INPUT_DURABLE_MS     300000U /* from this interval on, the record has the time of a recent heartbeat */
 #define NOTICE_LABEL         "input-state"
 
@@ -35,7 +37,7 @@ struct input_status {
     uint64_t every_ms;
     uint64_t since_ns;     /* when it entered this state; rises with each change */
     uint64_t last_seen_ns; /* 0: unknown. While the input is ok, it may have been seen later. */
-    bool announced;        /* the last notice said that it is silent */
+    bool unannounced;      /* it has fallen silent or ceased to be, and the notices of its state are not all written */
 };
 
 struct input_record {

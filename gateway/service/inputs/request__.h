@@ -12,7 +12,7 @@ struct inputs_request {
     struct emit response;        /* JSON */
     unsigned attempts;
     uint64_t every_ms;     /* the argument; 0: it is not given */
-    uint64_t heartbeat_ns; /* the commit time of this request's heartbeat; 0: it is not stored yet */
+    uint64_t heartbeat_ns; /* the time of this request's heartbeat; 0: it is not recorded yet */
     struct input_record record;
 };
 

@@ -22,6 +22,7 @@ static void entry_destroy(struct input_entry *entry)
 {
     free(entry->error);
     free(entry->warning);
+    free(entry->kept.error);
     free(entry);
 }
 
@@ -98,6 +99,20 @@ bool input_table_has(struct input_table *self, const char *name)
     const bool found = find(self, name, strlen(name)) != NULL;
     pthread_mutex_unlock(&self->lock);
     return found;
+}
+
+bool input_table_keep_heartbeat(struct input_table *self, const char *name, uint64_t time_ns, const char *error)
+{
+    pthread_mutex_lock(&self->lock);
+    struct input_entry *entry = self->alone ? find(self, name, strlen(name)) : NULL;
+    if (entry != NULL) {
+        free(entry->kept.error);
+        entry->kept.error = error != NULL ? strdup(error) : NULL;
+        entry->kept.written_ns = time_ns;
+        entry->kept.seen_ns = error == NULL ? time_ns : entry->kept.seen_ns;
+    }
+    pthread_mutex_unlock(&self->lock);
+    return entry != NULL;
 }
 
 bool input_table_has_room(struct input_table *self)

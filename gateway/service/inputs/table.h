@@ -14,6 +14,10 @@ struct input_entry {
     uint64_t version;           /* of the record; 0: a new sensor, which has none yet */
     char *error, *warning;      /* owned, or NULL; the warning is about its notices */
     uint64_t due_ns;            /* of its next check; monotonic */
+    struct {
+        uint64_t written_ns, seen_ns;
+        char *error; /* owned, or NULL */
+    } kept;          /* the last heartbeat that this gateway has not stored */
 
     /* Only for the monitor's thread, which alone removes entries. */
     struct input_entry *next; /* in the queue of checks */
@@ -27,6 +31,7 @@ struct input_entry {
 struct input_table {
     pthread_mutex_t lock; /* of all below, and of the entries */
     struct input_entry *entries;
+    bool alone;               /* no other gateway monitors the inputs */
     size_t heartbeat_count;   /* of the entries that are not sensors */
     json_t *expectations;     /* by prefix, as expectation_decode returns them */
     json_t *warnings;         /* by prefix: why some of its keys are not monitored */
@@ -41,6 +46,8 @@ void input_table_destroy(struct input_table *self);
 /* Loads the changes that requests at any gateway have made so far, and with `force` all others too. */
 void input_table_refresh(struct input_table *self, const struct inputs_caller *caller, bool force, sluice_done done);
 bool input_table_has(struct input_table *self, const char *name);
+/* Keeps a heartbeat in this gateway's memory, if no other gateway needs it. `error` may be NULL. False: store it. */
+bool input_table_keep_heartbeat(struct input_table *self, const char *name, uint64_t time_ns, const char *error);
 /* Is there room for another input that sends heartbeats? */
 bool input_table_has_room(struct input_table *self);
 

@@ -15,11 +15,24 @@ static uint64_t remaining(uint64_t until_ns, uint64_t now_ns)
     return until_ns > now_ns ? until_ns - now_ns : 0;
 }
 
+static uint64_t deadline_after(const struct input_status *status, uint64_t seen_ns)
+{
+    const uint64_t every_ns = status->every_ms * NS_PER_MS;
+    return seen_ns + every_ns + MIN(every_ns, TOLERANCE_NS);
+}
+
+/* A frequent heartbeat that is long past may have had successors, in the memory of a gateway that has stopped. */
+static bool is_outdated(const struct input_status *status, uint64_t seen_ns, uint64_t now_ns)
+{
+    return status->kind != INPUT_SENSOR && status->every_ms <= INPUT_FREQUENT_MS &&
+           now_ns > deadline_after(status, seen_ns) + 2 * TOLERANCE_NS;
+}
+
 static void follow_expectation(struct input_status *status, const struct evidence *evidence, struct verdict *out)
 {
     if (evidence->expected_ms == 0) {
         out->forgotten = true;
-        out->changed = status->announced && status->state != INPUT_DISMISSED;
+        out->changed = status->state == INPUT_SILENT;
         if (status->state != INPUT_DISMISSED)
             input_enter(status, INPUT_DISMISSED, evidence->now_ns);
     } else if (evidence->expected_ms != status->every_ms) {
@@ -33,7 +46,8 @@ static void judge_return(struct input_record *record, const struct evidence *evi
     struct input_status *status = &record->status;
     const struct input_activity *activity = &evidence->activity;
     const bool dismissed = status->state == INPUT_DISMISSED;
-    if (activity->seen_ns > (dismissed ? status->since_ns : status->last_seen_ns)) {
+    if (activity->seen_ns > (dismissed ? status->since_ns : status->last_seen_ns) &&
+        !is_outdated(status, activity->seen_ns, evidence->now_ns)) {
         input_enter(status, INPUT_OK, evidence->now_ns);
         status->last_seen_ns = activity->seen_ns;
         record->error[0] = '\0';
@@ -55,7 +69,7 @@ static void judge_loss(struct input_record *record, const struct evidence *evide
     const uint64_t every_ns = status->every_ms * NS_PER_MS;
     const uint64_t read_ns = MAX(evidence->activity.seen_ns, evidence->remembered_ns);
     const uint64_t seen_ns = MAX(read_ns, status->last_seen_ns);
-    const uint64_t deadline_ns = (seen_ns != 0 ? seen_ns : status->since_ns) + every_ns + MIN(every_ns, TOLERANCE_NS);
+    const uint64_t deadline_ns = deadline_after(status, seen_ns != 0 ? seen_ns : status->since_ns);
     const uint64_t left_ns =
         MAX(remaining(deadline_ns, evidence->now_ns), remaining(MIN(2 * every_ns, TOLERANCE_NS), evidence->calm_ns));
     if (left_ns > 0) {
@@ -65,7 +79,7 @@ static void judge_loss(struct input_record *record, const struct evidence *evide
     /* If the last sign of life is gone, the record's time may be far too early to show. */
     const bool durable = status->kind != INPUT_SENSOR && status->every_ms >= INPUT_DURABLE_MS;
     input_enter(status, INPUT_SILENT, evidence->now_ns);
-    status->last_seen_ns = read_ns != 0 || durable ? seen_ns : 0;
+    status->last_seen_ns = (read_ns != 0 && !is_outdated(status, seen_ns, evidence->now_ns)) || durable ? seen_ns : 0;
     memcpy(record->error, evidence->activity.error, sizeof(record->error));
     out->changed = true;
     out->wait_ns = NS_PER_S;

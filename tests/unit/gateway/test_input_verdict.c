@@ -47,6 +47,15 @@ Test(input_verdict, a_loss_waits_until_the_store_has_been_back_for_a_while)
     cr_assert_eq(record.status.last_seen_ns, 0, "the time of its first heartbeat would mislead");
 }
 
+Test(input_verdict, an_outdated_heartbeat_is_neither_shown_nor_taken_for_a_return)
+{
+    struct input_record record = record_of(INPUT_BRIDGE, INPUT_OK, 15);
+    const struct evidence evidence = seen(S(5), S(9000));
+    cr_assert(verdict_reach(&record, &evidence).changed);
+    cr_assert(record.status.state == INPUT_SILENT && record.status.last_seen_ns == 0);
+    cr_assert_not(verdict_reach(&record, &evidence).changed);
+}
+
 Test(input_verdict, a_long_interval_keeps_its_deadline_without_the_heartbeat)
 {
     struct input_record record = record_of(INPUT_BACKUP, INPUT_OK, DAY);

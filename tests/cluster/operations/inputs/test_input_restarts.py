@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from harness import Cluster
-from inputs_kit import Inputs, findings
+from harness import Busy, Cluster
+from inputs_kit import Inputs, findings, guarded_gateway
 from waiting import wait_for
 
 
@@ -32,6 +32,51 @@ def test_states_and_deadlines_survive_a_restart_and_heartbeats_leave_no_trace():
         assert inputs.states() == {"bridge": "ok", "nightly": "ok", "lost": "silent", "retired": "dismissed", "cut": "silent"}
         assert inputs.beat("lost", "1h").status == 200
         inputs.until_notices("notices/lost", "silent", "ok")
+
+
+def stored_heartbeats(inputs):
+    return sum(each["version"] for each in inputs.call("GET", "/v1/objects?prefix=_sluice/reservations/heartbeat/").json["objects"])
+
+
+def test_only_several_gateways_store_frequent_heartbeats():
+    def is_stored():
+        before = stored_heartbeats(inputs)
+        assert inputs.beat("bridge", "15s").status == 200
+        return stored_heartbeats(inputs) > before
+
+    with Cluster(nodes=1) as cluster:
+        inputs = Inputs(cluster.http_port)
+        wait_for(lambda: not is_stored(), interval=0.2)
+        with guarded_gateway(cluster):
+            wait_for(is_stored, interval=0.2)
+
+
+@pytest.mark.long
+def test_a_second_gateway_raises_no_false_alarm_about_heartbeats_that_the_first_has_kept():
+    def beat(_):
+        while not beating.stopping.wait(0.1):
+            statuses.append(inputs.beat("bridge", "3s").status)
+
+    def stored():
+        """Returns how many of the next heartbeats are stored."""
+        before, count = stored_heartbeats(inputs), len(statuses)
+        wait_for(lambda: len(statuses) >= count + 10)
+        return stored_heartbeats(inputs) - before
+
+    with Cluster(nodes=1) as cluster:
+        inputs, statuses, beating = Inputs(cluster.http_port), [], Busy(beat, [None])
+        assert inputs.expect("/", notify="notices").status == 200
+        with beating:
+            wait_for(lambda: stored() == 0)
+            wait_for(lambda: len(statuses) > 75)  # the stored heartbeat is overdue by now
+            assert stored() == 0
+            with guarded_gateway(cluster) as port:
+                wait_for(lambda: stored() >= 9)
+                count = len(statuses)
+                wait_for(lambda: len(statuses) > count + 70)  # and so is the second gateway's first deadline
+                assert Inputs(port, "root").states() == {"bridge": "ok"}
+        assert set(statuses) == {200} and inputs.notices("notices/bridge") == []
+        inputs.until_notices("notices/bridge", "silent")
 
 
 @pytest.mark.long

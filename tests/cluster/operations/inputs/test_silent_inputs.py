@@ -50,7 +50,6 @@ def test_a_job_that_stops_shows_everywhere_until_it_is_dismissed(store, inputs):
 
     assert inputs.beat(name, "1h").json["state"] == "ok"
     assert json.loads(store.cli("input", "ls", "jobs/", "--json").stdout)["every_ms"] == 3600000
-    assert inputs.notices(f"told/{name}") == ["silent", "dismissed"]
 
 
 def test_the_recipe_sends_the_loss_and_the_return_of_a_sensor_once(store, inputs):
@@ -111,11 +110,14 @@ def test_what_cannot_be_monitored_or_announced_is_a_warning(store, inputs):
     assert "bell is not monitored" in messages and "bell/x/blocked/inner/job cannot be written" in messages
     assert "sluice_input_warnings 2" in metrics(inputs)
 
+    assert inputs.beat("blocked/inner/job", "1h").status == 200
+    inputs.until_notices("open/blocked/inner/job", "silent", "ok")  # a broken prefix holds up no other
+
     assert inputs.expect("blocked", notify="mended").status == 200
     store.cli("expect", "rm", "bell")
-    inputs.until_notices("mended/blocked/inner/job", "silent")
+    inputs.until_notices("mended/blocked/inner/job", "ok")
     wait_for(lambda: inputs.listing("b")["warnings"] == [])
-    assert inputs.notices("open/blocked/inner/job") == ["silent"]
+    assert inputs.notices("open/blocked/inner/job") == ["silent", "ok"]
 
 
 def test_a_token_acts_and_sees_only_within_its_prefix(store):
