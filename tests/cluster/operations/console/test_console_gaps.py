@@ -6,8 +6,10 @@ import json
 import random
 import time
 
+import pytest
 from browser import ZONE
 from console_tools import call_json, plain_picture, put
+from harness import Empty
 
 SECOND = 10**9
 NOON = int(datetime.datetime.fromisoformat("2025-06-10T12:00:00+02:00").timestamp()) * SECOND
@@ -66,6 +68,18 @@ def test_the_timeline_marks_each_cameras_gaps_and_the_list_leads_to_them(page, l
     page.find(f"#wall[data-at='{NOON + 150 * SECOND}']")
     record(lan, "holes/gate", seconds((151, 299), (451, 600)))
     page.gone("#gaps")
+
+
+@pytest.mark.deep
+def test_a_recording_whose_start_has_expired_has_only_its_own_gaps(page):
+    with Empty(nodes=1, sluiced_options=["--history-ms-min", "1000"]) as site:
+        call_json(site.http(), "PUT", "/v1/pools/trimmed", {"shards": 1, "retention": {"age": "1s"}})
+        record(site, "trimmed/gate", seconds((0, 100)))
+        site.wait_for(lambda: site.http().call("GET", "/v1/objects/trimmed/gate?version=100").status == 410, 30, "retention does not run")
+        call_json(site.http(), "PATCH", "/v1/pools/trimmed", {"retention": {"age": "1h"}})
+        record(site, "trimmed/gate", seconds((101, 200), (230, 260)))
+        page.open(site.http_port, "cameras")
+        page.see_exactly("#gaps .gap > *", ["12:03:20", "30 s", "trimmed/gate"])
 
 
 def test_late_frames_close_a_gap(page, lan):
