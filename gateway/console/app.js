@@ -30,7 +30,7 @@ function drawFrame() {
     h('a.brand', { href: href(''), 'aria-label': 'Sluice' }, h('img', { src: 'console/icon.svg', alt: '' }), h('span', {}, 'Sluice')),
     h('nav', { 'aria-label': 'Pages' }, Object.entries(PAGES).filter(([name]) => name !== 'pipelines' || access.anywhere('admin')).map(([name, [title]]) =>
       h('a', { href: (name !== mounted?.name && places.get(name)) || startOf(name), 'aria-current': name === mounted?.name && 'page' }, title))),
-    h('a#health.badge', { class: tone, href: href('cluster') }, label),
+    h('a#health.badge', { class: tone, href: href('cluster'), 'data-silent': tone === 'warn' && (health.inputs?.silent || null) }, label),
     session.token && h('button.quiet', { onclick: signOut }, 'Sign out'));
   render(document.querySelector('#banner'), headline && (mounted?.name !== 'cluster' || !session.online) &&
     h('p', {}, headline, ' ', session.online && h('a', { href: href('cluster') }, 'See the cluster')));

@@ -8,6 +8,7 @@ import { href, route } from '../base/route.js';
 import { activitiesCard } from './activities.js';
 import { diskTone, isDown, members, offset, poolName } from './findings.js';
 import { health } from './health.js';
+import { inputsCard } from './inputs.js';
 import { mirrorsCard } from './mirrors.js';
 
 const POOLS_MS = 5000;
@@ -22,8 +23,8 @@ function summary(cluster) {
     return h('section#findings.good', {}, h('h1', {}, 'The cluster is healthy'),
       h('p', {}, `${plural(members(cluster).length, 'node')} and ${plural(cluster.shards.length, 'shard')}, each with a leader and all of its replicas.`));
   }
-  const { tone } = health.findings[0];
-  return h('section#findings', { class: tone }, h('h1', {}, tone === 'bad' ? 'Requests are failing' : 'The cluster needs attention'),
+  const { tone, label } = health.findings[0];
+  return h('section#findings', { class: tone }, h('h1', {}, tone === 'bad' ? 'Requests are failing' : label ? 'The cluster works, but data is missing' : 'The cluster needs attention'),
     h('ul', {}, health.findings.map(({ text, advice }) => h('li', {}, h('strong', {}, visible(text)), ' ', advice))));
 }
 
@@ -108,6 +109,7 @@ export function mount(root, life) {
       !cluster && !failure && loading(),
       cluster && [
         !failure && summary(cluster),
+        inputsCard(health.inputs ?? {}, health.refreshInputs),
         h('div.nodes', {}, members(cluster).map((node) => nodeCard(node, cluster))),
         activitiesCard(health.activities),
         mirrorsCard(health.mirroring),
