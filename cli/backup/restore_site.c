@@ -53,7 +53,7 @@ void restore_site_print_omitted(const struct restore_site *self)
     cli_must_status(bytes_printf(
         &text, "  as always: the settings, labels, certificates and token files of nodes and gateways; tickets,\n"
                "    reservations, unfinished uploads and idempotency keys; the causes of versions; the counters,\n"
-               "    logs and rollback versions of lambdas\n"));
+               "    logs and rollback versions of lambdas; inputs and expectations\n"));
     (void)fflush(stdout);
     cli_print_text(stderr, (const char *)text.data, text.size);
     bytes_free(&text);
