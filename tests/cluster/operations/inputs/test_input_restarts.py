@@ -1,6 +1,7 @@
 """What inputs cost, and what restarts and failovers do to them."""
 
 import json
+import subprocess
 
 import pytest
 from harness import Busy, Cluster
@@ -32,6 +33,24 @@ def test_states_and_deadlines_survive_a_restart_and_heartbeats_leave_no_trace():
         assert inputs.states() == {"bridge": "ok", "nightly": "ok", "lost": "silent", "retired": "dismissed", "cut": "silent"}
         assert inputs.beat("lost", "1h").status == 200
         inputs.until_notices("notices/lost", "silent", "ok")
+
+
+@pytest.mark.deep
+def test_a_full_disk_hides_no_loss_and_only_delays_its_notice(tmp_path):
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200M", "none", tmp_path], capture_output=True, check=False).returncode != 0:
+        pytest.skip("this user cannot mount a file system")
+    try:
+        with Cluster(nodes=1, directory=tmp_path, sluiced_options=("--segment-bytes", "1M", "--free-percent", 80)) as cluster:
+            inputs = Inputs(cluster.http_port)
+            assert inputs.expect("/", notify="notices").status == inputs.beat("cams/gate", "2s").status == 200
+            (tmp_path / "ballast").write_bytes(bytes(50 << 20))
+            wait_for(lambda: inputs.beat("cams/gate", "2s").status == 200 and cluster.http().put("frame", b"1").status == 507)
+            inputs.until("cams/gate", "silent")
+            assert [each["status"] for each in findings(cluster)] == ["warning"]
+            (tmp_path / "ballast").unlink()
+            wait_for(lambda: inputs.notices("notices/cams/gate")[-1:] == ["silent"])
+    finally:
+        subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
 def stored_heartbeats(inputs):
