@@ -152,3 +152,23 @@ def test_a_token_acts_and_sees_only_within_its_prefix(store):
 def test_bad_requests_name_their_cause(inputs, path, body, words):
     answer = inputs.call("PUT", f"/v1/{path}", body)
     assert answer.status == 400 and words in answer.json["detail"], answer.body
+
+
+def test_a_site_file_sets_and_prunes_expectations(tmp_path):
+    site = tmp_path / "site.yaml"
+    with Cluster(nodes=1) as cluster:
+        inputs = Inputs(cluster.http_port)
+        cluster.http().put("farm/scales/north", b"610")
+        site.write_text("expectations:\n  farm/scales/: {every: 1s}\n  farm/tanks: {every: 1w}\n  /: {notify: notices}\n")
+        cluster.cli("apply", site)
+        assert "expectation" not in cluster.cli("apply", site, "--diff").stdout
+        inputs.until_notices("notices/farm/scales/north", "silent")
+
+        site.write_text("expectations:\n  farm/tanks: {every: 1.5h}\n  /: {notify: notices/}\n")
+        assert "every: 7d -> 90m" in cluster.cli("apply", site, "--prune").stdout
+        inputs.until_notices("notices/farm/scales/north", "silent", "dismissed")
+        assert [json.loads(line)["prefix"] for line in cluster.cli("expect", "ls", "--json").stdout.splitlines()] == ["", "farm/tanks"]
+
+        site.write_text("expectations:\n  a: {every: 15}\n  b: {notify: _sluice/x}\n  c: {}\n  /: {every: 1m}\n")
+        errors = cluster.cli("apply", site, status=1).stderr
+        assert all(words in errors for words in ("from 1s to 366d", "notify must be", "every, notify or both", "all keys")), errors
