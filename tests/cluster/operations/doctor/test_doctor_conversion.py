@@ -35,8 +35,10 @@ def test_it_shows_a_pause_the_progress_and_the_end(released_5, disk):
         until(cluster, lambda report: report.says("conversion", "note", "paused at 0%"))
 
         cluster.nodes[1].kill(signal.SIGTERM)
-        (disk / "other").unlink()
         cluster.nodes[1].start()
+        # The doctor waits a second for an election, in which a fast machine would finish the conversion.
+        until(cluster, lambda report: report.says("shards", "ok") and report.says("conversion", "note", "paused at 0%"))
+        (disk / "other").unlink()
         running = until(cluster, lambda report: (found := report.says("conversion", "note", "has converted")) and " 0%" not in found["message"])
         assert 0 < int(re.search(r"(\d+)%", running.says("conversion", "note")["message"])[1]) <= 100
 
