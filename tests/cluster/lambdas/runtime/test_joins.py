@@ -12,6 +12,7 @@ from lambda_kit import value
 from lambda_upload import install_lambda, lambda_status, upload_lambda
 from mixed import Mixed
 from reads_kit import act, fresh_name, put, result
+from waiting import wait_for
 
 S = 10**9
 
@@ -54,7 +55,8 @@ class Site:
         self.cluster, self.name, self.client = cluster, fresh_name(), cluster.http()
         self.sensors, self.camera = f"{self.name}/sensors/", f"{self.name}/cams/gate"
         pool(cluster, self.sensors[:-1], lateness=lateness, **policy)
-        self.read("0")
+        committed = int(self.read("0")["time_ns"])
+        wait_for(lambda: time.time_ns() > committed, 5)  # just after an election, commit timestamps lead the clock
 
     def install(self, out="out", failures=0, source=JOIN, **options):
         install_lambda(self.cluster, self.name + out, source, config={"name": self.name, "out": out, "failures": failures},
@@ -64,6 +66,7 @@ class Site:
     def read(self, reading, **headers):
         response = self.client.put(self.sensors + "door", reading.encode(), Content_Type="application/json", **headers)
         assert response.status < 300 and not response.json.get("late")
+        return response.json
 
     def shoot(self, reading):
         """Writes a frame and then its reading. Returns what a run must see."""
