@@ -439,6 +439,7 @@ static enum sluice_status open_disk(struct node *self, char *error, size_t error
     if (status != SLUICE_OK)
         goto out;
     struct wal_options log = {.thread = true,
+                              .interval_ns = self->options.commit_interval_ms * NS_PER_MS,
                               .damaged = alone ? NULL : damaged,
                               .known = !store_empty(self->store),
                               .values = store_value_files(self->store),

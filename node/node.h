@@ -38,6 +38,7 @@ struct node_options {
     uint64_t cache_bytes;        /* of recent versions, and as many of older ones and the index; 0: 256 MiB */
     uint64_t volatile_bytes;     /* of volatile pools, at most; 0: 1 GiB */
     uint64_t history_ms_min;     /* history of so long is kept whatever a pool's retention says; 0: 60,000 */
+    uint64_t commit_interval_ms; /* the least time between two group commits */
     uint64_t catch_up_rate;      /* bytes a second to replicas that lag, while clients work; 0: adapts to the load */
     uint32_t lambda_workers;     /* 0: one for each usable CPU */
     uint64_t lambda_deadline_ms; /* of a run; 0: 5 s */

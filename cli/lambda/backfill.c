@@ -74,6 +74,25 @@ static json_t *fetch_status(const struct cli_common *common, const char *name)
     return status;
 }
 
+json_t *cli_lambda_before_backfill(const struct cli_common *common, const char *name, const json_t *manifest)
+{
+    return json_object_get(manifest, "from") != NULL ? fetch_status(common, name) : NULL;
+}
+
+void cli_lambda_tell_replaced(const struct cli_common *common, const json_t *before, const json_t *manifest)
+{
+    const json_t *backfill = json_object_get(before, "backfill");
+    const char *from = json_string_value(json_object_get(backfill, "from"));
+    const json_int_t queued = json_integer_value(json_object_get(before, "queued"));
+    const bool beside = json_object_get(manifest, "to") != NULL;
+    if (from != NULL && !json_is_true(json_object_get(backfill, "finished")) &&
+        (!beside || json_object_get(backfill, "to") != NULL))
+        cli_complain(common, "this replaces the unfinished backfill from %s; repeat what the new one does not cover",
+                     from);
+    else if (queued > 0 && !beside)
+        cli_complain(common, "%lld events were waiting; those before the start of this backfill are skipped", queued);
+}
+
 void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, const json_t *manifest,
                              const char *end_option)
 {

@@ -2,6 +2,7 @@
 #include <jansson.h>
 
 #include "client/lambda/lambda__.h"
+#include "protocol/lambda/backfill.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/large.h"
@@ -23,14 +24,15 @@ static const json_t *progress_of(const json_t *cursors, uint32_t shard)
 void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda)
 {
     const struct map_background *background = lambda->background.started_ns != 0 ? &lambda->background : NULL;
-    const bool cancelled = background != NULL ? background->cancelled : lambda->from_cancelled;
+    const bool ended = background != NULL ? background->cancelled : lambda->from_cancelled;
+    const bool cancelled = ended || backfill_is_narrowed(lambda, background != NULL);
     char from[CLOCK_TEXT_BYTES], to[CLOCK_TEXT_BYTES];
     json_int_t done = 0, total = 0;
     json_t *gap = NULL;
     bool finished = true;
     if (lambda->from_ns == 0 && background == NULL)
         return;
-    for (size_t i = 0; i < map->shard_count && !cancelled; i++) {
+    for (size_t i = 0; i < map->shard_count && !ended; i++) {
         const struct map_pool *pool = &map->pools[map->shards[i].pool];
         if (pool->kind == MAP_POOL_TRIGGER || large_pool_replicas(pool->prefix) != 0 ||
             !permissions_allow_pool(lambda->permissions, pool->prefix, true))

@@ -148,7 +148,7 @@ struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_co
 {
     const struct wire_run run = {
         .flags = flags, .feed = feed->id, .generation = feed->generation, .settled = feed->settled};
-    const struct run_head head = run_head__make(run, feed->map_stamp, false);
+    const struct run_head head = run_head__make(run, feed->map_stamp, false, (struct run_link){0});
     struct wire_command *plain = write__command(kind, feed->name, strlen(feed->name), number);
     if (plain == NULL || feed->generation == 0)
         return plain;
@@ -166,11 +166,18 @@ struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_co
 
 /* ---- One request, one reply ---- */
 
+/* How the commands of one cursor are sent. */
+struct sending {
+    struct sluice_client *client;
+    uint32_t timeout_ms, flags;
+};
+
 /* Takes the command, which is NULL if there was no memory. */
-static void send_command(struct sluice_client *client, struct wire_command *command, uint32_t shard, sluice_done done,
+static void send_command(const struct sending *how, struct wire_command *command, uint32_t shard, sluice_done done,
                          void *arg)
 {
-    const struct sluice_call call = {.admin = true};
+    struct sluice_client *client = how->client;
+    const struct sluice_call call = {.timeout_ms = how->timeout_ms, .admin = true};
     struct single_job *self = job__single(client, &call, done, arg);
     if (self == NULL) {
         free(command);
@@ -183,6 +190,7 @@ static void send_command(struct sluice_client *client, struct wire_command *comm
     }
     job__ask(&self->job, &self->ask, WIRE_WRITE, job__pass_reply);
     write__ask(&self->ask, self->owned, shard);
+    self->ask.flags |= how->flags;
     ask__start(&self->ask);
 }
 
@@ -218,7 +226,7 @@ static struct wire_command *release_command(const struct run_feed *feed)
 }
 
 /* If a release is lost, the feed's next commit or release in that shard makes up for it. */
-static void release(struct sluice_client *client, const struct run_feed *feed, struct run_past *past)
+static void release(const struct sending *how, const struct run_feed *feed, struct run_past *past)
 {
     for (size_t i = 0; i < past->target_count; i++) {
         struct run_target *target = &past->targets[i];
@@ -227,7 +235,7 @@ static void release(struct sluice_client *client, const struct run_feed *feed, s
         if (target->held <= feed->settled)
             target->held = 0;
         if (target->shard != feed->shard || finished_bytes(feed) > 0) /* otherwise the cursor does it */
-            send_command(client, release_command(feed), target->shard, job__nothing, NULL);
+            send_command(how, release_command(feed), target->shard, job__nothing, NULL);
     }
     if (past->earlier_count > 0 && run_event_revision(past->earlier[past->earlier_count - 1].event) <= feed->settled) {
         free(past->earlier);
@@ -264,7 +272,7 @@ static struct wire_command *checkpoint_command(struct run_feed feed, uint32_t fl
 }
 
 struct pruning {
-    struct sluice_client *client;
+    struct sending how;
     struct wire_command *command;
 };
 
@@ -274,65 +282,57 @@ static void prune_targets(void *arg, const struct sluice_answer *answer)
     struct pruning *self = arg;
     struct run_past *past = answer->status != SLUICE_OK || self->command == NULL
                                 ? NULL
-                                : past_find(self->client, wire_run_of(self->command)->feed);
+                                : past_find(self->how.client, wire_run_of(self->command)->feed);
     while (past != NULL && past->written.size > 0) {
         uint32_t shard;
         past->written.size -= sizeof(shard);
         memcpy(&shard, past->written.data + past->written.size, sizeof(shard));
         struct wire_command *copy = malloc(self->command->size);
         if (copy != NULL)
-            send_command(self->client, memcpy(copy, self->command, self->command->size), shard, job__nothing, NULL);
+            send_command(&self->how, memcpy(copy, self->command, self->command->size), shard, job__nothing, NULL);
     }
     free(self->command);
     free(self);
 }
 
-static void send_checkpoint(struct sluice_client *client, const struct run_feed *feed)
+static void send_checkpoint(const struct sending *how, const struct run_feed *feed)
 {
     struct run_past *past = NULL;
-    if (run_past__of(client, feed, &past) != SLUICE_OK)
+    if (run_past__of(how->client, feed, &past) != SLUICE_OK)
         return;
     const uint64_t now = clock_monotonic_ns();
     struct pruning *pruning = past->written.size > 0 && now >= past->prune_at_ns ? malloc(sizeof(*pruning)) : NULL;
     past->ahead = feed->progress->checkpoint;
     if (pruning != NULL) {
-        *pruning = (struct pruning){client, checkpoint_command(*feed, WIRE_RUN_PRUNES)};
+        *pruning = (struct pruning){*how, checkpoint_command(*feed, WIRE_RUN_PRUNES)};
         past->prune_at_ns = now + PRUNE_PAUSE_NS;
     }
-    send_command(client, checkpoint_command(*feed, 0), feed->shard, pruning != NULL ? prune_targets : job__nothing,
+    send_command(how, checkpoint_command(*feed, 0), feed->shard, pruning != NULL ? prune_targets : job__nothing,
                  pruning);
 }
 
-void sluice__run_cursor(struct sluice_client *client, const struct run_feed *feed, sluice_done done, void *arg)
+void run__cursor(struct sluice_client *client, const struct sluice_call *call, const struct run_request *request,
+                 sluice_done done, void *arg)
 {
+    const struct sending how = {client, call->timeout_ms, request->unhurried ? WIRE_FLAG_UNHURRIED : 0};
+    const struct run_feed *feed = &request->cursor;
     struct run_past *past = past_find(client, feed->id);
     if (past != NULL && past->generation == feed->generation)
-        release(client, feed, past);
+        release(&how, feed, past);
     if (feed->progress != NULL && feed->progress->checkpoint > feed->settled)
-        send_checkpoint(client, feed);
+        send_checkpoint(&how, feed);
     else if (past != NULL && past->ahead <= feed->settled)
         past->ahead = 0;
-    send_command(client, run_feed__command(feed, WIRE_COMMAND_CURSOR, 0, feed->settled), feed->shard, done, arg);
+    send_command(&how, run_feed__command(feed, WIRE_COMMAND_CURSOR, 0, feed->settled), feed->shard, done, arg);
 }
 
-void sluice__run_outbox(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, uint64_t revision,
-                        sluice_done done, void *arg)
-{
-    struct single_job *self = job__single(client, call, done, arg);
-    if (self == NULL)
-        return;
-    self->number = revision;
-    job__ask(&self->job, &self->ask, WIRE_OUTBOX, job__pass_reply);
-    run_outbox__ask(&self->ask, shard, &self->number);
-}
-
-void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *revision)
+void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *wanted, size_t count)
 {
     ask->target = ASK_SHARD;
     ask->shard = shard;
     ask->flags |= WIRE_FLAG_ADMIN;
-    ask->body = revision;
-    ask->body_size = sizeof(*revision);
+    ask->body = wanted;
+    ask->body_size = count * sizeof(*wanted);
     ask__start(ask);
 }
 

@@ -8,79 +8,9 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/outbox.h"
-#include "protocol/stored_type.h"
 
-#define OWN_COMMIT_INDEX 3u /* in the sequence of run_own_client; the lower ones are notes on parked events */
 /* A larger outbox goes to a disk if it can. In memory it could take the budget that its own writes need. */
 #define VOLATILE_OUTBOX_BYTES_MAX (8u << 20)
-
-/* ---- One write ---- */
-
-static struct sluice_operation operation_of(const struct lambda_write *write)
-{
-    struct stored_type type = {.type_size = write->content_type_size};
-    if (type.type_size > 0 && write->content_type[type.type_size - 1] == '\n')
-        type = stored_type_read(write->content_type, write->content_type_size);
-    return (struct sluice_operation){
-        .kind = write->remove       ? SLUICE_DELETE
-                : write->codec != 0 ? SLUICE_PATCH
-                                    : SLUICE_PUT,
-        .key = write->key,
-        .key_size = write->key_size,
-        .content_type = write->content_type,
-        .content_type_size = type.type_size,
-        .labels = type.labels,
-        .labels_size = type.labels_size,
-        .data = write->value,
-        .value = write->owner,
-        .data_size = write->value_size,
-        .if_match = write->probe || (write->flags & WIRE_IF_VERSION) != 0,
-        .if_version = write->probe ? UINT64_MAX : write->if_version, /* no version has that number */
-        .if_absent = (write->flags & WIRE_IF_ABSENT) != 0,
-        .if_present = (write->flags & WIRE_IF_PRESENT) != 0,
-        .has_object_time = (write->flags & WIRE_OBJECT_TIME) != 0,
-        .object_time_ns = write->object_time,
-        .codec = (enum sluice_codec)write->codec,
-    };
-}
-
-static void write_one(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
-                      struct write__identity *as, sluice_done done, void *arg)
-{
-    const struct sluice_operation operation = operation_of(write);
-    struct sluice_write request = {.call = *call,
-                                   .operations = &operation,
-                                   .operation_count = 1,
-                                   .into = write->trigger ? SLUICE_INTO_TRIGGER : SLUICE_INTO_STORED,
-                                   .trace = write->trace};
-    request.call.admin = write->internal || as->shard != 0;
-    as->client = write->client;
-    as->sequence = write->sequence;
-    as->watermark = write->watermark;
-    as->origin_time = write->origin.time;
-    as->reference = write->reference.magic != 0 ? &write->reference : NULL;
-    if (as->run != NULL && (run_origin_in_background(&write->origin) || (write->remove && write->backfill_to != 0)))
-        run_backfill__write(client, write, &request, as, done, arg);
-    else
-        write__as(client, &request, as, done, arg);
-}
-
-void sluice__run_write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
-                       sluice_done done, void *arg)
-{
-    const struct run_head head = run_head__make(
-        (struct wire_run){.generation = write->generation, .origin = write->origin}, write->map_stamp, write->oldest);
-    bool has_head = write->map_stamp != 0 || (client->map != NULL && client->map->level >= RUN_LEVEL);
-    struct write__identity as = {.run = has_head ? &head.run : NULL};
-    run_past__note_write(client, write->client, 0, write);
-    write_one(client, call, write, &as, done, arg);
-}
-
-void run_write_made(const struct lambda_write *write, const struct sluice_answer *answer)
-{
-    if (write->made != NULL && answer->status == SLUICE_OK && answer->object_count == 1 && !answer->objects[0].created)
-        *write->made = answer->objects[0].version;
-}
 
 /* ---- The commit ---- */
 
@@ -163,6 +93,19 @@ static void fence(struct commit_job *self, const struct run_target *target, uint
     ask__start(&self->ask);
 }
 
+static uint32_t common_shard(const struct sluice_client *client, const void *outbox, size_t size)
+{
+    struct lambda_write write;
+    const struct route *common = NULL;
+    for (size_t offset = 0; outbox_next(outbox, size, &offset, &write) == 1;) {
+        const struct route *route = route__of_key(client, write.key, write.key_size);
+        if (route == NULL || (common != NULL && route != common))
+            return 0;
+        common = route;
+    }
+    return common == NULL ? 0 : common->id;
+}
+
 static void outbox_read(struct ask *ask, const struct reply *reply)
 {
     struct commit_job *self = ask->owner;
@@ -179,6 +122,7 @@ static void outbox_read(struct ask *ask, const struct reply *reply)
         }
         memcpy(commit->outbox, reply->body, reply->body_size);
         commit->outbox_size = reply->body_size;
+        commit->outbox_shard = common_shard(self->job.client, commit->outbox, commit->outbox_size);
     }
     commit->preceded = true;
     finish(self, SLUICE_OK);
@@ -213,7 +157,7 @@ static bool looks_back(struct commit_job *self, const struct run_past *past)
     }
     self->revision = earlier->outbox;
     job__ask(&self->job, &self->ask, WIRE_OUTBOX, outbox_read);
-    run_outbox__ask(&self->ask, earlier->shard, &self->revision);
+    run_outbox__ask(&self->ask, earlier->shard, &self->revision, 1);
     return true;
 }
 
@@ -227,7 +171,8 @@ static bool is_persistent(const struct map *map, const struct lambda_write *writ
  * writes would outlive it. A patch may leave no entry that could hold the outbox. */
 static bool first_commits(const struct run_commit *commit, const struct map *map)
 {
-    if (commit->state_count > 0 || commit->first_sent || commit->writes[0].trigger || commit->writes[0].codec != 0)
+    if (commit->alone || commit->state_count > 0 || commit->first_sent || commit->writes[0].trigger ||
+        commit->writes[0].codec != 0)
         return false;
     if (commit->write_count == 1 || is_persistent(map, &commit->writes[0]))
         return true;
@@ -237,7 +182,7 @@ static bool first_commits(const struct run_commit *commit, const struct map *map
     for (size_t i = 1; i < commit->write_count; i++)
         if (is_persistent(map, &commit->writes[i]))
             return false;
-    return outbox_write(commit->writes + 1, commit->write_count - 1, NULL) <= VOLATILE_OUTBOX_BYTES_MAX;
+    return outbox_write(commit->writes + 1, commit->write_count - 1, NULL, NULL) <= VOLATILE_OUTBOX_BYTES_MAX;
 }
 
 /* The run header with the checks, and with the writes from `first` on as its outbox. Heap; NULL without memory. */
@@ -245,7 +190,7 @@ static struct wire_run *header_make(const struct run_commit *commit, size_t firs
 {
     const struct lambda_write *writes = commit->writes + first;
     size_t count = commit->feed.generation == 0 ? 0 : commit->write_count - first;
-    size_t outbox_size = outbox_write(writes, count, NULL);
+    size_t outbox_size = outbox_write(writes, count, &commit->earlier, NULL);
     const struct wire_run fields = {.outbox_size = (uint32_t)outbox_size,
                                     .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0),
                                     .check_count = (uint32_t)commit->state_count,
@@ -253,7 +198,7 @@ static struct wire_run *header_make(const struct run_commit *commit, size_t firs
                                     .generation = commit->feed.generation,
                                     .settled = commit->feed.settled,
                                     .origin = commit->origin};
-    const struct run_head head = run_head__make(fields, commit->feed.map_stamp, commit->oldest);
+    const struct run_head head = run_head__make(fields, commit->feed.map_stamp, commit->oldest, commit->link);
     size_t size = head.run.size + wire_pad(outbox_size);
     for (size_t i = 0; i < commit->state_count; i++)
         size += sizeof(struct wire_check) + wire_pad(commit->states[i].key_size);
@@ -271,7 +216,7 @@ static struct wire_run *header_make(const struct run_commit *commit, size_t firs
         at += sizeof(check) + wire_pad(state->key_size);
     }
     if (outbox_size > 0)
-        (void)outbox_write(writes, count, at);
+        (void)outbox_write(writes, count, &commit->earlier, at);
     return run;
 }
 
@@ -281,7 +226,14 @@ static void first_written(struct commit_job *self, const struct sluice_answer *a
         job__fail(&self->job, answer->status, answer->detail);
         return;
     }
-    run_write_made(&self->commit->writes[0], answer);
+    /* A linked write may have been refused only for its link. A commit of its own would go to another shard. */
+    if (answer->status != SLUICE_OK && self->commit->link.client != 0 &&
+        (answer->status == SLUICE_CONFLICT || self->commit->write_count > 1)) {
+        finish(self, SLUICE_CONFLICT);
+        return;
+    }
+    if (self->commit->writes[0].made != NULL)
+        *self->commit->writes[0].made = run_write_made(answer);
     self->commit->first_sent = true;
     self->commit->first_status = answer->status;
     /* A refusal may have come before the log, and then nothing is committed yet. */
@@ -335,7 +287,7 @@ static void write_own(struct commit_job *self, struct write__identity *as)
             (struct sluice_operation){.kind = SLUICE_PUT, .key = "run", .key_size = 3};
     }
     as->client = run_own_client(commit->feed.id);
-    as->sequence = run_sequence(commit->event, OWN_COMMIT_INDEX);
+    as->sequence = run_sequence(commit->event, RUN_OWN_COMMIT_INDEX);
     as->watermark = commit->watermark;
     write__as(self->job.client, &request, as, written, self->waiter);
 }
@@ -357,7 +309,7 @@ static void send_commit(struct commit_job *self, struct run_target *target, uint
     struct write__identity as = {.run = run, .shard = shard};
     const struct sluice_call call = call_of(self);
     if (with_first)
-        write_one(self->job.client, &call, &commit->writes[0], &as, written, self->waiter);
+        run__write_as(self->job.client, &call, &commit->writes[0], &as, written, self->waiter);
     else
         write_own(self, &as);
     free(run);
@@ -367,7 +319,7 @@ static bool needs_commit(const struct run_commit *commit)
 {
     if (commit->state_count > 0)
         return true;
-    for (size_t i = commit->first_sent; i < commit->write_count && !commit->deterministic; i++)
+    for (size_t i = commit->first_sent; i < commit->write_count; i++)
         if (!commit->writes[i].trigger)
             return commit->feed.generation != 0;
     return false;
@@ -405,7 +357,9 @@ static void advance(struct job *job)
     bool with_first = first_commits(commit, job->client->map);
     uint32_t shard = shard_of(self, with_first);
     struct run_target *target = past == NULL ? NULL : run_past__target(past, shard);
-    if (shard == 0)
+    if (!with_first && !commit->alone && commit->link.client != 0) /* its predecessor is in another shard */
+        finish(self, SLUICE_CONFLICT);
+    else if (shard == 0)
         job__fail(job, SLUICE_UNAVAILABLE, "no live pool holds the key; nothing was applied");
     else if (past != NULL && (target == NULL || !past->targets[0].fenced))
         fence(self, &past->targets[0], target == NULL ? shard : 0);
@@ -413,12 +367,27 @@ static void advance(struct job *job)
         send_commit(self, target, shard, with_first);
 }
 
-void sluice__run_commit(struct sluice_client *client, const struct sluice_call *call, struct run_commit *commit,
-                        sluice_done done, void *arg)
+void run__commit(struct sluice_client *client, const struct sluice_call *call, struct run_commit *commit,
+                 sluice_done done, void *arg)
 {
     struct commit_job *self = job__create(client, sizeof(*self), call, done, arg, commit_deinit);
     if (self == NULL)
         return;
     self->commit = commit;
-    job__later(&self->job, advance);
+    if (client->map != NULL) /* at once, so that linked commands leave in their order */
+        advance(&self->job);
+    else
+        job__later(&self->job, advance);
+}
+
+void sluice__run_request(struct sluice_client *client, struct run_request *request, uint32_t timeout_ms,
+                         sluice_done done, void *arg)
+{
+    const struct sluice_call call = {.timeout_ms = timeout_ms, .after_ns = request->after};
+    if (request->kind == RUN_REQUEST_COMMIT)
+        run__commit(client, &call, &request->commit, done, arg);
+    else if (request->kind == RUN_REQUEST_WRITE)
+        run__write(client, &call, &request->write, done, arg);
+    else
+        run__cursor(client, &call, request, done, arg);
 }

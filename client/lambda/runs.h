@@ -5,31 +5,31 @@
 #define CLIENT_RUNS_H
 
 #include "api/sluice.h"
-#include "protocol/lambda/run.h"
+#include "protocol/lambda/run_request.h"
 
-/* Commits the run, or finds that another run of its event has. With OK the results in `commit` are set. CONFLICT: state
- * that the run read has changed, so it must run again. EPOCH_LOST: a later generation has taken the feed over. After
- * any other failure the outcome is unknown, and the caller must repeat the call with the same run. */
-void sluice__run_commit(struct sluice_client *client, const struct sluice_call *call, struct run_commit *commit,
-                        sluice_done done, void *arg);
+/* Carries out the request within `timeout_ms`. `done` gets its status, possibly before this call returns. */
+void sluice__run_request(struct sluice_client *client, struct run_request *request, uint32_t timeout_ms,
+                         sluice_done done, void *arg);
 
-/* Sends one effect. Whoever repeats it, in whatever process, has it applied once. */
-void sluice__run_write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
-                       sluice_done done, void *arg);
-
-/* Sets `*write->made` from the answer to that write. */
-void run_write_made(const struct lambda_write *write, const struct sluice_answer *answer);
+/* For lambda_write.made: the number of the version that has replaced a live one; 0: none has, or that is unknown. */
+static inline uint64_t run_write_made(const struct sluice_answer *answer)
+{
+    const bool replaced = answer->status == SLUICE_OK && answer->object_count == 1 && !answer->objects[0].created;
+    return replaced ? answer->objects[0].version : 0;
+}
 
 /* OK once RUN_STATE_POOL is live in the client's map. It creates the pool if need be. */
 void sluice__run_state_pool(struct sluice_client *client, const struct sluice_call *call, sluice_done done, void *arg);
 
-/* Reads the outbox that the commit at this revision left: the answer's one object holds it. NOT_FOUND: there is none,
- * or all of it has been sent. */
-void sluice__run_outbox(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, uint64_t revision,
+/* Applies what is left of the run that committed at this revision, and of the runs that must precede it. A write that
+ * its shard refuses counts as applied. Without a ledger, shards remember an effect only for minutes, so the outbox of a
+ * commit is left to its feed if it is `stale`. */
+struct run_writer {
+    uint32_t shard;
+    uint64_t revision;
+    bool stale;
+};
+void sluice__run_finish(struct sluice_client *client, const struct sluice_call *call, const struct run_writer *writer,
                         sluice_done done, void *arg);
-
-/* Records in the feed's shard that its events up to `feed->settled` are finished, and releases their outboxes. The
- * cursor only moves forward. */
-void sluice__run_cursor(struct sluice_client *client, const struct run_feed *feed, sluice_done done, void *arg);
 
 #endif

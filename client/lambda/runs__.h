@@ -52,17 +52,18 @@ const struct run_earlier *run_past__find(const struct run_past *self, uint64_t e
 void run_past__note_write(struct sluice_client *client, uint64_t feed, uint32_t shard,
                           const struct lambda_write *write);
 
-/* A run header with room for its map stamp. `run.size` says whether that is part of it. */
+/* A run header with room for its map stamp and its link. `run.size` says whether those are part of it. */
 struct run_head {
     struct wire_run run;
     uint64_t map_stamp;
+    struct run_link link;
 };
-static inline struct run_head run_head__make(struct wire_run run, uint64_t map_stamp, bool oldest)
+static inline struct run_head run_head__make(struct wire_run run, uint64_t map_stamp, bool oldest, struct run_link link)
 {
     if (map_stamp != 0)
-        run.flags |= WIRE_RUN_LEDGER | (oldest ? WIRE_RUN_OLDEST : 0);
+        run.flags |= WIRE_RUN_LEDGER | (oldest ? WIRE_RUN_OLDEST : 0) | (link.own_run != 0 ? WIRE_RUN_CHAINED : 0);
     run.size = (uint32_t)wire_run_head_size(&run);
-    return (struct run_head){.run = run, .map_stamp = map_stamp};
+    return (struct run_head){.run = run, .map_stamp = map_stamp, .link = link};
 }
 
 /* A FENCE or CURSOR of the feed, with a run header if the feed has a generation. Heap; NULL without memory. */
@@ -76,7 +77,19 @@ void run_backfill__write(struct sluice_client *client, const struct lambda_write
                          const struct sluice_write *request, const struct write__identity *as, sluice_done done,
                          void *arg);
 
-/* Starts an ask that job__ask has set up for WIRE_OUTBOX. */
-void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *revision);
+/* Starts an ask that job__ask has set up for WIRE_OUTBOX. `wanted` is a revision, and an event if `count` is 2. */
+void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *wanted, size_t count);
+
+/* The three kinds of run_request. */
+void run__commit(struct sluice_client *client, const struct sluice_call *call, struct run_commit *commit,
+                 sluice_done done, void *arg);
+void run__cursor(struct sluice_client *client, const struct sluice_call *call, const struct run_request *request,
+                 sluice_done done, void *arg);
+/* run_write.c */
+void run__write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
+                sluice_done done, void *arg);
+/* The same under a run header of the caller's, or none. It borrows `write`, and nothing else, until `done`. */
+void run__write_as(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
+                   struct write__identity *as, sluice_done done, void *arg);
 
 #endif

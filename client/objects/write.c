@@ -422,6 +422,8 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     if (wire_is_chained(view.operation) || (self->count == 1 && !self->epochs && !self->patches && !self->purges &&
                                             !self->labeled && self->into == SLUICE_INTO_ANY))
         ask__start(&self->ask);
+    else if (wire_command_in_ledger(command) && self->job.client->map != NULL)
+        go(&self->job); /* at once, so that the linked writes of runs leave in their order */
     else
         job__later(&self->job, go);
 }

@@ -35,6 +35,9 @@ static bool needs_order(const struct map_lambda *lambda)
 
 void change__backfill_split(const struct edit *edit, struct map_lambda *fresh, const struct map_lambda *former)
 {
+    if (edit->next->level >= BACKFILL_FORMER_LEVEL && fresh->from_ns != 0 && former->watch_count > 0 &&
+        strcmp(former->placement, "all") != 0)
+        fresh->former = (struct map_former){.from_ns = former->from_ns, .registered_ns = former->registered_ns};
     if (edit->next->level < MAP_LEVEL_BACKGROUND || !json_is_true(json_object_get(edit->document, "may_split")) ||
         fresh->from_ns == 0 || fresh->from_ns > fresh->registered_ns || !former->enabled || needs_order(fresh))
         return;
@@ -70,6 +73,7 @@ void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda 
 {
     fresh->from_ns = former->from_ns;
     fresh->from_cancelled = former->from_cancelled;
+    fresh->former = former->former;
     json_decref(fresh->pins);
     fresh->pins = json_incref(former->pins);
     if (fresh->background.started_ns == 0) {
@@ -88,8 +92,9 @@ enum sluice_status change__backfill_cancel(struct edit *edit)
         change__refuse(edit, SLUICE_CONFLICT, "%s has no backfill", name);
     } else {
         for (struct map_lambda *each = lambda; each != NULL; each = each->canary) {
-            each->background.cancelled = each->background.started_ns != 0;
-            each->from_cancelled = each->from_ns != 0;
+            each->former.narrowed = each->former.registered_ns != 0;
+            each->background.cancelled = each->background.started_ns != 0 && !backfill_is_narrowed(each, true);
+            each->from_cancelled = each->from_ns != 0 && !backfill_is_narrowed(each, false);
         }
     }
     return SLUICE_OK;

@@ -66,11 +66,11 @@ void directory__report(struct participant *self, uint16_t node)
     participant_send(self, node, EXCHANGE_DIRECTORY, &report, sizeof(report));
 }
 
-static void advance_mark(struct participant *self, uint16_t node)
+static void advance_mark(struct participant *self, uint16_t node, uint64_t wait_ns)
 {
     struct host_mark mark = in_this_life(self, host_mark_latest(self->host, HOST_MARK_OWN, node));
     mark.count++;
-    host_mark_raise(self->host, HOST_MARK_OWN, node, mark);
+    host_mark_raise(self->host, HOST_MARK_OWN, node, mark, wait_ns);
     self->marks_unreported |= UINT64_C(1) << node;
 }
 
@@ -138,11 +138,12 @@ void directory__message(struct participant *self, uint16_t from, const void *dat
         refuse(self, from, "runs on an older copy or a clone of its data directory");
         return;
     }
-    host_mark_raise(self->host, HOST_MARK_PEER, from, report.mark);
+    host_mark_raise(self->host, HOST_MARK_PEER, from, report.mark,
+                    peer->standing == PARTICIPANT_CHECKED ? 2 * MARK_EVERY_NS : 0);
     if (peer->standing == PARTICIPANT_UNCHECKED) {
         peer->standing = PARTICIPANT_CHECKED;
         peer->incarnation = report.incarnation;
-        advance_mark(self, from);
+        advance_mark(self, from, 0);
     }
 }
 
@@ -167,7 +168,7 @@ void directory__tick(struct participant *self, uint64_t now)
     self->applied_at_mark = figures.applied;
     for (uint16_t node = 1; node < PARTICIPANT_NODES; node++)
         if (self->peers[node].standing == PARTICIPANT_CHECKED)
-            advance_mark(self, node);
+            advance_mark(self, node, MARK_EVERY_NS);
 }
 
 uint64_t participant_checked(const struct participant *self, uint16_t node)

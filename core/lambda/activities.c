@@ -8,21 +8,20 @@ static void sample_event(const struct lambda__event *event, struct activity_samp
     const struct lambda *lambda = event->lambda;
     const char *key = lambda__event_internal(event) ? (event->timer ? "a timer or window" : "a replay") : event->text;
     sample.position = lambda__event_number(event);
-    if (event->awaits_backfill) { /* if that is stuck, its own feed says so */
+    if (event->state == LAMBDA__HELD) { /* if that is stuck, its own feed says so */
         sample.part = ~sample.part;
         sample.patience_ns = ACTIVITY_PATIENT;
         activities_note(out, sample, "the backfill, because the result of %s depends on the order", key);
-    } else if (event->stalled_ns != 0) {
-        activities_note(out, sample, "a retry: %s", event->item.feed->stall);
-    } else if (event->state == LAMBDA__WAITING && event->gathering) {
+    } else if (event->stall.since_ns != 0) {
+        activities_note(out, sample, "a retry: %s", lambda__feed_stall(event->item.feed));
+    } else if (event->state == LAMBDA__WAITING && event->wait == LAMBDA__FOR_BATCH) {
         sample.patience_ns = lambda->options.batch_ms * NS_PER_MS;
         activities_note(out, sample, "its batch to fill");
-    } else if (event->state == LAMBDA__WAITING && event->node == 0 && event->attempts + event->conflicts == 0 &&
-               lambda__joins(lambda)) {
+    } else if (event->state == LAMBDA__WAITING && event->wait == LAMBDA__FOR_JOIN) {
         sample.part = ~sample.part;
         sample.patience_ns = ACTIVITY_PATIENT;
         activities_note(out, sample, "the event time of %s to become final", key);
-    } else if (event->state == LAMBDA__WAITING && event->node == 0) {
+    } else if (event->state == LAMBDA__WAITING) {
         activities_note(out, sample, "the next attempt on %s, after %u failures and %u conflicts", key, event->attempts,
                         event->conflicts);
     } else if (lambda__away_stranded(lambda) > 0) {
@@ -36,7 +35,7 @@ static void sample_event(const struct lambda__event *event, struct activity_samp
         activities_note(out, sample, "its other runs to end");
     } else {
         sample.patience_ns = lambda__deadline_ns(lambda) + lambda->limits.load_timeout_ms * NS_PER_MS;
-        bool begun = event->state == LAMBDA__HELD || event->node != 0;
+        bool begun = event->state != LAMBDA__QUEUED && event->state != LAMBDA__READY;
         activities_note(out, sample, "%s %s", begun ? "the run on" : "a free worker for", key);
     }
 }
@@ -85,10 +84,11 @@ bool lambda_host_sample_activities(struct lambda_host *self, struct activities *
 {
     if (pthread_mutex_trylock(&self->lock) != 0)
         return false;
-    for (const struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next)
-        if (!feed->stop_seen)
-            sample_feed(feed, out);
-    for (const struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next)
+    for (const struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next)
+        for (const struct lambda_feed *feed = slot->feeds; feed != NULL; feed = feed->next)
+            if (!lambda__feed_stopping(feed))
+                sample_feed(feed, out);
+    for (const struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next)
         if (slot->present && slot->enabled)
             sample_slot(slot, out);
     pthread_mutex_unlock(&self->lock);

@@ -70,7 +70,7 @@ void lambda__arrivals_follow(struct lambda_host *self, const struct map *map)
         uint32_t crc = crc32c(entry->document, size);
         struct graph *graph = NULL;
         char error[GRAPH_ERROR_BYTES];
-        for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next) {
+        for (struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next) {
             if (!slot->present || !graph_stage_of(entry->name, slot->name) ||
                 (slot->arrivals != NULL && slot->graph_crc == crc))
                 continue;
@@ -79,43 +79,6 @@ void lambda__arrivals_follow(struct lambda_host *self, const struct map *map)
             slot_follow(slot, graph, crc);
         }
         graph_destroy(graph);
-    }
-}
-
-/* Clocks of two machines may differ by more than it took. */
-static void note(struct graph_time *time, uint64_t since, uint64_t now)
-{
-    graph_time_note(time, now > since ? now - since : 0);
-}
-
-void lambda__arrived(struct lambda__slot *slot, const struct lambda__event *event)
-{
-    struct lambda__recent *recent = &slot->recent;
-    const uint64_t now = clock_realtime_ns(), age_ns = now > event->time ? now - event->time : 0;
-    recent->finished++;
-    if (event->time > slot->registered_ns && event->item.feed->background == 0) {
-        recent->results++;
-        recent->age_ns += age_ns;
-        if (age_ns > recent->periods[0].age_ns_max)
-            recent->periods[0].age_ns_max = age_ns;
-    }
-    if (slot->arrival_count > 0)
-        note(&slot->arrivals[0].time, event->origin.time, now);
-}
-
-void lambda__effects_arrived(struct lambda__slot *slot, const struct lambda__event *event,
-                             const struct lambda__effect *first)
-{
-    for (size_t i = 1; i < slot->arrival_count; i++) {
-        struct lambda__arrival *arrival = &slot->arrivals[i];
-        size_t size = strlen(arrival->prefix);
-        for (const struct lambda__effect *each = first; each != event->outbox.first; each = each->next) {
-            if (each->arrived_ns == 0 || each->key_size < size || memcmp(each->key, arrival->prefix, size) != 0)
-                continue;
-            note(&arrival->step, event->time, each->arrived_ns);
-            if (arrival->ends)
-                note(&arrival->time, event->origin.time, each->arrived_ns);
-        }
     }
 }
 

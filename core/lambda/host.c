@@ -12,83 +12,20 @@
 
 #include "core/base/cgroup.h"
 #include "core/base/log/log.h"
-#include "core/lambda/delivery/remote__.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/permit__.h"
 #include "core/lambda/timers/timed__.h"
-
-bool lambda__env_enter(struct lambda_host *self)
-{
-    atomic_fetch_add(&self->env_calls, 1);
-    lambda__work_asks(true);
-    if (!atomic_load(&self->closed))
-        return true;
-    lambda__env_leave(self);
-    return false;
-}
-
-void lambda__env_leave(struct lambda_host *self)
-{
-    lambda__work_asks(false);
-    atomic_fetch_sub(&self->env_calls, 1);
-}
+#include "core/lambda/workers/workers__.h"
 
 /* --- Lambdas --------------------------------------------------------------------------------------------------------
  */
 
-struct lambda *lambda_ref(struct lambda *self)
-{
-    atomic_fetch_add(&self->refs, 1);
-    return self;
-}
-
-void lambda_unref(struct lambda *self)
-{
-    if (self == NULL || atomic_fetch_sub(&self->refs, 1) != 1)
-        return;
-    self->unload = true;
-    lambda__loader_push(self->host, self);
-}
-
-const char *lambda_first_name(const struct lambda *self)
-{
-    return self->first_name;
-}
-
-const char *lambda_name(const struct lambda *self)
-{
-    return self->slot->name;
-}
-enum lambda_placement lambda_placement(const struct lambda *self)
-{
-    return self->placement;
-}
-uint64_t lambda_version(const struct lambda *self)
-{
-    return self->version;
-}
-bool lambda_active(const struct lambda *self)
-{
-    return atomic_load(&self->active);
-}
-
-const struct pattern *lambda_pattern(const struct lambda *self, size_t number)
-{
-    for (size_t i = 0; i < self->wanted_count; i++)
-        if (self->wanted[i].pattern != NULL && number-- == 0)
-            return self->wanted[i].pattern;
-    /* What one replica has passed over is parked nowhere. */
-    if (self->placement == LAMBDA_ALL || number > 2)
-        return NULL;
-    return number == 0 ? self->replays : number == 1 ? self->resumed : self->timers;
-}
-
 void lambda_host_each(struct lambda_host *self, void (*each)(void *arg, struct lambda *lambda), void *arg)
 {
     pthread_mutex_lock(&self->lock);
-    for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next)
+    for (struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next)
         if (slot->current != NULL && lambda_active(slot->current))
             each(arg, slot->current);
     pthread_mutex_unlock(&self->lock);
@@ -106,25 +43,11 @@ bool lambda_canary(const struct lambda *self, struct lambda **canary, uint32_t *
 struct lambda *lambda_upcoming(const struct lambda *self)
 {
     struct lambda *upcoming = self->slot->upcoming;
-    return upcoming != NULL && upcoming->placement == self->placement ? upcoming : NULL;
-}
-
-bool lambda_continues(const struct lambda *self, const struct lambda *former)
-{
-    return self->slot == former->slot && self->registered_ns == former->registered_ns &&
-           self->placement == former->placement;
+    return upcoming != NULL && upcoming != self && upcoming->placement == self->placement ? upcoming : NULL;
 }
 
 /* --- The map --------------------------------------------------------------------------------------------------------
  */
-
-struct lambda__slot *lambda__slot_find(struct lambda_host *self, const char *name)
-{
-    struct lambda__slot *slot = self->slots;
-    while (slot != NULL && strcmp(slot->name, name) != 0)
-        slot = slot->next;
-    return slot;
-}
 
 /* Under the lock: takes the canary out of service; the other version has all keys. */
 static bool canary_drop(struct lambda__slot *slot)
@@ -134,7 +57,7 @@ static bool canary_drop(struct lambda__slot *slot)
     slot->share = 0;
     if (canary != NULL) {
         atomic_store(&canary->active, false);
-        lambda__retire(canary);
+        lambda__versions_follow(slot);
     }
     lambda_unref(canary);
     lambda_unref(upcoming);
@@ -183,6 +106,8 @@ static enum sluice_status place_follow(struct lambda__slot *slot, const struct l
         return SLUICE_MEMORY;
     lambda_unref(*upcoming);
     *upcoming = fresh;
+    if (fresh->may_stand_in)
+        lambda__keeper_due(slot->host, fresh->stand_in_ns);
     lambda__loader_push(slot->host, lambda_ref(fresh));
     return SLUICE_OK;
 }
@@ -205,9 +130,7 @@ static bool promote(struct lambda__slot *slot, const struct map_lambda *entry)
     slot->upcoming = NULL;
     if (former != NULL)
         atomic_store(&former->active, false);
-    lambda__orders_follow(slot);
-    if (former != NULL)
-        lambda__retire(former);
+    lambda__versions_follow(slot);
     lambda_unref(former);
     lambda__print(slot, "version %llu has all keys", (unsigned long long)entry->version);
     return true;
@@ -258,17 +181,32 @@ static enum sluice_status slot_follow(struct lambda__slot *slot, const struct ma
     return status == SLUICE_OK ? canary_follow(slot, map, entry->canary, changed) : status;
 }
 
+static void joins_follow(struct lambda__slot *slot, const struct map *map)
+{
+    struct lambda *const versions[] = {slot->current, slot->upcoming, slot->canary, slot->canary_upcoming};
+    bool changed = false;
+    for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++) {
+        const uint64_t lateness = versions[i] == NULL ? 0 : wait_for_lateness(versions[i]->options.wait_for, map);
+        changed |= versions[i] != NULL && atomic_exchange(&versions[i]->lateness_ns, lateness) != lateness;
+    }
+    if (changed)
+        lambda__versions_follow(slot);
+}
+
 enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct map *map)
 {
     enum sluice_status status = SLUICE_OK;
     bool changed = false;
-    atomic_store(&self->level, map->level);
+    atomic_store(&self->delivery.level, map->level);
     atomic_store(&self->restored, map->history.restore.until_ns);
     if (map->level >= RUN_LEDGER_LEVEL)
-        atomic_store(&self->map_stamp, run_map_stamp(map->recovery.generation, map->epoch));
+        atomic_store(&self->delivery.map_stamp, run_map_stamp(map->recovery.generation, map->epoch));
     bundle_cache_follow(self->bundles, map);
+    struct map *pools = map->lambda_count > 0 ? lambda__pools_copy(map) : NULL;
     pthread_mutex_lock(&self->lock);
-    for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next) {
+    struct map *former_pools = self->pools;
+    self->pools = pools;
+    for (struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next) {
         bool kept = false;
         for (size_t i = 0; i < map->lambda_count && !kept; i++)
             kept = strcmp(map->lambdas[i].name, slot->name) == 0;
@@ -291,16 +229,18 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
             }
             memcpy(slot->name, each->name, strlen(each->name));
             slot->host = self;
-            slot->next = self->slots;
-            self->slots = slot;
+            slot->delivery = &self->delivery;
+            slot->next = self->delivery.slots;
+            self->delivery.slots = slot;
         }
         status = slot_follow(slot, map, each, &changed);
+        joins_follow(slot, map);
         lambda__recent_advance(slot, clock_monotonic_ns());
     }
     lambda__arrivals_follow(self, map);
-    lambda__joins_follow(self, map);
     lambda__scheduler_map(self, map);
-    pthread_mutex_unlock(&self->lock);
+    lambda__unlock(self);
+    lambda__pools_free(former_pools);
     if (changed)
         self->options.env.changed(self->options.env.arg);
     return status;
@@ -347,41 +287,6 @@ static void defaults(struct lambda_host_options *options)
         options->deadline_ns = options->caps.deadline_ms * NS_PER_MS;
 }
 
-uint64_t lambda__deadline_ns(const struct lambda *self)
-{
-    return self->options.limits.deadline_ms != 0 || self->options.profile == LAMBDA_PROFILE_MODEL
-               ? self->limits.deadline_ms * NS_PER_MS
-               : self->host->options.deadline_ns;
-}
-
-bool lambda__limits_resolve(const struct lambda_host *host, const struct lambda_options *options,
-                            struct lambda_limits *out, char error[LAMBDA__ERROR_BYTES])
-{
-    const struct lambda_limits *wanted = &options->limits;
-    struct lambda_limits usual = {.load_timeout_ms = (uint32_t)(host->options.check_ns / NS_PER_MS),
-                                  .deadline_ms = (uint32_t)(host->options.deadline_ns / NS_PER_MS),
-                                  .memory_mib = SANDBOX_MEMORY_MIB,
-                                  .threads = SANDBOX_THREADS,
-                                  .processes = UINT32_MAX,
-                                  .scratch_mib = SANDBOX_SCRATCH_MIB};
-    if (options->profile == LAMBDA_PROFILE_MODEL) {
-        usual.load_timeout_ms = LAMBDA_MODEL_LOAD_TIMEOUT_MS;
-        usual.memory_mib = LAMBDA_MODEL_MEMORY_MIB;
-        if (usual.deadline_ms < LAMBDA_MODEL_DEADLINE_MS)
-            usual.deadline_ms = LAMBDA_MODEL_DEADLINE_MS;
-    }
-    if (!lambda_limits_resolve(wanted, &usual, &host->options.caps, out, error, LAMBDA__ERROR_BYTES))
-        return false;
-    /* An OpenCL runtime compiles kernels, and starts a linker for that. */
-    if ((out->devices & LAMBDA_DEVICE_OPENCL) != 0 && out->subprocesses < SANDBOX_OPENCL_SUBPROCESSES)
-        out->subprocesses = SANDBOX_OPENCL_SUBPROCESSES;
-    if ((wanted->scratch_mib == 0 && wanted->devices == 0) || sandbox_warning() == NULL)
-        return true;
-    snprintf(error, LAMBDA__ERROR_BYTES, "%s needs Landlock, which this node's kernel does not have",
-             wanted->devices != 0 ? "devices" : "scratch_mib");
-    return false;
-}
-
 /* Makes the directory, or empties it of what a former process left. */
 static enum sluice_status directory_prepare(const char *path, char *error, size_t error_size)
 {
@@ -400,23 +305,22 @@ static enum sluice_status directory_prepare(const char *path, char *error, size_
 static void host_free(struct lambda_host *self)
 {
     lambda__resources_destroy(self);
-    while (self->slots != NULL) {
-        struct lambda__slot *slot = self->slots;
-        self->slots = slot->next;
+    while (self->delivery.slots != NULL) {
+        struct lambda__slot *slot = self->delivery.slots;
+        self->delivery.slots = slot->next;
         lambda__slot_clear(slot);
         free(slot);
     }
     bundle_cache_destroy(self->bundles);
     lambda__crash_unwatch(self);
-    lambda__spares_free(self);
+    delivery_deinit(&self->delivery);
+    lambda__pools_free(self->pools);
     pthread_cond_destroy(&self->spawn_wake);
     pthread_cond_destroy(&self->loader_wake);
     pthread_cond_destroy(&self->gone);
     pthread_mutex_destroy(&self->spawn_lock);
     pthread_mutex_destroy(&self->loader_lock);
     pthread_mutex_destroy(&self->report_lock);
-    lambda__state_cache_free(self);
-    pthread_mutex_destroy(&self->state_lock);
     pthread_mutex_destroy(&self->lock);
     sem_destroy(&self->keeper_wake);
     sem_destroy(&self->near.wake);
@@ -442,11 +346,32 @@ static void workers_leave(struct lambda_host *self)
 {
     pthread_mutex_lock(&self->lock);
     self->stopping = true;
-    while (self->threads > self->threads_stuck) {
+    while (self->threads > self->delivery.abandoned) {
         lambda__worker_wake(self);
         wait_gone(self);
     }
     pthread_mutex_unlock(&self->lock);
+}
+
+static void wake_for_intake(struct delivery *delivery)
+{
+    lambda__worker_wake((struct lambda_host *)(void *)((char *)delivery - offsetof(struct lambda_host, delivery)));
+}
+
+static void delivery_configure(struct lambda_host *self)
+{
+    const struct lambda_host_options *options = &self->options;
+    self->delivery.wake = options->gathers ? NULL : wake_for_intake;
+    self->delivery.options = (struct delivery_options){.deadline_ns = options->deadline_ns,
+                                                       .away_ns = options->away_ns,
+                                                       .retry_first_ns = options->retry_first_ns,
+                                                       .cursor_ns = options->cursor_ns,
+                                                       .watermark_ns = options->watermark_ns,
+                                                       .queue_bytes_max = options->queue_bytes_max,
+                                                       .workers = options->workers,
+                                                       .tries = options->tries,
+                                                       .queue_events_max = options->queue_events_max,
+                                                       .node = options->node};
 }
 
 enum sluice_status lambda_host_create(const struct lambda_host_options *options, struct lambda_host **out, char *error,
@@ -461,10 +386,10 @@ enum sluice_status lambda_host_create(const struct lambda_host_options *options,
         return SLUICE_MEMORY;
     self->options = *options;
     defaults(&self->options);
+    delivery_configure(self);
     ASSERT(self->options.watermark_ns >= LAMBDA__WRITE_MS * NS_PER_MS + LAMBDA__ALIVE_NS);
     pthread_mutex_init(&self->lock, NULL);
     pthread_mutex_init(&self->report_lock, NULL);
-    pthread_mutex_init(&self->state_lock, NULL);
     pthread_mutex_init(&self->loader_lock, NULL);
     pthread_mutex_init(&self->spawn_lock, NULL);
     pthread_cond_init(&self->gone, NULL);
@@ -517,10 +442,14 @@ fail:
 /* Feeds that nothing but a run that does not return keeps in memory count as over. */
 static bool feeds_over(const struct lambda_host *self)
 {
-    for (const struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next)
-        if (feed->abandoned == 0 || feed->held > 0)
-            return false;
-    return true;
+    for (const struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next) {
+        for (const struct lambda_feed *feed = slot->feeds; feed != NULL; feed = feed->next) {
+            ASSERT(lambda__feed_stopping(feed));
+            if (feed->abandoned == 0 || feed->oldest != NULL || feed->reports > 0 || feed->hurry == LAMBDA__HURRY)
+                return false;
+        }
+    }
+    return self->delivery.guests == NULL;
 }
 
 void lambda_host_destroy(struct lambda_host *self)
@@ -531,20 +460,18 @@ void lambda_host_destroy(struct lambda_host *self)
     lambda__checks_stop(self);
     lambda__scheduler_stop(self);
     pthread_mutex_lock(&self->lock);
-    self->closing = true;
-    lambda__intake_drain(self);
-    for (const struct lambda_feed *feed = self->feeds; feed != NULL; feed = feed->next)
-        ASSERT(feed->stop_seen);
-    lambda__guests_stop(self);
-    lambda__keeper_wake(self);
+    lambda__step(self, &(struct delivery_input){.fact = DELIVERY_CLOSING});
+    lambda__unlock(self);
+    pthread_mutex_lock(&self->lock);
     while (!feeds_over(self))
         wait_gone(self);
-    for (struct lambda__slot *slot = self->slots; slot != NULL; slot = slot->next)
+    for (struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next)
         slot_drop(slot);
-    pthread_mutex_unlock(&self->lock);
+    lambda__unlock(self);
     workers_leave(self);
     lambda__keeper_stop(self);
-    lambda__guests_free(self);
+    while (atomic_load(&self->responding) > 0) /* its thread may yet release a lambda */
+        usleep(1000);
     bool loader_left = lambda__loader_stop(self);
     lambda__spawner_stop(self);
     atomic_store(&self->closed, true);

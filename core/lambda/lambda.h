@@ -6,8 +6,8 @@
  * can be, and its effects are sent in order, each with an identity under which its shard applies it once. A run that
  * fails is tried again with growing pauses, then parked: its error stays visible and the cursor moves on.
  *
- * The reactor never waits here: what it hands over goes through a list without locks; loading, user code, effects and
- * cursors have threads of their own. */
+ * The reactor never waits here: what it hands over goes through a list without locks. No worker waits for a commit.
+ * delivery/delivery.h makes the decisions, and the host's threads carry them out. */
 #ifndef LAMBDA_LAMBDA_H
 #define LAMBDA_LAMBDA_H
 
@@ -23,6 +23,7 @@
 #include "protocol/lambda/device.h"
 #include "protocol/lambda/run.h"
 #include "protocol/lambda/run_load.h"
+#include "protocol/lambda/run_request.h"
 #include "protocol/lambda/signature.h"
 #include "protocol/lambda/wheels.h"
 #include "protocol/map/map.h"
@@ -171,13 +172,11 @@ struct lambda_env {
     /* Visits the next page of a valid query, and moves the position's key and cursor. NULL: there are no queries. */
     enum sluice_status (*query)(void *arg, const struct lambda_call *call, const struct lambda_query *query,
                                 struct lambda_position *position, lambda_visit visit, void *visit_arg);
-    /* OK: applied, now or earlier. What its shard refuses is final; UNAVAILABLE, BUSY, OUTCOME_UNKNOWN, DEADLINE and
-     * what is inside (NOT_LEADER, STALE_MAP …) is asked again with the same sequence. */
-    enum sluice_status (*write)(void *arg, const struct lambda_call *call, const struct lambda_write *write);
-    /* As sluice__run_commit and sluice__run_outbox in client/lambda/runs.h. */
-    enum sluice_status (*commit)(void *arg, const struct lambda_call *call, struct run_commit *commit);
-    enum sluice_status (*outbox)(void *arg, const struct lambda_call *call, uint32_t shard, uint64_t revision,
-                                 struct lambda_object *out);
+    /* Starts a list of requests in their order, and returns at once. It is called under a lock. Each request goes to
+     * lambda_host_respond by its deadline, on another thread. */
+    void (*send)(void *arg, struct run_request *requests);
+    /* Applies what is left of the run that wrote this version of a state, so that the reader's effects follow it. */
+    enum sluice_status (*finish)(void *arg, const struct lambda_call *call, const struct lambda_object *state);
     /* Like get, for the latest version of a key in RUN_STATE_POOL. It creates that pool if need be. */
     enum sluice_status (*state)(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
                                 struct lambda_object *out);
@@ -194,8 +193,6 @@ struct lambda_env {
     /* Of the key's pool; 0: it has none. */
     enum sluice_status (*lateness)(void *arg, const char *key, uint64_t *out);
     enum sluice_status (*time_unit)(void *arg, const char *key, uint64_t *out);
-    /* OK: it is durable in the shard that the feed's events up to `feed->settled` were handled. */
-    enum sluice_status (*cursor)(void *arg, const struct run_feed *feed);
     /* The uploaded file: object _sluice/lambdas/NAME, that version. */
     enum sluice_status (*fetch)(void *arg, const char *name, uint64_t version, struct lambda_object *out);
     /* The wheels in the store; all three may be NULL. A claim keeps the wheel for a while. NOT_FOUND: it is not
@@ -382,7 +379,9 @@ struct lambda_backfill {
 void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill *backfill);
 /* Everything up to `revision` that matches was offered: lets the cursor pass revisions without events. */
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);
-/* Up to which revision all is done and the shard's cursor says so; asks that the cursor follow what is done by now. */
+/* Up to which revision all is done and the shard's cursor says so. */
+uint64_t lambda_feed_durable(const struct lambda_feed *feed);
+/* The same, and asks that the cursor follow what is done by now. */
 uint64_t lambda_feed_settled(struct lambda_feed *feed);
 /* The lowest revision that the feed has parked since the last call, or 0. It is known before the cursor passes it. */
 uint64_t lambda_feed_take_parked(struct lambda_feed *feed);
@@ -404,6 +403,9 @@ void lambda_host_alive(struct lambda_host *self);
  * returned leave nothing, effects that are being sent are sent once more at most. The pointer is invalid afterwards. */
 void lambda_feed_stop(struct lambda_feed *feed);
 
+/* Any thread but the reactor: these requests, which one host has given to env.send, have their status. */
+void lambda_host_respond(struct run_request *requests);
+
 /* --- Runs for other nodes -------------------------------------------------------------------------------------------
  */
 
@@ -420,9 +422,8 @@ void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_stat
  * under a lock: it returns at once and calls nothing of the host. */
 typedef void (*lambda_guest_done)(void *arg, enum sluice_status status, const void *body, size_t size);
 /* Runs that version of the lambda on an event of a shard that is led elsewhere (of a trigger pool: revision 0). `done`
- * is called once, unless the host is destroyed before. NOT_FOUND: this version is not in service here; BUSY: enough of
- * the lambda's events wait here as it is. `terms` are those of the request, or all zero. If they make this node refuse,
- * it calls `done` at once. */
+ * is called once, unless the host is destroyed before. NOT_FOUND: this version is not in service here. `terms` are
+ * those of the request, or all zero. If this node is too busy, it calls `done` at once. */
 enum sluice_status lambda_host_run(struct lambda_host *self, const char *name, uint64_t version, uint32_t shard,
                                    uint64_t epoch, const struct version *event, const struct run_origin *origin,
                                    const struct wire_run_terms *terms, lambda_guest_done done,

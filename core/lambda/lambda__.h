@@ -1,8 +1,8 @@
 /* What all subfolders share: the host, its lambdas and their names.
  *
- * Locks, from outer to inner: host->lock (scheduling: events, feeds, slots, statistics), then host->report_lock (log
- * lines, counters, subscriptions) or host->loader_lock (its jobs). None is held over user code, calls of the env, or
- * disk. The reactor takes none of them to feed events. */
+ * Locks, from outer to inner: host->lock (the delivery engine, slots, statistics), then host->report_lock (log
+ * lines, counters, subscriptions) or host->loader_lock (its jobs). None is held over user code, calls of the env that
+ * wait, or disk. The reactor takes none of them to feed events. */
 #ifndef LAMBDA_LAMBDA_INTERNAL_H
 #define LAMBDA_LAMBDA_INTERNAL_H
 
@@ -16,6 +16,7 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
+#include "core/lambda/delivery/delivery.h"
 #include "core/lambda/lambda.h"
 #include "core/lambda/load/code__.h"
 #include "core/lambda/recent__.h"
@@ -57,14 +58,13 @@ enum lambda__order {
     LAMBDA__BY_KEY,   /* one of each key */
     LAMBDA__BY_SHARD, /* one of the feed */
     LAMBDA__FREE,     /* all */
-    LAMBDA__BETWEEN,  /* no further one: a feed gets another order when what is at work is over */
 };
 
 /* One version of a lambda. */
 struct lambda {
     struct lambda_host *host;
     struct lambda__slot *slot;
-    struct lambda *next_job;      /* host->loader_lock */
+    struct lambda *next_job;      /* host->loader_lock; or among delivery_actions.unused */
     struct lambda *next_instance; /* all that are loaded; the loader's alone */
     uint64_t retry_pause_ns;      /* after its latest failure to load; 0: none */
     uint64_t job_at_ns;           /* not before; the loader's */
@@ -84,9 +84,9 @@ struct lambda {
     struct pattern *timers;  /* the keys of its timers; NULL unless `timed` */
     unsigned timed;          /* the kinds of its registrations that need timers, see timed__.h */
     char *path;
-    bool isolated; /* runs in processes of its own; `library` has patterns and no code then */
-    bool selects;  /* it has a selector: any node that matches may run any of its events */
-    bool absent;   /* this node does not load it. It has patterns and no code, and all of its runs are elsewhere */
+    bool isolated;   /* runs in processes of its own; `library` has patterns and no code then */
+    bool selects;    /* it has a selector: any node that matches may run any of its events */
+    bool unselected; /* this node never loads it */
     enum lambda_placement placement;
     enum lambda__order order;
     struct lambda_options options;
@@ -102,22 +102,23 @@ struct lambda {
     _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */
     struct lambda__process *loading; /* its first process, until that is ready; the loader's */
     /* host->lock */
+    bool absent;                   /* it has no code here, for now or for good, so all of its runs are elsewhere */
+    bool may_stand_in;             /* other nodes may have its code, so it can be in service while it is absent */
+    uint64_t stand_in_ns;          /* it goes into service then, even if it is still loading; 0: not due */
     struct lambda__process *idle;  /* the one that was at work last is the first */
     unsigned starting, starts_max; /* processes that load at once; 0: no limit */
     enum lambda__state state;
     char error[LAMBDA__ERROR_BYTES];
-    struct lambda__event *ready_first, *ready_last; /* heads that may be worked on */
-    unsigned ready;                                 /* so many */
-    struct lambda__event *ready_live_last;          /* only background events follow it; NULL: all are such */
-    unsigned ready_background, calling_background;  /* their part of `ready` and `calling` */
-    struct lambda *turn_next;                       /* lambdas with such events take turns */
-    bool in_turn;
-    unsigned running;              /* events in workers' hands */
-    unsigned calling;              /* those of them that hold a slot */
-    unsigned overdue;              /* runs past their deadline that have not returned */
+    struct lambda__event *ready_first;             /* its READY events: those to be parked, then the live ones */
+    unsigned ready;                                /* so many */
+    struct lambda__event *ready_live_last;         /* only background events follow it; NULL: all are such */
+    unsigned ready_background, calling_background; /* their part of `ready` and `calling` */
+    struct lambda *turn_prev, *turn_next;          /* lambdas with such events take turns */
+    unsigned running;                              /* events in workers' hands */
+    unsigned calling;                              /* those of them that hold a slot */
+    unsigned overdue;                              /* runs past their deadline that have not returned */
     uint64_t selected;             /* a mask of the other nodes that match its selector and can be reached */
     struct lambda__routes *routes; /* NULL: it runs only where its events are */
-    unsigned remote_slots;         /* that other nodes have reported */
     struct lambda__trial trial;
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */
     /* See slots__.h. */
@@ -132,9 +133,6 @@ struct lambda {
     uint64_t resource_bytes[DEVICES_MAX + 1]; /* by device, of the last run that used resources */
     struct lanes lanes;
 };
-
-/* Of one run. */
-uint64_t lambda__deadline_ns(const struct lambda *self);
 
 struct lambda__statistics {
     uint64_t events, runs, failures, parked, effects, refused, skipped;
@@ -185,6 +183,7 @@ struct lambda__unfired {
 struct lambda__slot {
     struct lambda__slot *next;
     struct lambda_host *host;
+    struct delivery *delivery;
     char name[LAMBDA_NAME_BYTES_MAX + 1];
     _Atomic(struct resource__followed *) followed; /* NULL until it uses a resource */
     /* host->lock */
@@ -202,6 +201,9 @@ struct lambda__slot {
     struct lambda *canary_upcoming;
     uint32_t share;           /* as in struct map_lambda; 0: the map has no canary */
     uint64_t canary_until_ns; /* so long those who begin to feed wait for it; 0: no longer */
+    struct lambda_feed *feeds;
+    struct lambda__line *starved; /* lines that wait for one of its requests to return */
+    unsigned in_flight;           /* those requests */
     struct lambda__statistics statistics;
     struct lambda__recent recent;
     struct lambda__arrival *arrivals; /* NULL: it is no stage */
@@ -219,6 +221,14 @@ struct lambda__slot {
     struct lambda__counter *counters;
     size_t counter_count;
 };
+
+/* Of one run. */
+static inline uint64_t lambda__deadline_ns(const struct lambda *self)
+{
+    return self->options.limits.deadline_ms != 0 || self->options.profile == LAMBDA_PROFILE_MODEL
+               ? self->limits.deadline_ms * NS_PER_MS
+               : self->slot->delivery->options.deadline_ns;
+}
 
 /* --- The host -------------------------------------------------------------------------------------------------------
  */
@@ -245,11 +255,6 @@ struct lambda_host {
     struct marks *marks;                      /* see marks.c; NULL: none */
     atomic_uint marked;                       /* threads that have one */
 
-    _Atomic(struct lambda__item *) intake; /* the newest first */
-    bool owed;                             /* the reactor's: it has not woken anybody yet for what it offered */
-    struct lambda__event *spare;           /* the reactor's: memory for events */
-    unsigned spared;                       /* the reactor's: events that have such memory */
-    _Atomic(struct lambda__event *) given; /* such memory on its way back to the reactor */
     struct lambda__near near;
     atomic_uint sleepers; /* workers that nobody has promised a wake-up, the near one apart */
     sem_t wake, keeper_wake;
@@ -258,30 +263,21 @@ struct lambda_host {
     _Atomic uint64_t sync_ns;  /* see patience.h */
     atomic_bool closed;        /* no call of the env any more */
     atomic_uint env_calls;
-    atomic_uint kept; /* runs whose memory lambdas have kept */
+    atomic_uint responding; /* calls of lambda_host_respond */
+    atomic_uint kept;       /* runs whose memory lambdas have kept */
 
     pthread_mutex_t lock;
     pthread_cond_t gone; /* a worker or check left */
     bool stopping;
-    struct lambda__slot *slots;
-    struct lambda_feed *feeds;
-    struct lambda__event *garbage;         /* to be freed outside of the lock */
-    struct lambda *turn_first, *turn_last; /* lambdas with ready events */
-    struct lambda__event *waiting;
-    struct lambda__run *runs;
-    unsigned threads, threads_stuck;
-    unsigned held; /* events in workers' hands */
-    uint64_t tickets;
-    uint64_t serials;                     /* of feeds and processes; see arrived.c */
+    struct delivery delivery;
+    struct delivery_actions actions; /* what lambda__unlock has yet to free */
+    struct map *pools;               /* see shard_hints.c; NULL: no map yet */
+    unsigned threads;
     uint64_t slots_due_ns, shrink_due_ns; /* see capacity.c */
-    struct lambda__guest *guests;
-    struct lambda__routes *routes; /* of the lambdas that have events to send to other nodes */
     pthread_t keeper;
     uint64_t keeper_until_ns; /* sleeps, unless woken */
-    bool keeper_owed;         /* whoever lets go of the lock next wakes it */
+    uint64_t look_ns;         /* when it should look at the workers and sandboxes, apart from delivery.due_ns */
     bool keeper_stop;
-    bool closing;        /* lambda_host_destroy waits for the last cursors */
-    uint64_t closing_ns; /* the time that those have taken */
     struct lambda__check *checks;
     unsigned check_count, checks_running;
     bool checks_stopped;
@@ -289,12 +285,7 @@ struct lambda_host {
 
     pthread_mutex_t report_lock;
 
-    atomic_uint level;          /* of the cluster */
-    _Atomic uint64_t restored;  /* versions up to this time are from a backup */
-    _Atomic uint64_t map_stamp; /* of the last map; 0 below RUN_LEDGER_LEVEL */
-    pthread_mutex_t state_lock; /* held alone */
-    struct lambda__cached *cached;
-    size_t cached_bytes;
+    _Atomic uint64_t restored; /* versions up to this time are from a backup */
 
     struct bundle_cache *bundles;
     struct lambda__scheduler *scheduler; /* NULL: the env has no timers */
@@ -316,11 +307,13 @@ struct lambda_host {
     struct lambda *instances;
 };
 
+/* services/calls.c */
 /* Around each call of the env; false when it may not be used any more. */
 bool lambda__env_enter(struct lambda_host *self) SLUICE_MUST_CHECK;
 void lambda__env_leave(struct lambda_host *self);
-
-/* host.c */
+/* env.changed */
+void lambda__tell_changed(struct lambda_host *self);
+void lambda__loader_push(struct lambda_host *self, struct lambda *lambda);
 struct lambda__slot *lambda__slot_find(struct lambda_host *self, const char *name);
 
 /* trace.c */
@@ -333,23 +326,21 @@ bool lambda__trace_begin(struct sluice_context *context, const struct lambda__ev
 /* Stages learn from their graphs' documents where they write to. */
 void lambda__arrivals_follow(struct lambda_host *self, const struct map *map);
 void lambda__arrivals_free(struct lambda__slot *slot);
-/* The event is done with. */
-void lambda__arrived(struct lambda__slot *slot, const struct lambda__event *event);
-/* Its effects from `first` up to the outbox's first one have been sent. */
-void lambda__effects_arrived(struct lambda__slot *slot, const struct lambda__event *event,
-                             const struct lambda__effect *first);
 /* `time` or `step` by vertex; see graph_time_json. */
 struct json_t *lambda__arrivals_json(const struct lambda__slot *slot, bool steps);
 
-/* report.c; any thread. */
+/* services/log.c; any thread. */
 void lambda__print(struct lambda__slot *slot, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void lambda__vprint(struct lambda__slot *slot, const char *format, va_list arguments)
     __attribute__((format(printf, 2, 0)));
+/* For a message with a traceback or a compiler's output: each of its lines is one of the log. */
+void lambda__print_lines(struct lambda__slot *slot, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Makes valid UTF-8 without control characters of it, and one line unless `lines`. Returns its size, perhaps a lower
  * one. */
 size_t lambda__tidy(char *text, size_t size, bool lines);
 void lambda__count(struct lambda__slot *slot, const char *name, int64_t delta);
-/* Under host->lock. */
+
+/* report.c; under host->lock. */
 void lambda__slot_clear(struct lambda__slot *slot);
 
 #endif

@@ -7,41 +7,6 @@
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/slots/slots__.h"
 
-/* With the runs in progress up to `now`. */
-static struct lambda__totals totals_of(const struct lambda__slot *slot, uint64_t now)
-{
-    const struct lambda__statistics *statistics = &slot->statistics;
-    struct lambda__totals totals = {.runs = statistics->runs,
-                                    .failures = statistics->failures,
-                                    .parked = statistics->parked,
-                                    .skipped = statistics->superseded + statistics->skipped,
-                                    .finished = slot->recent.finished,
-                                    .busy_ns = slot->recent.busy_ns,
-                                    .results = slot->recent.results,
-                                    .age_ns = slot->recent.age_ns};
-    for (const struct lambda__run *run = slot->host->runs; run != NULL; run = run->next)
-        if (run->feed->slot == slot && now > run->listed_ns)
-            totals.busy_ns += now - run->listed_ns;
-    return totals;
-}
-
-void lambda__recent_advance(struct lambda__slot *slot, uint64_t now)
-{
-    struct lambda__recent *self = &slot->recent;
-    if (self->version != slot->wanted || self->periods[0].start_ns == 0) {
-        self->version = slot->wanted;
-        memset(self->periods, 0, sizeof(self->periods));
-        self->periods[0] = (struct lambda__period){.start_ns = now, .before = totals_of(slot, now)};
-    }
-    while (now >= self->periods[0].start_ns + LAMBDA__PERIOD_NS) {
-        const uint64_t window_ns = (LAMBDA__PERIODS - 1) * LAMBDA__PERIOD_NS;
-        const uint64_t next = self->periods[0].start_ns + LAMBDA__PERIOD_NS;
-        const uint64_t start = now - next > window_ns ? now - window_ns : next;
-        memmove(&self->periods[1], &self->periods[0], sizeof(self->periods) - sizeof(self->periods[0]));
-        self->periods[0] = (struct lambda__period){.start_ns = start, .before = totals_of(slot, start)};
-    }
-}
-
 static void set(json_t *object, const char *name, uint64_t value)
 {
     json_object_set_new(object, name, json_integer((json_int_t)MIN(value, INT64_MAX)));
@@ -61,7 +26,7 @@ static void add_window(const struct lambda__slot *slot, uint64_t now, json_t *ou
         first = &periods[i];
         age_ns_max = MAX(age_ns_max, first->age_ns_max);
     }
-    const struct lambda__totals totals = totals_of(slot, now), *before = &first->before;
+    const struct lambda__totals totals = lambda__recent_totals(slot, now), *before = &first->before;
     set(out, "window_ns", now - first->start_ns);
     set(out, "runs", growth(totals.runs, before->runs));
     set(out, "failures", growth(totals.failures, before->failures));
@@ -79,17 +44,17 @@ static void add_queues(const struct lambda__slot *slot, json_t *out)
 {
     const uint64_t now = clock_realtime_ns();
     uint64_t runnable = 0, ordered = 0, writing = 0, backlog_ns = 0;
-    for (const struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next) {
-        if (feed->slot != slot || feed->stop_seen || feed->background != 0)
+    for (const struct lambda_feed *feed = slot->feeds; feed != NULL; feed = feed->next) {
+        if (lambda__feed_stopping(feed) || feed->background != 0)
             continue;
         for (const struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
             const uint64_t due = event->time + lambda__join_delay(event) + event->lambda->options.batch_ms * NS_PER_MS;
             if (due > MAX(now, event->time))
                 continue;
             backlog_ns = MAX(backlog_ns, growth(now, due));
-            writing += event->sending;
+            writing += lambda__event_sends(event) || event->state == LAMBDA__HELD || event->state == LAMBDA__LOOKING;
             runnable +=
-                !event->sending && (event->state == LAMBDA__READY || event->state == LAMBDA__HELD || event->node != 0);
+                event->state == LAMBDA__READY || event->state == LAMBDA__RUNNING || event->state == LAMBDA__AWAY;
             ordered += event->state == LAMBDA__QUEUED;
         }
     }
@@ -105,7 +70,7 @@ json_t *lambda__recent_json(struct lambda__slot *slot)
     const struct lambda *lambda = slot->current != NULL && lambda_active(slot->current) ? slot->current : NULL;
     json_t *out = json_object();
     uint64_t running = 0;
-    for (const struct lambda__run *run = slot->host->runs; run != NULL; run = run->next)
+    for (const struct lambda__run *run = slot->delivery->runs; run != NULL; run = run->next)
         running += run->feed->slot == slot;
     lambda__recent_advance(slot, now);
     add_window(slot, now, out);

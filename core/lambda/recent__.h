@@ -27,6 +27,8 @@ struct lambda__recent {
     } periods[LAMBDA__PERIODS]; /* newest first */
 };
 
+/* With the runs in progress up to `now`. */
+struct lambda__totals lambda__recent_totals(const struct lambda__slot *slot, uint64_t now);
 /* Starts the periods that are due. Changes of the totals count for the period of the last call. */
 void lambda__recent_advance(struct lambda__slot *slot, uint64_t now);
 struct json_t *lambda__recent_json(struct lambda__slot *slot);

@@ -14,13 +14,15 @@
 
 static void serve_outbox(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
-    uint64_t revision;
-    if (header->body_size != sizeof(revision) || (header->flags & WIRE_FLAG_ADMIN) == 0) {
+    uint64_t wanted[2] = {0}; /* a revision, and from RUN_CHAIN_LEVEL on perhaps an event */
+    if ((header->body_size != sizeof(wanted[0]) && header->body_size != sizeof(wanted)) ||
+        (header->flags & WIRE_FLAG_ADMIN) == 0) {
         serve__text(self->host, link, header, SLUICE_INVALID, "a request for an outbox is a revision, and needs admin");
         return;
     }
-    memcpy(&revision, body, sizeof(revision));
-    const struct slice outbox = machine_outbox(self->machine, revision);
+    memcpy(wanted, body, header->body_size);
+    const uint64_t revision = wanted[0];
+    const struct slice outbox = machine_outbox(self->machine, revision, wanted[1]);
     if (self->paxos.role != PAXOS_LEADER)
         serve__elsewhere(self, link, header->request_id);
     else if (versions_applied(self->versions, NULL) < revision)

@@ -301,6 +301,32 @@ static void stop_replicating(struct replica *self, uint64_t revision)
         replica__step(self, &event, NULL, NULL);
 }
 
+/* Does it have nothing to propose but entries that may wait? Not where it should rather finish with its log. */
+static bool can_wait(const struct replica *self)
+{
+    return self->queued_unhurried == self->queued_count && self->paxos.role == PAXOS_LEADER &&
+           self->paxos.wanted == self->paxos.members.voters && paxos_room(&self->paxos) > 2 * self->queued_count;
+}
+
+static bool unhurried_are_due(const struct host *self, uint64_t now)
+{
+    const struct replica *replica = now < self->unhurried_due_ns ? self->busy : NULL;
+    while (replica != NULL && (replica->memory_only || replica->queued_count == replica->queued_unhurried))
+        replica = replica->busy_next;
+    return replica != NULL || now >= self->unhurried_due_ns;
+}
+
+/* A ceiling that this round's entries have raised shares their sync, here and on the followers. At the next tick it
+ * would get one of its own, for which the following entries would wait. */
+static void announce_ceiling(struct host *self)
+{
+    uint64_t next = UINT64_MAX; /* a tick is due anyway */
+    if (self->pairs.ceiling_wanted <= self->pairs.ceiling_own_pending)
+        return;
+    pairs_tick(&self->pairs, host__now(self), host_time(self), &self->pairs_effects, &next);
+    peers__carry_out(self);
+}
+
 void host_flush(struct host *self)
 {
     uint64_t now = host__turn(self);
@@ -308,12 +334,16 @@ void host_flush(struct host *self)
     backlog__turn(self, now);
     if (self->scrub != NULL)
         scrub__turn(self, now);
+    if (self->unhurried_due_ns != 0 && unhurried_are_due(self, now)) {
+        self->unhurried_due_ns = 0;
+        self->noted = self->noted || self->marks.ticket == HOST_MARKS_UNSUBMITTED;
+    }
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         if (replica->bodies != NULL)
             bodies__pump(replica);
         if (replica->patches != NULL)
             patch__pump(replica);
-        if (replica->queued_count > 0 &&
+        if (replica->queued_count > 0 && (self->unhurried_due_ns == 0 || !can_wait(replica)) &&
             (replica->paxos.wanted == replica->paxos.members.voters || !replica__pauses_for_members(replica)))
             replica__propose(replica);
         if (replica->shrink.running)
@@ -339,6 +369,7 @@ void host_flush(struct host *self)
         if (replica->late != NULL)
             send__late(replica);
     }
+    announce_ceiling(self);
     host__submit(self);
     for (struct replica **at = &self->busy; *at != NULL;) {
         struct replica *replica = *at;
@@ -363,6 +394,8 @@ void host_flush(struct host *self)
 uint64_t host_next_ns(const struct host *self)
 {
     uint64_t next = trash_is_empty(&self->trash) ? self->next_tick_ns : 0;
+    if (self->unhurried_due_ns != 0 && self->unhurried_due_ns < next)
+        next = self->unhurried_due_ns;
     if (unfinished__next_ns(self) < next)
         next = unfinished__next_ns(self);
     if (self->quotas != NULL && quota__next_ns(self) < next)

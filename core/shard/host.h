@@ -284,8 +284,11 @@ enum host_mark_kind {
 bool host_mark_before(struct host_mark a, struct host_mark b);
 struct host_mark host_mark_latest(const struct host *self, enum host_mark_kind kind, uint16_t node);
 struct host_mark host_mark_durable(const struct host *self, enum host_mark_kind kind, uint16_t node);
-/* Written with the next group commit, unless the mark is there already. */
-void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node, struct host_mark mark);
+/* Written with the next group commit, unless the mark is there already. If there is none within `wait_ns`, it causes
+ * one.
+ */
+void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node, struct host_mark mark,
+                     uint64_t wait_ns);
 
 /* The direct path, by which a leader of volatile groups places entries in their followers' memory and counts them as
  * accepted when they lie there. One in each direction between two nodes; sessions are the placing process's numbers.
@@ -345,9 +348,9 @@ struct host_feed_options {
     /* False: full; host_feed_kick when there is room. */
     bool (*offer)(void *arg, const struct version *version, const struct run_origin *origin);
     void (*passed)(void *arg, uint64_t revision); /* everything up to here was offered */
-    /* Up to which revision all is done for good, whoever leads next; asks that it become more, since history is to go
-     * that comes after it. NULL: what was offered is done. */
-    uint64_t (*settled)(void *arg);
+    /* Up to which revision all is done for good, whoever leads next. `ask`: it should become more, since history is
+     * to go that comes after it. NULL: what was offered is done. */
+    uint64_t (*settled)(void *arg, bool ask);
     /* The revision of its oldest parked event; those before `from` need not count. UINT64_MAX: there is none; 0: that
      * is not known yet. May be NULL. */
     uint64_t (*parked)(void *arg, uint64_t from);

@@ -88,6 +88,7 @@ struct replica {
     struct machine *machine; /* NULL for the map group */
     struct host__queued *queued;
     uint32_t queued_count, queued_capacity;
+    uint32_t queued_unhurried;        /* those of them that may wait; see replica__defer_last */
     struct versions_fetch *lookahead; /* what the next entries wait for; see lookahead.h */
     struct versions_fetch *searching; /* see host_revision_after */
     struct range_walk *range_walks;
@@ -255,7 +256,8 @@ struct host {
         uint64_t ticket; /* of the group commit after which all are durable; 0: they are */
     } marks;
     bool ceilings_dirty;
-    bool noted; /* records of groups that are not here wait to be handed over */
+    uint64_t unhurried_due_ns; /* see host__unhurried; 0: nothing waits */
+    bool noted;                /* records of groups that are not here wait to be handed over */
     uint64_t ceiling_sequence;
     struct host__ticket ceiling_tickets[64];
     uint32_t ceiling_ticket_first, ceiling_ticket_count;

@@ -15,6 +15,8 @@ struct inner {
     struct sluice_client *client;
     struct queue *calls;
     pthread_t thread;
+    inner_round round;
+    void *arg;
     atomic_bool stopping;
 };
 
@@ -38,19 +40,23 @@ static void *run(void *arg)
         struct inner_call *call;
         while ((call = queue_pop(self->calls)) != NULL)
             call->start(self->client, call);
+        (void)self->round(self->client, self->arg);
         sluice_process(self->client);
         if (atomic_load(&self->stopping))
             return NULL;
-        sleep_a_while(self);
+        if (!self->round(self->client, self->arg))
+            sleep_a_while(self);
     }
 }
 
-enum sluice_status inner_create(const struct sluice_options *options, struct inner **out)
+enum sluice_status inner_create(const struct sluice_options *options, inner_round round, void *arg, struct inner **out)
 {
     struct inner *self = calloc(1, sizeof(*self));
     enum sluice_status status = SLUICE_MEMORY;
     if (self == NULL)
         return status;
+    self->round = round;
+    self->arg = arg;
     status = queue_create(CALLS_MAX, &self->calls);
     if (status != SLUICE_OK)
         goto fail;
@@ -75,7 +81,13 @@ fail:
 static void nothing(struct sluice_client *client, struct inner_call *call)
 {
     (void)client;
-    inner_done(call);
+    (void)call;
+}
+
+void inner_wake(struct inner *self)
+{
+    static struct inner_call wake = {.start = nothing};
+    (void)queue_push(self->calls, &wake); /* with a full queue, it is awake */
 }
 
 void inner_destroy(struct inner *self)
@@ -83,16 +95,11 @@ void inner_destroy(struct inner *self)
     if (self == NULL)
         return;
     atomic_store(&self->stopping, true);
-    /* Wakes the thread; it ends after this round at the latest. */
-    struct inner_call wake = {.start = nothing};
-    sem_init(&wake.done, 0, 0);
-    (void)queue_push(self->calls, &wake);
+    inner_wake(self);
     pthread_join(self->thread, NULL);
-    sem_destroy(&wake.done);
     struct inner_call *left;
     while ((left = queue_pop(self->calls)) != NULL)
-        if (left != &wake)
-            left->start(self->client, left);
+        left->start(self->client, left);
     /* Answers everything that is still under way. */
     sluice_close(self->client);
     queue_destroy(self->calls);

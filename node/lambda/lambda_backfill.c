@@ -1,6 +1,7 @@
 /* Which part of a shard's log a backfill covers, and whether all of that history is still there. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/pattern.h"
 #include "core/shard/cursor.h"
@@ -95,6 +96,24 @@ enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct m
     return status;
 }
 
+enum sluice_status lambda_backfill__narrow(struct node__feed *feed, const struct map_lambda *entry, uint64_t *from)
+{
+    struct host *host = feed->lambdas->node->host;
+    char former[sizeof(feed->cursor)];
+    uint64_t first = 1;
+    feed->narrowed = backfill_is_narrowed(entry, feed->background.started_ns != 0);
+    if (!feed->narrowed || feed->triggers)
+        return SLUICE_OK;
+    const enum sluice_status status = host_revision_after(host, feed->group, entry->former.registered_ns, &first);
+    map_cursor_name(map_lambda_first_name(entry), entry->former.from_ns, entry->former.registered_ns, former);
+    first = MIN(MAX(first, host_cursor(host, feed->group, former) + 1), feed->backfill.end);
+    if (status == SLUICE_OK && first > *from) {
+        *from = first;
+        host_cursor_propose(host, feed->group, feed->cursor, first - 1); /* for backups, calls and retention */
+    }
+    return status;
+}
+
 uint64_t lambda_backfill__wanted(const struct node *node, const struct lambda *lambda)
 {
     const uint64_t started_ns = lambda_background(lambda)->started_ns;
@@ -114,11 +133,13 @@ void lambda_backfill__adopt(struct node__feed *feed)
 bool lambda_backfill__obsolete(const struct node__feed *feed)
 {
     const struct node *node = feed->lambdas->node;
-    if (feed->background.started_ns != 0)
-        return feed->background.started_ns != lambda_backfill__wanted(node, feed->lambda);
+    const bool background = feed->background.started_ns != 0;
+    if (background && feed->background.started_ns != lambda_backfill__wanted(node, feed->lambda))
+        return true;
     const struct map_lambda *entry =
         feed->backfill.first == feed->backfill.end ? NULL : map_lambda_find(node__map(node), lambda_name(feed->lambda));
-    return entry != NULL && entry->from_cancelled && feed->after != map_lambda_after(entry);
+    return entry != NULL && ((backfill_is_narrowed(entry, background) && !feed->narrowed) ||
+                             (!background && entry->from_cancelled && feed->after != map_lambda_after(entry)));
 }
 
 void lambda_backfill__passed(struct node__feed *feed, uint64_t revision)

@@ -57,7 +57,10 @@ char *lambda_calls__add_cursors(const struct node__lambdas *self, const char *na
     if (lambda == NULL || state == NULL)
         return text;
     free(text);
-    if ((strcmp(state, "disabled") == 0 || strcmp(state, "failed") == 0) &&
+    /* Other nodes may be running the events of a version that has failed here. */
+    const bool delegates = json_array_size(json_object_get(entry, "cursors")) > 0 &&
+                           json_integer_value(json_object_get(entry, "stalled")) == 0;
+    if ((strcmp(state, "disabled") == 0 || (strcmp(state, "failed") == 0 && !delegates)) &&
         json_object_set_new(
             entry, "stopped_at",
             stored_cursors(self, map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns)) != 0)

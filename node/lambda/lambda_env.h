@@ -2,6 +2,8 @@
 #ifndef NODE_LAMBDA_ENV_H
 #define NODE_LAMBDA_ENV_H
 
+#include <uthash.h>
+
 #include "core/lambda/lambda.h"
 #include "node/lambda/call_journal.h"
 #include "node/lambda/inner.h"
@@ -18,7 +20,13 @@ struct parked_reads {
 
 /* One lambda on one shard that this node leads, or (placement `all`) has a replica of. */
 struct node__feed {
-    struct node__feed *next;
+    struct node__feed *prev, *next;
+    struct node__feed *waiting_prev, *waiting_next; /* among those that wait for room; prev NULL: it does not */
+    struct node__feed_key {
+        const char *name; /* as lambda_name gives it */
+        uint32_t group, background;
+    } key;
+    UT_hash_handle hh;
     struct lambda *lambda;
     struct lambda *canary; /* a version on trial, whose keys are those of `share`; NULL: none */
     uint32_t share;
@@ -46,6 +54,7 @@ struct node__feed {
     uint32_t group;
     uint64_t epoch;
     bool triggers;   /* of a trigger pool */
+    bool narrowed;   /* see struct map_former */
     bool fenced;     /* it has a generation */
     bool defers;     /* see lambda_deferred.c */
     bool everywhere; /* the lambda runs on every replica */
@@ -59,6 +68,9 @@ struct node__feed {
 
 /* lambda_feeds.c */
 void lambda_feeds__sync(struct node__lambdas *self);
+/* NULL: there is none. */
+struct node__feed *lambda_feeds__find(const struct node__lambdas *self, const struct lambda *lambda, uint32_t group,
+                                      bool background);
 /* lambda_requests.c: ends the log subscriptions of a link (NULL: all) with this request ID (0: all). */
 void lambda_requests__drop_tails(struct node__lambdas *self, const struct fabric_link *link, uint64_t request_id);
 
@@ -68,6 +80,9 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
 /* lambda_backfill.c. `next` is the revision after the feed's cursor. */
 enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct map_lambda *entry,
                                          uint64_t next) SLUICE_MUST_CHECK;
+/* After that: if the backfill was cancelled, skips the events that the lambda had handled before it began. */
+enum sluice_status lambda_backfill__narrow(struct node__feed *feed, const struct map_lambda *entry,
+                                           uint64_t *from) SLUICE_MUST_CHECK;
 bool lambda_backfill__watches(const struct map *map, const struct map_pool *pool, const struct lambda *lambda);
 /* The started_ns of the background backfill that this version is to run, or 0. */
 uint64_t lambda_backfill__wanted(const struct node *node, const struct lambda *lambda);
@@ -84,7 +99,9 @@ bool lambda_backfill__finished(const struct node__feed *feed);
 
 /* lambda_deferred.c. Lets the feed defer events if the cluster's level allows it. True: it could not before. */
 bool lambda_deferred__allow(struct node__feed *feed);
-void lambda_deferred__refill(struct node__lambdas *self);
+/* The feed goes on at the next of these calls. `room`: a queue has got room since the last one. */
+void lambda_deferred__wait(struct node__feed *feed);
+void lambda_deferred__refill(struct node__lambdas *self, bool room);
 
 /* lambda_parked.c: host_feed_options.parked, and what to call when the feed's source stops. */
 uint64_t lambda_parked__oldest(void *arg, uint64_t from);
@@ -137,7 +154,10 @@ struct node__lambdas {
     struct node *node;
     struct inner *inner;
     struct lambda_host *host;
-    struct node__feed *feeds;
+    _Atomic(struct run_request *) unsent;          /* lambda_writes.c; the newest first */
+    struct run_request *responses, *last_response; /* the inner client's */
+    struct node__feed *feeds, *feeds_by_key;
+    struct node__feed *waiting; /* feeds that have refused or deferred an event */
     struct node__led *led;
     size_t led_count, led_capacity;
     struct node__replica *replicas;
@@ -168,8 +188,9 @@ uint32_t lambda_env__timeout(const struct lambda_call *call);
 /* The answer's object, kept until lambda_env.release. */
 enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out) SLUICE_MUST_CHECK;
 void lambda_env__release(void *arg, void *owner);
-/* lambda_writes.c: fills in write, commit, outbox and cursor. */
+/* lambda_writes.c: fills in send and finish. The second is an inner_round. */
 void lambda_writes__offer(struct lambda_env *env);
+bool lambda_writes__round(struct sluice_client *client, void *arg);
 /* lambda_timers.c: fills in state_list, state_write and lateness. */
 void lambda_timers__offer(struct lambda_env *env);
 /* lambda_pipeline.c */

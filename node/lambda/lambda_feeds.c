@@ -1,6 +1,7 @@
 /* Subscribes each lambda to the shards of this node, and follows changes of leaders and versions. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "core/lambda/deferred.h"
 #include "core/shard/reread.h"
@@ -27,9 +28,8 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
     return pattern;
 }
 
-static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
+static bool offer(struct node__feed *feed, const struct version *version, const struct run_origin *origin)
 {
-    struct node__feed *feed = arg;
     if (feed->background.started_ns != 0 && version->time > feed->background.to_ns) {
         feed->background.read = true;
         lambda_backfill__passed(feed, version->revision - 1);
@@ -52,6 +52,15 @@ static bool feed_offer(void *arg, const struct version *version, const struct ru
         return false;
     }
     return (superseded ? lambda_feed_offer_superseded : lambda_feed_offer)(feed->sink, version, origin);
+}
+
+static bool feed_offer(void *arg, const struct version *version, const struct run_origin *origin)
+{
+    struct node__feed *feed = arg;
+    const bool taken = offer(feed, version, origin);
+    if (!taken || lambda_feed_deferred_from(feed->sink) != 0)
+        lambda_deferred__wait(feed);
+    return taken;
 }
 
 static bool feed_offer_trigger(void *arg, const struct version *event, const struct run_origin *origin)
@@ -95,7 +104,7 @@ static void feed_passed(void *arg, uint64_t revision)
         lambda_feed_passed(feed->sink, revision);
 }
 
-static uint64_t feed_settled(void *arg)
+static uint64_t feed_settled(void *arg, bool ask)
 {
     const struct node__feed *feed = arg;
     const uint64_t deferred = lambda_feed_deferred_from(feed->sink);
@@ -103,7 +112,7 @@ static uint64_t feed_settled(void *arg)
         host_feed_check_behind(feed->source, deferred);
     if (lambda_backfill__finished(feed))
         atomic_store(&feed->lambdas->changed, true);
-    return lambda_feed_settled(feed->sink);
+    return ask ? lambda_feed_settled(feed->sink) : lambda_feed_durable(feed->sink);
 }
 
 static bool feed_blocked(void *arg)
@@ -156,8 +165,24 @@ static void versions_set(struct node__feed *feed, struct lambda *lambda, struct 
     feed->search.revision = 0; /* the label filter may differ */
 }
 
+struct node__feed *lambda_feeds__find(const struct node__lambdas *self, const struct lambda *lambda, uint32_t group,
+                                      bool background)
+{
+    const struct node__feed_key key = {lambda_name(lambda), group, background};
+    struct node__feed *feed = NULL;
+    HASH_FIND(hh, self->feeds_by_key, &key, sizeof(key), feed);
+    return feed;
+}
+
 static void feed_free(struct node__lambdas *self, struct node__feed *feed)
 {
+    const struct map_lambda *entry = map_lambda_find(node__map(self->node), lambda_name(feed->lambda));
+    if (entry != NULL && entry->former.registered_ns != 0 && !lambda_active(feed->lambda))
+        (void)lambda_feed_settled(feed->sink); /* see lambda_backfill__narrow */
+    DL_DELETE(self->feeds, feed);
+    HASH_DEL(self->feeds_by_key, feed);
+    if (feed->waiting_prev != NULL)
+        DL_DELETE2(self->waiting, feed, waiting_prev, waiting_next);
     if (feed->source != NULL)
         host_feed_stop(feed->source);
     lambda_parked__stop(feed);
@@ -192,7 +217,7 @@ static enum sluice_status first_revision(struct node *node, struct node__feed *f
     const bool passed = !feed->everywhere && !backfills && *from > 1 && registered < versions_whole_from(versions);
     if (*from < registered && !passed)
         *from = registered;
-    return status;
+    return status == SLUICE_OK && backfills ? lambda_backfill__narrow(feed, entry, from) : status;
 }
 
 static bool is_trigger_shard(const struct node *node, uint32_t group)
@@ -310,8 +335,9 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         status = host_feed_start(node->host, &options, &feed->source);
     if (status != SLUICE_OK)
         goto fail_after_sink;
-    feed->next = self->feeds;
-    self->feeds = feed;
+    feed->key = (struct node__feed_key){lambda_name(lambda), group, background};
+    DL_PREPEND(self->feeds, feed);
+    HASH_ADD(hh, self->feeds_by_key, key, sizeof(feed->key), feed);
     return;
 
 fail_after_sink:
@@ -328,22 +354,9 @@ fail:
              sluice_status_text(status));
 }
 
-static const struct node__led *led_find(const struct node__lambdas *self, uint32_t group, uint64_t epoch)
+static bool fed(const struct node__lambdas *self, const struct lambda *lambda, uint32_t group, bool background)
 {
-    for (size_t i = 0; i < self->led_count; i++)
-        if (self->led[i].group == group && self->led[i].epoch == epoch)
-            return &self->led[i];
-    return NULL;
-}
-
-static bool fed(const struct node__lambdas *self, const struct lambda *lambda, uint32_t group, uint64_t epoch,
-                uint64_t background)
-{
-    const struct node__feed *feed = self->feeds;
-    while (feed != NULL && (feed->lambda != lambda || feed->group != group || feed->epoch != epoch ||
-                            feed->background.started_ns != background))
-        feed = feed->next;
-    return feed != NULL;
+    return lambda_feeds__find(self, lambda, group, background) != NULL;
 }
 
 static void feed_where_missing(void *arg, struct lambda *lambda)
@@ -356,19 +369,18 @@ static void feed_where_missing(void *arg, struct lambda *lambda)
     /* An event of a trigger pool is known to one replica alone. */
     for (size_t i = 0; i < self->led_count; i++) {
         const struct node__led *led = &self->led[i];
-        if (background != 0 && !is_trigger_shard(self->node, led->group) &&
-            !fed(self, lambda, led->group, led->epoch, background)) {
+        if (background != 0 && !is_trigger_shard(self->node, led->group) && !fed(self, lambda, led->group, true)) {
             feed_make(self, lambda, led->group, led->epoch, 0, true);
             /* Until the live feed starts, retention keeps all history. */
-            if (!fed(self, lambda, led->group, led->epoch, background) && atomic_load(&self->changed))
+            if (!fed(self, lambda, led->group, true) && atomic_load(&self->changed))
                 continue;
         }
-        if ((!everywhere || is_trigger_shard(self->node, led->group)) && !fed(self, lambda, led->group, led->epoch, 0))
+        if ((!everywhere || is_trigger_shard(self->node, led->group)) && !fed(self, lambda, led->group, false))
             feed_make(self, lambda, led->group, led->epoch, 0, false);
     }
     for (size_t i = 0; everywhere && i < self->replica_count; i++) {
         const struct node__replica *replica = &self->replicas[i];
-        if (!is_trigger_shard(self->node, replica->group) && !fed(self, lambda, replica->group, replica->epoch, 0))
+        if (!is_trigger_shard(self->node, replica->group) && !fed(self, lambda, replica->group, false))
             feed_make(self, lambda, replica->group, replica->epoch,
                       replicas__from(self, lambda_first_name(lambda), replica), false);
     }
@@ -405,34 +417,40 @@ static void feed_follow(struct node__lambdas *self, struct node__feed *feed, str
     versions_unref(&before);
 }
 
+static void follow_in_shard(struct node__lambdas *self, struct lambda *lambda, uint32_t group, uint64_t epoch,
+                            bool everywhere)
+{
+    for (int background = 0; background < 2; background++) {
+        struct node__feed *feed = lambda_feeds__find(self, lambda, group, background);
+        if (feed != NULL && feed->epoch == epoch && feed->everywhere == everywhere &&
+            lambda_continues(lambda, feed->lambda) && lambda_feed_can_serve(feed->sink, lambda))
+            feed_follow(self, feed, lambda);
+    }
+}
+
 static void feeds_follow(void *arg, struct lambda *lambda)
 {
     struct node__lambdas *self = arg;
-    for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
-        if (lambda_continues(lambda, feed->lambda) && lambda_feed_can_serve(feed->sink, lambda))
-            feed_follow(self, feed, lambda);
+    for (size_t i = 0; i < self->led_count; i++)
+        follow_in_shard(self, lambda, self->led[i].group, self->led[i].epoch, false);
+    for (size_t i = 0; lambda_placement(lambda) == LAMBDA_ALL && i < self->replica_count; i++)
+        follow_in_shard(self, lambda, self->replicas[i].group, self->replicas[i].epoch, true);
 }
 
 /* Makes the feeds what they should be: one for each active lambda on each shard that is led here, or, where it runs on
  * every replica, that is here. */
 void lambda_feeds__sync(struct node__lambdas *self)
 {
-    struct node__feed **at = &self->feeds;
     for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
         feed->wanted = false;
     if (!self->closed)
         lambda_host_each(self->host, feeds_follow, self);
-    while (*at != NULL) {
-        struct node__feed *feed = *at;
-        bool there = feed->everywhere ? !self->closed : led_find(self, feed->group, feed->epoch) != NULL;
+    for (struct node__feed *feed = self->feeds, *next; feed != NULL; feed = next) {
+        next = feed->next;
         bool outdated =
             !feed->fenced && !feed->everywhere && !feed->triggers && node__map(self->node)->level >= RUN_LEVEL;
-        if (feed->wanted && there && !outdated && !lambda_backfill__obsolete(feed)) {
-            at = &feed->next;
-        } else {
-            *at = feed->next;
+        if (!feed->wanted || outdated || lambda_backfill__obsolete(feed))
             feed_free(self, feed);
-        }
     }
     if (!self->closed)
         lambda_host_each(self->host, feed_where_missing, self);
@@ -442,15 +460,10 @@ void lambda_feeds__sync(struct node__lambdas *self)
 /* Those that need the lead, or all. */
 static void drop_feeds(struct node__lambdas *self, uint32_t group, bool all)
 {
-    struct node__feed **at = &self->feeds;
-    while (*at != NULL) {
-        struct node__feed *feed = *at;
-        if (feed->group == group && (all || !feed->everywhere)) {
-            *at = feed->next;
+    for (struct node__feed *feed = self->feeds, *next; feed != NULL; feed = next) {
+        next = feed->next;
+        if (feed->group == group && (all || !feed->everywhere))
             feed_free(self, feed);
-        } else {
-            at = &feed->next;
-        }
     }
 }
 

@@ -148,10 +148,7 @@ static void finish_listing(struct node__feed *feed)
 static struct node__feed *collect(struct node__feed *feed)
 {
     const uint64_t revision = lambda_feed_take_parked(feed->sink);
-    struct node__feed *live = feed->background.started_ns == 0 ? feed : feed->lambdas->feeds;
-    while (live != NULL && (live->background.started_ns != 0 || live->group != feed->group ||
-                            lambda_name(live->lambda) != lambda_name(feed->lambda)))
-        live = live->next;
+    struct node__feed *live = lambda_feeds__find(feed->lambdas, feed->lambda, feed->group, false);
     if (live != NULL && revision != 0) {
         live->parked.oldest = MIN(live->parked.oldest, revision);
         live->parked.unlisted = MIN(live->parked.unlisted, revision);

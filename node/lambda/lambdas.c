@@ -56,7 +56,7 @@ enum sluice_status lambdas__start(struct node *self)
         .trust_verbs_network = self->options.trust_verbs_network,
         .verbs_traffic_class = self->options.verbs_traffic_class,
     };
-    enum sluice_status status = inner_create(&client, &lambdas->inner);
+    enum sluice_status status = inner_create(&client, lambda_writes__round, lambdas, &lambdas->inner);
     if (status == SLUICE_OK)
         status = lambda_large__collect(lambdas);
     if (status != SLUICE_OK)
@@ -114,11 +114,7 @@ void lambdas__round(struct node *node)
         lambda_feeds__sync(self);
     const bool room = atomic_exchange(&self->room, false);
     if (room || self->refilling)
-        lambda_deferred__refill(self);
-    if (room)
-        for (struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
-            if (!feed->background.read)
-                host_feed_kick(feed->source);
+        lambda_deferred__refill(self, room);
     if (call_journal_has_intake(&self->calls))
         call_journal_drain(&self->calls, host_time(node->host));
     spread__round(self);

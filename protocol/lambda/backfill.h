@@ -5,6 +5,8 @@
 
 #include "protocol/map/map.h"
 
+#define BACKFILL_FORMER_LEVEL 7U /* see struct map_former */
+
 /* The cursor of a finished background backfill. The log cannot tell its end once retention has passed that. */
 #define BACKFILL_FINISHED (UINT64_C(1) << 43)
 
@@ -17,6 +19,13 @@ static inline struct map_background backfill_split(uint64_t from_ns, uint64_t re
 static inline bool backfill_is_split(const struct map_background *self, uint64_t registered_ns)
 {
     return self->to_ns == registered_ns && self->started_ns == registered_ns + 1;
+}
+
+/* Is it the backfill that has replaced the lambda's cursors, and has that been cancelled? */
+static inline bool backfill_is_narrowed(const struct map_lambda *lambda, bool background)
+{
+    return lambda->former.narrowed &&
+           (background ? backfill_is_split(&lambda->background, lambda->registered_ns) : !lambda->from_cancelled);
 }
 
 #endif

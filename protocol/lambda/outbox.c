@@ -5,6 +5,8 @@
 #define ITEM_REMOVE   1u
 #define ITEM_INTERNAL 2u
 #define ITEM_TRACED   4u /* the write carries the head's trace context */
+/* Only the first item: no write, but a run_earlier_writes in `sequence` and `if_version`. */
+#define ITEM_EARLIER 8u
 
 struct head {
     struct run_origin origin;
@@ -64,10 +66,17 @@ static size_t item_write(const struct lambda_write *write, uint8_t *out)
     return sizeof(item) + wire_pad((size_t)item.key_size + write->content_type_size + item.value_size);
 }
 
-size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *out)
+size_t outbox_write(const struct lambda_write *writes, size_t count, const struct run_earlier_writes *earlier,
+                    uint8_t *out)
 {
     struct head head = {0};
     size_t size = sizeof(head);
+    if (earlier != NULL && earlier->count > 0) {
+        const struct item item = {.sequence = earlier->event, .if_version = earlier->count, .marks = ITEM_EARLIER};
+        if (out != NULL)
+            memcpy(out + size, &item, sizeof(item));
+        size += sizeof(item);
+    }
     for (size_t i = 0; i < count; i++) {
         if (writes[i].trigger)
             continue;
@@ -77,11 +86,23 @@ size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *ou
     }
     if (size == sizeof(head))
         return 0;
-    head.origin = writes[0].origin;
-    memcpy(head.map_stamp, &writes[0].map_stamp, sizeof(head.map_stamp));
+    if (count > 0) {
+        head.origin = writes[0].origin;
+        memcpy(head.map_stamp, &writes[0].map_stamp, sizeof(head.map_stamp));
+    }
     if (out != NULL)
         memcpy(out, &head, sizeof(head));
     return size;
+}
+
+struct run_earlier_writes outbox_earlier(const void *data, size_t size)
+{
+    struct item item = {0};
+    if (size >= sizeof(struct head) + sizeof(item))
+        memcpy(&item, (const uint8_t *)data + sizeof(struct head), sizeof(item));
+    if (item.marks != ITEM_EARLIER || item.if_version > UINT32_MAX)
+        return (struct run_earlier_writes){0};
+    return (struct run_earlier_writes){.event = item.sequence, .count = (uint32_t)item.if_version};
 }
 
 int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_write *out)
@@ -92,7 +113,7 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
     if (size < sizeof(head))
         return -1;
     if (*offset == 0)
-        *offset = sizeof(head);
+        *offset = sizeof(head) + (outbox_earlier(data, size).count > 0 ? sizeof(item) : 0);
     if (*offset == size)
         return 0;
     if (*offset > size || size - *offset < sizeof(item))

@@ -6,8 +6,12 @@
 #include "protocol/lambda/run.h"
 
 /* Writes the outbox to `out`, which is zeroed, and returns its size: 0 if there is nothing to keep. With NULL it only
- * returns the size. Triggers are left out, because they are sent at most once. All writes share the first's origin. */
-size_t outbox_write(const struct lambda_write *writes, size_t count, uint8_t *out);
+ * returns the size. Triggers are left out, because they are sent at most once. All writes share the first's origin.
+ * `earlier` may be NULL; it needs RUN_CHAIN_LEVEL. */
+size_t outbox_write(const struct lambda_write *writes, size_t count, const struct run_earlier_writes *earlier,
+                    uint8_t *out);
+/* All zero if no earlier run had unsent writes. */
+struct run_earlier_writes outbox_earlier(const void *data, size_t size);
 
 /* Reads the next write, which borrows from `data`: start with *offset = 0. Returns 1, 0 at the end, or -1 if the
  * outbox is malformed. The value is NULL if the write names a source. */

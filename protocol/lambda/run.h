@@ -16,6 +16,7 @@
 
 #define RUN_LEVEL           4u
 #define RUN_LEDGER_LEVEL    5u /* see WIRE_RUN_LEDGER */
+#define RUN_CHAIN_LEVEL     7u /* see WIRE_RUN_CHAINED */
 #define RUN_COMMAND_VERSION 2u
 #define RUN_CHECKS_MAX      256u
 #define RUN_TARGETS_MAX     8192u /* shards that one feed has ever committed in */
@@ -54,6 +55,9 @@ static inline uint64_t run_own_client(uint64_t feed)
 {
     return feed == UINT64_MAX ? 1 : feed + 1;
 }
+
+/* The index of a commit in the sequence of that ID. The lower ones are those of records of parked events. */
+#define RUN_OWN_COMMIT_INDEX 3u
 
 /* Identifies a cluster map in 48 bits. A later map has a higher stamp. */
 static inline uint64_t run_map_stamp(uint64_t recovery, uint64_t epoch)
@@ -99,6 +103,18 @@ static inline uint32_t run_origin_cycle_hops(const struct run_origin *origin)
 /* With WIRE_RUN_LEDGER: the oldest unfinished event of a feed needs this command, so the shard takes it however much it
  * holds. In a commit it also says that all earlier events are finished. */
 #define WIRE_RUN_OLDEST 16u
+/* From RUN_CHAIN_LEVEL on, with WIRE_RUN_LEDGER: a run_link follows the map stamp. */
+#define WIRE_RUN_CHAINED 128u
+
+/* Lets a feed send a command while its predecessor in the same shard is still on its way. Unless the shard has recorded
+ * the predecessor, it answers CONFLICT and changes nothing. All runs of an event share one identity, so the link also
+ * names the run: a command must not follow the repetition of a run whose state it has read. */
+struct run_link {
+    uint64_t client, sequence; /* of the predecessor; client 0: there is none */
+    uint32_t run;              /* of the predecessor; 0: any */
+    uint32_t own_run;          /* 0: the command has no link */
+};
+_Static_assert(sizeof(struct run_link) == 24, "frozen layout");
 
 /* Followed by the checks, then the outbox (protocol/lambda/outbox.h), then padding to 8. */
 struct wire_run {
@@ -165,7 +181,14 @@ static inline bool wire_command_in_ledger(const struct wire_command *command)
 /* Without the checks and the outbox. */
 static inline size_t wire_run_head_size(const struct wire_run *run)
 {
-    return sizeof(*run) + ((run->flags & WIRE_RUN_LEDGER) != 0 ? sizeof(uint64_t) : 0);
+    return sizeof(*run) + ((run->flags & WIRE_RUN_LEDGER) != 0 ? sizeof(uint64_t) : 0) +
+           ((run->flags & WIRE_RUN_CHAINED) != 0 ? sizeof(struct run_link) : 0);
+}
+/* NULL without WIRE_RUN_CHAINED. */
+static inline const struct run_link *wire_run_link(const struct wire_run *run)
+{
+    const uint8_t *at = (const uint8_t *)(run + 1) + sizeof(uint64_t);
+    return (run->flags & WIRE_RUN_CHAINED) != 0 ? (const struct run_link *)(const void *)at : NULL;
 }
 /* 0 without WIRE_RUN_LEDGER. */
 static inline uint64_t wire_run_map_stamp(const struct wire_run *run)
@@ -226,10 +249,12 @@ struct lambda_write {
     const void *value;
     uint64_t value_size;
     struct sluice_value *owner; /* NULL, or a buffer that starts with the value, so that the value is not copied */
-    /* If not 0, the value equals that of this version of `source`, and an outbox names it instead of holding it. */
+    /* If not 0, the value equals that of this version of `source`, and an outbox names it instead of holding it. If
+     * `value` is NULL, whoever sends the write reads it from there, and answers GONE if it is lost. */
     uint64_t source_version;
     const char *source;
     size_t source_size;
+    struct run_link link;
     struct wire_reference reference; /* to an equal value in a log; all zero: none is known */
     uint64_t *made; /* if not NULL, receives the number of the version that has replaced a live one, where known */
 };
@@ -258,15 +283,23 @@ struct run_state {
 };
 #define RUN_VERSION_UNKNOWN UINT64_MAX
 
+/* The runs that must apply their writes before this one, and have committed in the same shard. */
+struct run_earlier_writes {
+    uint64_t event; /* the last of them, whose outbox names the one before */
+    uint32_t count; /* at most so many; 0: there are none */
+};
+
 /* The result of one run, on its way to become the only one that counts for its event. */
 struct run_commit {
     struct run_feed feed;
     uint64_t event;
     uint64_t watermark;
-    bool oldest;        /* see WIRE_RUN_OLDEST */
-    bool covers;        /* see WIRE_RUN_COVERS */
-    bool inherited;     /* an earlier generation may have run the event */
-    bool deterministic; /* every run has the same effects, so that only state needs a commit */
+    bool oldest;    /* see WIRE_RUN_OLDEST */
+    bool covers;    /* see WIRE_RUN_COVERS */
+    bool inherited; /* commits nothing, but looks for the commit of an earlier generation */
+    bool alone;     /* the commit is a command of its own, even if the first write could carry it */
+    struct run_link link;
+    struct run_earlier_writes earlier;
     struct run_origin origin;
     struct run_state *states;
     size_t state_count;
@@ -279,11 +312,18 @@ struct run_commit {
     bool preceded;                   /* another run had committed: this one's writes and state are void ... */
     void *outbox;                    /* ... and these are left of the other's. Heap, the caller's; NULL: none */
     size_t outbox_size;
-    uint64_t covered; /* if the other run was a batch: its last event */
-    uint64_t fresh;   /* if `inherited`: no earlier generation has committed this event or a later one */
+    uint32_t outbox_shard; /* to which all of its writes go; 0: none does */
+    uint64_t covered;      /* if the other run was a batch: its last event */
+    uint64_t fresh;        /* if `inherited`: no earlier generation has committed this event or a later one */
 };
 
 /* Would the same write be refused for ever? Any other failure is a matter of time. */
 bool run_write_refused(enum sluice_status status);
+/* May the write have been refused only because its predecessor was missing? A leader resolves a patch before the log
+ * checks the link. */
+static inline bool run_write_out_of_turn(const struct lambda_write *write, enum sluice_status status)
+{
+    return write->link.client != 0 && (status == SLUICE_CONFLICT || (write->codec != 0 && run_write_refused(status)));
+}
 
 #endif

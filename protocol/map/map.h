@@ -187,6 +187,12 @@ struct map_lambda {
     char *first_name;    /* of a renamed lambda; else NULL. See map_lambda_first_name */
     uint64_t from_ns;    /* if not 0, events from this time on run it, including those before registered_ns */
     bool from_cancelled; /* those no longer do */
+    /* From BACKFILL_FORMER_LEVEL on, if that backfill has replaced the lambda's cursors: what they were named after.
+     * The events behind them are part of the backfill, so cancelling it only narrows it to those. */
+    struct map_former {
+        uint64_t from_ns, registered_ns; /* registered_ns 0: it has replaced none */
+        bool narrowed;
+    } former;
     /* Of that backfill, resolved; see lambda_pins.h. NULL: none. */
     struct json_t *pins;
     struct map_background background;

@@ -252,6 +252,10 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "background", format_background(&lambda->background));
     if (good && lambda->from_cancelled)
         good = set(item, "from_cancelled", json_true());
+    if (good && lambda->former.registered_ns != 0)
+        good = set(item, "former",
+                   json_pack("{s:o, s:o, s:b}", "from_ns", number_text(lambda->former.from_ns), "registered_ns",
+                             number_text(lambda->former.registered_ns), "narrowed", lambda->former.narrowed));
     if (good && lambda->pins != NULL)
         good = set(item, LAMBDA_PINS, json_deep_copy(lambda->pins));
     if (good && lambda->share != 0)

@@ -213,6 +213,13 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
     if (status == SLUICE_OK && json_object_get(item, "background") != NULL)
         status = read_background(reading, json_object_get(item, "background"), &lambda->background);
+    const json_t *former = json_object_get(item, "former");
+    if (status == SLUICE_OK && former != NULL)
+        status = map__number_of(reading, former, "a backfill", "from_ns", 0, UINT64_MAX, &lambda->former.from_ns);
+    if (status == SLUICE_OK && former != NULL)
+        status = map__number_of(reading, former, "a backfill", "registered_ns", 1, UINT64_MAX,
+                                &lambda->former.registered_ns);
+    lambda->former.narrowed = json_is_true(json_object_get(former, "narrowed"));
     lambda->from_cancelled = json_is_true(json_object_get(item, "from_cancelled"));
     lambda->pins = json_incref(json_object_get(item, LAMBDA_PINS));
     if (status == SLUICE_OK && lambda->pins != NULL && !lambda_pins_resolved(lambda->pins))

@@ -50,13 +50,14 @@ static bool follow(void *arg, const struct version *output)
     const uint64_t named = run_event(revision, (uint32_t)strtoul(dot + 1, NULL, 10));
     if (ask(sim_group_of(output->key, output->key_size), search->turn++, &by_key.query, &body, &author, &found) ==
         SLUICE_OK) {
-        const uint64_t event = run_sequence_event(author.sequence);
+        const uint64_t event = run_sequence_event(author.sequence), feed = sim_run_feed(search->group);
         const struct wire_query by_revision = {.flags = WIRE_QUERY_AUTHOR,
                                                .epoch = 1,
                                                .from = run_event_revision(event),
                                                .operation =
                                                    (uint16_t)(event - run_event(run_event_revision(event), 0))};
-        if (author.client != sim_run_feed(search->group) || event < named || (event > named && !sim_runs_batches()))
+        if ((author.client != feed && author.client != run_own_client(feed)) || event < named ||
+            (event > named && sim_delivery.batch == 0))
             sim_fail("the author of a lambda's output \"%s\" is another feed or event", text);
         if (ask(search->group, search->turn, &by_revision, &body, &author, &found) == SLUICE_OK &&
             (run_event(found.record->revision, found.record->operation) != event ||

@@ -1,171 +1,179 @@
-/* The real balance chooses the node of each run, and admits or refuses it there. Nodes have one slot and unequal
- * speeds. Partitions, crashes and pauses lose requests and responses, and results reach leaders that were deposed
- * meanwhile. lambdas.c commits the results, and checks that each event has had its effects once and in order. */
-#include "tests/sim/dispatch.h"
+/* Carries the requests for runs, and their responses, between the engines of simulated nodes. Partitions, crashes and
+ * pauses lose both, and results reach leaders that were deposed meanwhile. */
+#include "tests/sim/lambdas.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/lambda/dispatch/balance.h"
+#include "core/lambda/intake/intake__.h"
 
 #define HOP_NS     (200 * NS_PER_US)
-#define SILENCE_NS (300 * NS_PER_MS)
+#define SILENCE_NS (300 * NS_PER_MS) /* until the leader's client gives a request up */
 
 bool sim_dispatches;
 
-static struct worker {
-    struct balance balance;
-    uint64_t starts, free_ns;
-    uint32_t runs;
-} workers[SIM_NODES_MAX + 1];
-
 enum outcome { RAN, REFUSED, LOST, OUTCOMES };
-static unsigned long long outcomes[OUTCOMES]; /* of requests to other nodes */
+static unsigned long long outcomes[OUTCOMES];
 
-struct request {
-    struct sim_ticket ticket;
-    uint32_t group;
+struct errand {
     uint16_t leader, node;
-    uint64_t leader_starts, node_starts;
+    uint64_t leader_starts, ticket;
+    uint32_t group, attempts, conflicts, count;
+    struct carried {
+        char key[16];
+        struct version version;
+        struct run_origin origin;
+    } events[RUN_EFFECTS_MAX];
     struct wire_run_terms terms;
+    /* The response. */
+    enum sluice_status status;
     struct wire_run_report report;
-    enum outcome outcome;
+    struct sim_run result;
 };
 
-void sim_dispatch_start(const struct sim_node *node)
-{
-    struct worker *self = &workers[node->id];
-    *self = (struct worker){
-        .starts = self->starts + 1,
-        .balance = {.node = (uint16_t)node->id, .prefers_local = true, .has_reports = true, .default_slots = 1}};
-}
+struct sim_guest {
+    struct lambda__guest guest;
+    struct errand errand;
+};
 
-/* The nodes take turns at having a queue of other keys, of which only a response tells their peers. */
-static struct balance *view(uint16_t node)
+static void later(uint64_t delay_ns, void (*step)(struct sim_event *event), const struct errand *errand)
 {
-    const uint32_t others = (uint32_t)((sim.now / (300 * NS_PER_MS) + node) % 3) * 8;
-    balance_observe(&workers[node].balance, 1, workers[node].runs + others, sim.now);
-    return &workers[node].balance;
-}
-
-static bool lives(uint16_t node, uint64_t starts)
-{
-    return sim.nodes[node].up && workers[node].starts == starts;
-}
-
-static void later(uint64_t delay_ns, void (*step)(struct sim_event *event), const struct request *request)
-{
-    void *copy = malloc(sizeof(*request));
+    void *copy = malloc(sizeof(*errand));
     ASSERT(copy != NULL);
-    sim_after(delay_ns, step, NULL)->data = memcpy(copy, request, sizeof(*request));
+    sim_after(delay_ns, step, NULL)->data = memcpy(copy, errand, sizeof(*errand));
 }
 
-static struct request take(struct sim_event *event)
+static struct errand take(struct sim_event *event)
 {
-    struct request request;
-    memcpy(&request, event->data, sizeof(request));
+    struct errand errand;
+    memcpy(&errand, event->data, sizeof(errand));
     sim_free_event(event);
-    return request;
+    return errand;
 }
 
 static void returned(struct sim_event *event)
 {
-    const struct request request = take(event);
-    if (!lives(request.leader, request.leader_starts))
+    const struct errand errand = take(event);
+    struct sim_node *leader = &sim.nodes[errand.leader];
+    struct lambda__outbox outbox = {0};
+    if (!leader->up || leader->lambda->starts != errand.leader_starts)
         return;
-    struct balance *leader = view(request.leader);
-    if (request.node != request.leader) {
-        outcomes[request.outcome]++;
-        leader->peers[request.node].sent--;
-        if (request.outcome == LOST)
-            leader->peers[request.node].shunned_ns = sim.now + NS_PER_S;
-        else
-            balance_heard(leader, request.node, &request.report, request.outcome == REFUSED, sim.now);
-    }
-    if (request.outcome == RAN)
-        balance_settle(leader, request.group, request.node, request.report.took_us, request.report.ahead, sim.now);
-    sim_lambda_ran(&request.ticket, request.outcome == RAN);
-}
-
-static void respond(struct request *request, enum outcome outcome)
-{
-    const bool silent = sim.cut[request->node][request->leader] || sim.now < sim.nodes[request->node].paused_until ||
-                        random_below(&sim.random, 100) == 0;
-    request->outcome = silent && request->node != request->leader ? LOST : outcome;
-    later(request->outcome == LOST ? SILENCE_NS : HOP_NS, returned, request);
-}
-
-static void ended(struct sim_event *event)
-{
-    struct request request = take(event);
-    if (!lives(request.node, request.node_starts)) {
-        respond(&request, LOST);
+    if (sim.now < leader->paused_until) {
+        later(leader->paused_until - sim.now + 1, returned, &errand);
         return;
     }
-    struct balance *callee = view(request.node);
-    balance_ran(callee, request.report.took_us, sim.now);
-    request.report.load = balance_report(callee, request.leader);
-    if (request.node != request.leader)
-        balance_guest_leave(callee, request.leader);
-    workers[request.node].runs--;
-    respond(&request, RAN);
+    outcomes[errand.status == SLUICE_OK ? RAN : errand.status == SLUICE_BUSY ? REFUSED : LOST]++;
+    if (errand.status == SLUICE_OK)
+        sim_run_outbox(&errand.result, &outbox);
+    outbox.kind = LAMBDA__RAN_ELSEWHERE;
+    const struct delivery_return response = {
+        .ticket = errand.ticket, .status = errand.status, .outbox = &outbox, .report = errand.report, .words = "no"};
+    sim_lambda_step(leader, (struct delivery_input){.fact = DELIVERY_RETURNED, .returned = &response});
+    lambda__arena_free(&outbox.arena);
+    sim_lambda_poke(leader, 1);
 }
 
-/* Each second, another node is the slow one. */
-static void begin(struct request *request)
+static bool is_silent(const struct errand *errand, uint16_t from, uint16_t to)
 {
-    struct worker *worker = &workers[request->node];
-    const bool slow = sim.now / NS_PER_S % sim.node_count + 1 == request->node;
-    request->report.took_us = (slow ? 8 : 1) * (2000 + (uint32_t)random_below(&sim.random, 2000));
-    worker->free_ns = (worker->free_ns > sim.now ? worker->free_ns : sim.now) + request->report.took_us * NS_PER_US;
-    worker->runs++;
-    later(worker->free_ns - sim.now, ended, request);
+    const struct sim_node *node = &sim.nodes[errand->node];
+    return !node->up || sim.cut[from][to] || sim.now < node->paused_until || random_below(&sim.random, 200) == 0;
+}
+
+static void respond(struct errand errand, enum sluice_status status, struct wire_run_report report)
+{
+    const bool silent = status == SLUICE_DEADLINE || is_silent(&errand, errand.node, errand.leader);
+    errand.status = silent ? SLUICE_DEADLINE : status;
+    errand.report = !silent && (status == SLUICE_OK || status == SLUICE_BUSY) ? report : (struct wire_run_report){0};
+    later(silent ? SILENCE_NS : HOP_NS, returned, &errand);
+}
+
+void sim_guest_ran(struct lambda__guest *guest, const struct sim_run *result)
+{
+    ((struct sim_guest *)guest)->errand.result = *result;
+}
+
+void sim_guest_respond(const struct lambda__guest *guest)
+{
+    respond(((const struct sim_guest *)guest)->errand, guest->status, guest->report);
+}
+
+void sim_guest_free(struct lambda__guest *guest)
+{
+    lambda__batch_unref(guest->batch);
+    free(guest->feed.stall);
+    free(guest);
 }
 
 static void arrived(struct sim_event *event)
 {
-    struct request request = take(event);
-    if (!lives(request.node, request.node_starts) || sim.cut[request.leader][request.node]) {
-        respond(&request, LOST);
+    const struct errand errand = take(event);
+    struct sim_node *node = &sim.nodes[errand.node];
+    const bool silent = is_silent(&errand, errand.leader, errand.node);
+    if (silent || node->lambda->slot.current->absent) {
+        respond(errand, silent ? SLUICE_DEADLINE : SLUICE_NOT_FOUND, errand.report);
         return;
     }
-    struct balance *callee = view(request.node);
-    request.report.load = balance_report(callee, request.leader);
-    request.report.ahead = request.report.load.runs;
-    if (!balance_admits(callee, &request.terms)) {
-        respond(&request, REFUSED);
-        return;
+    struct sim_guest *self = calloc(1, sizeof(*self));
+    struct lambda__event *events[RUN_EFFECTS_MAX] = {0};
+    ASSERT(self != NULL && errand.count > 0);
+    struct lambda__guest *guest = &self->guest;
+    self->errand = errand;
+    guest->terms = errand.terms;
+    guest->feed = (struct lambda_feed){
+        .delivery = &node->lambda->engine, .slot = &node->lambda->slot, .shard = errand.group, .guest = guest};
+    for (uint32_t i = 0; i < errand.count; i++) {
+        struct version version = errand.events[i].version;
+        version.key = errand.events[i].key;
+        events[i] = lambda__event_create(&guest->feed, node->lambda->slot.current, &version, &errand.events[i].origin);
+        ASSERT(events[i] != NULL);
     }
-    balance_guest_enter(callee, &request.terms);
-    begin(&request);
+    guest->batch = errand.count > 1 ? lambda__batch_of(events, errand.count) : NULL;
+    for (uint32_t i = 1; i < errand.count; i++)
+        atomic_fetch_sub(&lambda__event_free(events[i])->refs, 1);
+    guest->event = events[0];
+    guest->event->attempts = errand.attempts;
+    guest->event->conflicts = errand.conflicts;
+    sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_GUEST, .guest = guest});
+    sim_lambda_poke(node, 1);
 }
 
-void sim_dispatch(const struct sim_node *leader, uint32_t group, const struct sim_ticket *ticket)
+static void carry(struct errand *errand, const struct sluice_event *view, uint64_t number, struct run_origin origin)
 {
-    struct balance *balance = view((uint16_t)leader->id);
-    const struct balance_event event = {.nodes = (UINT64_C(2) << sim.node_count) - 2,
-                                        .hash = group,
-                                        .id = group,
-                                        .sticky = !sim.disorder,
-                                        .first = true,
-                                        .queued = BALANCE_NOWHERE};
-    const uint16_t node = balance_choose(balance, &event, sim.now);
-    if (node == 0 || node > sim.node_count || sim.now < balance->peers[node].shunned_ns)
-        sim_fail("node %u sends a run to node %u, which may not have it", leader->id, node);
-    struct request request = {.ticket = *ticket,
-                              .group = group,
-                              .leader = balance->node,
-                              .node = node,
-                              .leader_starts = workers[leader->id].starts,
-                              .node_starts = workers[node].starts};
-    if (node == leader->id) {
-        begin(&request);
-        return;
-    }
-    request.terms = balance_terms(balance, &event, node, sim.now);
-    balance->peers[node].sent++;
-    later(HOP_NS, arrived, &request);
+    struct carried *carried = &errand->events[errand->count++];
+    const uint64_t revision = run_event_revision(number);
+    const int size = snprintf(carried->key, sizeof(carried->key), "%s", view->object.key);
+    carried->origin = origin;
+    carried->version = (struct version){.key_size = (uint32_t)size,
+                                        .version = view->object.version,
+                                        .revision = revision,
+                                        .operation = (uint32_t)(number - run_event(revision, 0)),
+                                        .time = view->object.time_ns};
+}
+
+void sim_dispatch(struct sim_node *leader, struct lambda__run *run)
+{
+    const struct lambda__event *event = run->event;
+    const struct sluice_event view = lambda__event_view(event);
+    struct errand errand = {.leader = (uint16_t)leader->id,
+                            .node = event->route.node,
+                            .leader_starts = leader->lambda->starts,
+                            .group = run->feed->shard,
+                            .attempts = event->attempts,
+                            .conflicts = event->conflicts};
+    if (errand.node == 0 || errand.node > sim.node_count || errand.node == leader->id)
+        sim_fail("node %u sends a run to node %u, which may not have it", leader->id, errand.node);
+    carry(&errand, &view, lambda__event_number(event), event->origin);
+    for (uint32_t i = 1; run->batch != NULL && i < run->batch->count; i++)
+        carry(&errand, run->batch->events[i], run->batch->members[i].number, event->origin);
+    lambda__batch_unref(run->batch);
+    run->outcome = OUTCOME_DONE;
+    run->asked.reports = leader->lambda->engine.level >= RUN_LOAD_LEVEL;
+    sim_lambda_step(leader, (struct delivery_input){.fact = DELIVERY_RAN, .run = run});
+    errand.ticket = run->asked.ticket;
+    errand.terms = run->asked.terms;
+    if (errand.ticket != 0)
+        later(HOP_NS, arrived, &errand);
 }
 
 bool sim_dispatch_summary(void)

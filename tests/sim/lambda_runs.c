@@ -1,161 +1,203 @@
-/* What the simulator's lambda does: each run has a random ID, and writes one to three effects to random shards. Every
- * value names its run, so the end of a simulation shows whether two runs of an event were mixed. */
+/* The simulator's handler: each run has a random ID, and writes one to three effects to random shards. Every value
+ * names its run, so the end of a simulation shows whether two runs of an event were mixed. With state, it counts its
+ * runs. */
+#include "tests/sim/lambdas.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/lambda/outbox.h"
-#include "tests/sim/lambdas.h"
+#include "core/lambda/commit/commit__.h"
 
-#define EXTRA_KEYS 6u
+#define READ_MS 1000U
 
 size_t sim_run_output(uint32_t group, char out[16])
 {
     return (size_t)snprintf(out, 16, "out%u", group);
 }
 
-static size_t extra_key(uint32_t number, char out[16])
+size_t sim_run_extra_key(uint32_t number, char out[16])
 {
     return (size_t)snprintf(out, 16, "outx%u", number);
 }
 
-void sim_run_draw(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation)
+static uint32_t key_of(const char *key)
 {
-    bool same = sim_runs_deterministic();
-    uint64_t id = same ? 0 : random_below(&sim.random, UINT32_MAX);
-    run->count = same ? 1 : 1 + (uint32_t)random_below(&sim.random, RUN_EFFECTS_MAX);
-    uint64_t output = same ? 0 : random_below(&sim.random, run->count);
-    for (uint32_t i = 0; i < run->count; i++) {
-        struct sim_effect *effect = &run->effects[i];
-        if (i == output)
-            sim_run_output(group, effect->key);
-        else
-            extra_key((uint32_t)random_below(&sim.random, EXTRA_KEYS), effect->key);
-        effect->index = i;
-        snprintf(effect->value, sizeof(effect->value), "%llu.%u %u %llu %u %u %llu", (unsigned long long)revision,
-                 operation, group, (unsigned long long)id, i, run->count, (unsigned long long)run->counter);
+    return sim_key_number(key, strlen(key));
+}
+
+/* --- Reading state --- */
+
+/* Each second, another node is the slow one. */
+static void compute(struct sim_worker *worker)
+{
+    const bool slow = sim.now / NS_PER_S % sim.node_count + 1 == worker->node->id;
+    uint64_t took_ns = 1 + random_below(&sim.random, 200 * NS_PER_US);
+    if (sim_delivery.placed)
+        took_ns = (slow ? 8 : 1) * (2 * NS_PER_MS + 10 * took_ns);
+    if (sim_delivery.fails && random_below(&sim.random, 200) == 0)
+        took_ns = random_below(&sim.random, 1200 * NS_PER_MS);
+    worker->ends_ns = sim.now + took_ns;
+    sim_lambda_poke(worker->node, took_ns + 1);
+}
+
+static void writer_finished(void *arg, const struct sluice_answer *answer)
+{
+    struct sim_worker *worker = arg;
+    worker->unread = answer->status != SLUICE_OK;
+    compute(worker);
+}
+
+static void state_read(void *arg, const struct sluice_answer *answer)
+{
+    struct sim_worker *worker = arg;
+    struct sluice_client *client = worker->node->lambda->user.client;
+    if (answer->status != SLUICE_OK || client == NULL) {
+        worker->unread = answer->status != SLUICE_NOT_FOUND;
+        compute(worker);
+        return;
     }
-    run->sent = 0;
-    run->drawn = true;
+    const struct sluice_object *state = answer->objects;
+    worker->result.counter_version = state->version;
+    worker->writer = (struct run_writer){.shard = state->shard, .revision = state->revision};
+    sluice__run_finish(client, &(struct sluice_call){.timeout_ms = READ_MS, .after_ns = state->time_ns},
+                       &worker->writer, writer_finished, worker);
 }
 
-void sim_run_join(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation)
+/* Each commit adds one version and counts one. */
+static bool read_known(struct sim_worker *worker, struct slice key)
 {
-    struct sim_effect *effect = &run->effects[run->count];
-    effect->index = run->count++;
-    sim_run_output(group, effect->key);
-    (void)snprintf(effect->value, sizeof(effect->value), "%llu.%u %u %llu 0 1 0", (unsigned long long)revision,
-                   operation, group, (unsigned long long)random_below(&sim.random, UINT32_MAX));
-    run->drawn = true;
-}
-
-void sim_run_adopt(struct sim_run *run, const void *outbox, size_t size)
-{
-    struct lambda_write write;
-    size_t offset = 0;
-    int more = 0;
-    run->count = run->sent = 0;
-    while (size > 0 && (more = outbox_next(outbox, size, &offset, &write)) == 1 && run->count < RUN_EFFECTS_MAX) {
-        struct sim_effect *effect = &run->effects[run->count++];
-        snprintf(effect->key, sizeof(effect->key), "%.*s", (int)write.key_size, write.key);
-        snprintf(effect->value, sizeof(effect->value), "%.*s", (int)write.value_size, (const char *)write.value);
-        effect->index = (uint32_t)(write.sequence - run_sequence(run_sequence_event(write.sequence), 0));
-    }
-    /* Replies have no checksum of their own. */
-    if (more != 0 && sim.faults.corrupt == 0)
-        sim_fail("a shard has returned a malformed outbox");
-}
-
-void sim_run_history(const char *key, size_t size, versions_visit visit, void *arg)
-{
-    uint32_t group = sim_group_of(key, size), node = (uint32_t)__builtin_ctzll(sim_wanted(group));
-    const struct versions_span span = {.version_to = UINT64_MAX, .time_to = UINT64_MAX, .values = true};
-    struct versions *versions = host_group_versions(sim.nodes[node].host, group);
-    if (versions == NULL)
-        sim_fail("liveness: node %u does not hold group %u, long after it was to", node, group);
-    enum sluice_status status = versions_history(versions, (struct slice){key, size}, &span, visit, arg);
-    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
-        sim_fail("the history of %s cannot be read: %s", key, sluice_status_text(status));
-}
-
-/* The fields of an effect's value, in order. */
-enum { REVISION, OPERATION, GROUP, ID, INDEX, COUNT, COUNTER, FIELDS };
-struct seen {
-    uint64_t field[FIELDS];
-};
-
-static bool collect(void *arg, const struct version *version)
-{
-    char text[sizeof(((struct sim_effect *)0)->value) + 1] = "", *at = text;
-    struct seen seen;
-    memcpy(text, version->value, version->value_size < sizeof(text) - 2 ? version->value_size : sizeof(text) - 2);
-    for (int i = 0; i < FIELDS; i++, at += *at != '\0')
-        seen.field[i] = strtoull(at, &at, 10);
-    ASSERT(bytes_append(arg, &seen, sizeof(seen)) == SLUICE_OK);
+    struct lambda__state_value known;
+    char text[24] = "";
+    if (worker->run.reloads_state || !lambda__name_read(worker->run.event, key, &known))
+        return false;
+    memcpy(text, known.value.data, known.value.size < sizeof(text) ? known.value.size : sizeof(text) - 1);
+    if (strtoull(text, NULL, 10) != known.version && sim.faults.corrupt == 0)
+        sim_fail("a run is given the count %s as version %llu of its state", text, (unsigned long long)known.version);
+    worker->result.counter_version = known.version;
     return true;
 }
 
-static int compare(const struct seen *a, const struct seen *b, const int *fields, size_t count)
+void sim_run_begin(struct sim_worker *worker)
 {
-    for (size_t i = 0; i < count; i++)
-        if (a->field[fields[i]] != b->field[fields[i]])
-            return a->field[fields[i]] < b->field[fields[i]] ? -1 : 1;
-    return 0;
-}
-
-static const int effect_order[] = {GROUP, REVISION, OPERATION, INDEX};
-
-static int by_effect(const void *a, const void *b)
-{
-    return compare(a, b, effect_order, 4);
-}
-
-static int by_counter(const void *a, const void *b)
-{
-    return compare(a, b, (const int[]){COUNTER}, 1);
-}
-
-/* Each committed run has counted one more than the one before. */
-static void check_counter(struct seen *runs, size_t count, bool whole)
-{
-    qsort(runs, count, sizeof(*runs), by_counter);
-    for (size_t i = 0; i < count; i++)
-        if ((i > 0 && runs[i].field[COUNTER] == runs[i - 1].field[COUNTER]) ||
-            (whole && runs[i].field[COUNTER] != i + 1))
-            sim_fail("a lambda's state is not serializable: its run number %zu has counted %llu", i + 1,
-                     (unsigned long long)runs[i].field[COUNTER]);
-}
-
-bool sim_check_runs(bool complete)
-{
-    struct bytes all = {0};
-    char key[16];
-    for (uint32_t group = 1; group <= sim.group_count; group++)
-        sim_run_history(key, sim_run_output(group, key), collect, &all);
-    for (uint32_t number = 0; number < EXTRA_KEYS; number++)
-        sim_run_history(key, extra_key(number, key), collect, &all);
-    struct seen *seen = (struct seen *)(void *)all.data;
-    size_t count = all.size / sizeof(*seen), runs = 0;
-    bool whole = true;
-    if (count == 0)
-        return true;
-    qsort(seen, count, sizeof(*seen), by_effect);
-    for (size_t first = 0, end; first < count; first = end) {
-        const uint64_t *field = seen[first].field;
-        for (end = first + 1; end < count && compare(&seen[first], &seen[end], effect_order, 3) == 0; end++)
-            if (seen[end].field[ID] != field[ID] || seen[end].field[INDEX] == seen[end - 1].field[INDEX])
-                sim_fail("a lambda's event %llu.%llu in shard %llu has an effect twice, or effects of two runs",
-                         (unsigned long long)field[REVISION], (unsigned long long)field[OPERATION],
-                         (unsigned long long)field[GROUP]);
-        whole = whole && (sim.retains || end - first == field[COUNT]);
-        if (!whole && complete)
-            sim_fail("a lambda's event %llu.%llu in shard %llu has only a part of its run's effects",
-                     (unsigned long long)field[REVISION], (unsigned long long)field[OPERATION],
-                     (unsigned long long)field[GROUP]);
-        seen[runs++] = seen[first];
+    struct sim_run *result = &worker->result;
+    struct sim_user *user = &worker->node->lambda->user;
+    if (sim_delivery.state == SIM_NO_STATE || worker->run.job == LAMBDA__JOB_PARK) {
+        compute(worker);
+        return;
     }
-    if (sim_runs_count())
-        check_counter(seen, runs, complete && !sim.retains);
-    bytes_free(&all);
-    return whole;
+    const uint32_t name = sim_delivery.state == SIM_STATE_BY_KEY ? key_of(worker->run.event->text) : 0;
+    const size_t size = (size_t)snprintf(result->state_key, sizeof(result->state_key), "outcount%u", name);
+    if (read_known(worker, (struct slice){result->state_key, size})) {
+        compute(worker);
+        return;
+    }
+    const struct sluice_get get = {.call.timeout_ms = READ_MS, .key = result->state_key, .key_size = size};
+    worker->ends_ns = UINT64_MAX;
+    sim.user = user;
+    sluice_get(user->client, &get, state_read, worker);
+    sim.user = NULL;
+}
+
+/* --- Results --- */
+
+static void add_effect(struct sim_run *run, const char *key, const uint64_t fields[RUN_FIELDS])
+{
+    struct sim_effect *effect = &run->effects[run->count++];
+    size_t size = 0;
+    (void)snprintf(effect->key, sizeof(effect->key), "%s", key);
+    for (int i = 0; i < RUN_FIELDS; i++)
+        size += (size_t)snprintf(effect->value + size, sizeof(effect->value) - size, i == 0 ? "%llu." : "%llu ",
+                                 (unsigned long long)fields[i]);
+}
+
+/* An event of a batch has the output as its one effect. Only the first names the batch's count. */
+static void add_event(struct sim_run *run, uint32_t group, uint64_t number, const char *event_key, uint32_t count)
+{
+    const uint64_t output = random_below(&sim.random, count), revision = run_event_revision(number);
+    const uint64_t id = sim_delivery.deterministic ? 0 : run->parks ? RUN_PARKED : random_below(&sim.random, INT32_MAX);
+    const uint64_t counter = run->count == 0 ? run->counter : 0;
+    char key[16], own[16];
+    const size_t own_size = sim_run_output(group, own);
+    for (uint32_t i = 0; i < count; i++) {
+        const size_t size = sim_run_extra_key((uint32_t)random_below(&sim.random, RUN_EXTRA_KEYS), key);
+        if (sim_delivery.one_shard && sim_group_of(key, size) != sim_group_of(own, own_size))
+            for (uint32_t n = 0; n < RUN_EXTRA_KEYS; n++)
+                if (sim_group_of(key, sim_run_extra_key(n, key)) == sim_group_of(own, own_size))
+                    break;
+        add_effect(run, i == output ? own : key,
+                   (const uint64_t[]){revision, number - run_event(revision, 0), group, id, i, count, counter,
+                                      key_of(event_key)});
+    }
+}
+
+static void draw_result(struct sim_worker *worker)
+{
+    const struct lambda__run *run = &worker->run;
+    struct sim_run *result = &worker->result;
+    const bool single = result->parks || sim_delivery.deterministic;
+    result->counter = result->state_key[0] != '\0' ? result->counter_version + 1 : 0;
+    for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++)
+        add_event(result, run->feed->shard, run->batch->members[i].number, run->batch->events[i]->object.key, 1);
+    if (run->batch == NULL)
+        add_event(result, run->feed->shard, lambda__event_number(run->event), run->event->text,
+                  single ? 1 : 1 + (uint32_t)random_below(&sim.random, RUN_EFFECTS_MAX));
+}
+
+static struct lambda__effect *effect_of(struct lambda__outbox *outbox, const char *key, const char *value)
+{
+    struct lambda__effect *effect = lambda__arena_take(&outbox->arena, sizeof(*effect));
+    ASSERT(effect != NULL);
+    *effect = (struct lambda__effect){.key = lambda__arena_text(&outbox->arena, key, strlen(key)),
+                                      .key_size = strlen(key),
+                                      .content_type = "",
+                                      .value = lambda__arena_text(&outbox->arena, value, strlen(value)),
+                                      .value_size = strlen(value),
+                                      .shard = sim_group_of(key, strlen(key))};
+    if (sim_delivery.misled && random_below(&sim.random, 10) == 0)
+        effect->shard = (uint32_t)random_below(&sim.random, sim.group_count + 1);
+    return effect;
+}
+
+void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out)
+{
+    char counter[24];
+    out->kind = run->parks ? LAMBDA__PARKS : LAMBDA__RAN_HERE;
+    for (uint32_t i = 0; i < run->count; i++) {
+        struct lambda__effect *effect = effect_of(out, run->effects[i].key, run->effects[i].value);
+        effect->purpose = run->parks ? LAMBDA__PARK : LAMBDA__EFFECT;
+        *(out->last != NULL ? &out->last->next : &out->first) = effect;
+        out->last = effect;
+    }
+    if (run->state_key[0] == '\0')
+        return;
+    (void)snprintf(counter, sizeof(counter), "%llu", (unsigned long long)run->counter);
+    out->states = effect_of(out, run->state_key, counter);
+    out->states->stored = out->states->key;
+    out->states->read_version = run->counter_version;
+    out->states->changed = true;
+    out->state_count = 1;
+}
+
+void sim_run_end(struct sim_worker *worker, struct lambda__outbox *outbox)
+{
+    struct lambda__run *run = &worker->run;
+    const bool poisoned = lambda__mix(sim.seed ^ lambda__event_number(run->event)) % 20 == 0;
+    worker->result.parks = run->job == LAMBDA__JOB_PARK;
+    run->called = true;
+    run->outbox = outbox;
+    run->error = "the handler has failed";
+    run->status = SLUICE_UNAVAILABLE;
+    if (!worker->node->up)
+        run->outcome = OUTCOME_DISCARD;
+    else if (worker->unread)
+        run->outcome = OUTCOME_BEHIND;
+    else if (sim_delivery.fails && !worker->result.parks && (poisoned || random_below(&sim.random, 10) == 0))
+        run->outcome = OUTCOME_FAILED;
+    else
+        run->outcome = OUTCOME_DONE;
+    if (run->outcome != OUTCOME_DONE)
+        return;
+    draw_result(worker);
+    sim_run_outbox(&worker->result, outbox);
 }

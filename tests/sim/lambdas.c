@@ -1,449 +1,442 @@
-/* Lambdas as the node runs them, without threads: the real feeds, commits, cursors and identities of effects. Whoever
- * leads a shard runs its events (lambda_runs.c), one after the other or several at a time, and the cursor moves behind
- * what was handled. After any number of failovers each event must have had its effects once, in the order of revisions
- * where there is one; where retention drops versions, each that is still there. */
+/* The lambda host of a simulated node: the real delivery engine, feeds and client, with simulated workers in place of
+ * threads. lambda_runs.c is the handler, dispatch.c carries runs between nodes, and lambda_checks.c judges the results.
+ */
+#include "tests/sim/lambdas.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
 
-#include "client/lambda/runs.h"
-#include "protocol/lambda/checkpoint.h"
-#include "tests/sim/dispatch.h"
-#include "tests/sim/lambdas.h"
+#include "core/lambda/commit/commit__.h"
+#include "core/lambda/deferred.h"
+#include "core/lambda/dispatch/route__.h"
+#include "core/lambda/intake/intake__.h"
+#include "core/lambda/slots/slots__.h"
+#include "core/shard/reread.h"
 
-#define NAME         "counter"
-#define QUEUE_MAX    8u
-#define CURSOR_NS    (100 * NS_PER_MS)
-#define WATERMARK_NS (5 * NS_PER_S)
+struct sim_delivery sim_delivery;
+bool sim_delivers;
 
-struct item {
-    uint64_t revision;
-    uint32_t operation;
-    uint32_t key;       /* its number */
-    uint64_t batch_end; /* the last event of the batch that it runs or finishes; 0: none */
-    bool inherited;
-    bool ran;     /* on the node that sim_dispatch chose */
-    bool writing; /* a request for it is on its way */
-    struct sim_run run;
-};
-
-/* One shard's feed on the node that leads it. */
-struct sim_feed {
-    struct sim_node *node;
-    uint32_t group;
-    uint64_t generation;       /* of the lead; answers to older ones' requests say nothing */
-    uint64_t fence, inherited; /* as lambda_feed_generation and lambda_feed_inherits are told */
-    struct host_feed *source;
-    struct item queue[QUEUE_MAX];
-    uint32_t count;
-    bool refused, moving, wanted;
-    uint64_t fresh, covered; /* as in struct run_commit; `covered` once that batch is finished */
-    uint64_t passed, handled, durable, durable_since, aged;
-};
-
-struct sim_lambda {
-    struct sim_user user; /* the node's inner client */
-    struct sim_feed feeds[SIM_GROUPS_MAX + 1];
-    uint64_t without_ledger[SIM_GROUPS_MAX + 1]; /* the highest revision whose effects it has sent without one */
-};
-
-/* What a request was for: the process, or its lead, may be another one when the answer comes. */
-struct flight {
-    struct sim_feed *feed;
-    uint64_t generation, revision;
-    uint32_t operation;
-    struct sim_run run;
-    struct lambda_write writes[RUN_EFFECTS_MAX];
-    struct run_commit commit;
-    struct run_state state;
-    char counter[24];
-};
-
-static void pump(struct sim_feed *feed);
-
-/* Which keys' events are handled. */
-static bool handled_key(const char *key, size_t size)
+static bool one_in(uint64_t count)
 {
-    return sim_key_number(key, size) < RUN_HANDLED_KEYS;
+    return random_below(&sim.random, count) == 0;
 }
 
-static const struct pattern *pattern(void *arg, size_t number)
+/* With retention, the checks can follow only the order of a shard. */
+void sim_lambda_draw(void)
+{
+    struct sim_delivery *self = &sim_delivery;
+    const uint64_t order = sim.retains ? 0 : random_below(&sim.random, 6);
+    *self = (struct sim_delivery){.order = order == 0   ? LAMBDA__BY_SHARD
+                                           : order == 1 ? LAMBDA__FREE
+                                                        : LAMBDA__BY_KEY,
+                                  .latest = order == 2};
+    if (one_in(4)) {
+        self->order = LAMBDA__BY_SHARD;
+        self->batch = RUN_EFFECTS_MAX;
+        self->batch_ms = one_in(2) ? 20 : 0;
+    }
+    self->deterministic = !self->latest && self->batch == 0 && one_in(4);
+    if (!self->deterministic && one_in(2))
+        self->state = self->batch != 0 || one_in(2) ? SIM_SHARED_STATE : SIM_STATE_BY_KEY;
+    self->lateness_ms = one_in(6) ? 30 : 0;
+    self->queue_events = one_in(2) ? 4 : 64;
+    self->placed = one_in(4) || sim_dispatches;
+    self->network = one_in(8);
+    self->fails = !self->deterministic && one_in(3);
+    self->upgrades = one_in(3);
+    self->checkpoints = one_in(2);
+    self->chains = !one_in(5);
+    self->one_shard = one_in(2);
+    self->misled = one_in(4);
+    sim_say("lambda: order %d, latest %d, batch %u, state %d, deterministic %d, placed %d, fails %d, upgrades %d, "
+            "checkpoints %d, chains %d, lateness %u",
+            self->order, self->latest, self->batch, self->state, self->deterministic, self->placed, self->fails,
+            self->upgrades, self->checkpoints, self->chains, self->lateness_ms);
+}
+
+uint64_t sim_run_feed(uint32_t group)
+{
+    return author_feed(RUN_LAMBDA, group, 1);
+}
+
+static uint64_t now_ns(void)
+{
+    return sim.now + NS_PER_S;
+}
+
+/* --- Versions --- */
+
+static struct pattern *watched(void)
 {
     static struct pattern *handled;
     char error[256];
-    (void)arg;
     if (handled == NULL &&
         pattern_compile(WIRE_PATTERN_REGEX, "key/?[01]", 9, &handled, error, sizeof(error)) != SLUICE_OK)
         sim_fail("%s", error);
-    return number == 0 ? handled : NULL;
+    return handled;
+}
+
+static struct lambda *version_create(struct sim_lambda *self)
+{
+    static struct lambda__watch watch;
+    const struct sim_delivery *drawn = &sim_delivery;
+    struct lambda *lambda = calloc(1, sizeof(*lambda));
+    ASSERT(lambda != NULL);
+    watch.pattern = watched();
+    *lambda = (struct lambda){.slot = &self->slot,
+                              .refs = 1,
+                              .active = true,
+                              .version = 1,
+                              .registered_ns = 1,
+                              .first_name = RUN_LAMBDA,
+                              .cursor = RUN_LAMBDA,
+                              .wanted = &watch,
+                              .wanted_count = 1,
+                              .placement = drawn->placed ? LAMBDA_AUTO : LAMBDA_LEADER,
+                              .order = drawn->order,
+                              .latest = drawn->latest,
+                              .lateness_ns = drawn->lateness_ms * NS_PER_MS,
+                              .options = {.batch = drawn->batch,
+                                          .batch_ms = drawn->batch_ms,
+                                          .deterministic = drawn->deterministic,
+                                          .limits.network = drawn->network},
+                              .routes = drawn->placed ? calloc(1, sizeof(*lambda->routes)) : NULL,
+                              .keys = calloc(1, sizeof(*lambda->keys)),
+                              .lanes.limit = RUN_WORKERS};
+    ASSERT(lambda->keys != NULL);
+    if (drawn->lateness_ms != 0)
+        (void)snprintf(lambda->options.wait_for, sizeof(lambda->options.wait_for), "key");
+    return lambda;
+}
+
+static void version_unref(struct lambda *lambda)
+{
+    if (lambda == NULL || atomic_fetch_sub(&lambda->refs, 1) != 1)
+        return;
+    free(lambda->routes);
+    free(lambda->keys);
+    free(lambda);
+}
+
+/* Half of the versions have no code on this node at first, if others can run their events. */
+static void upgrade(struct sim_node *node)
+{
+    struct sim_lambda *self = node->lambda;
+    struct lambda *former = self->slot.current, *lambda = self->slot.current = version_create(self);
+    lambda->absent = sim_delivery.placed && sim.node_count > 1 && !former->absent && one_in(2);
+    atomic_store(&former->active, false);
+    sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_VERSIONS, .slot = &self->slot});
+    version_unref(former);
+    for (struct sim_feed *feed = self->feeds; feed <= self->feeds + sim.group_count; feed++) {
+        if (feed->sink == NULL)
+            continue;
+        version_unref(feed->sink->serving);
+        feed->sink->serving = lambda_ref(lambda);
+    }
+}
+
+/* --- Actions --- */
+
+static void responded(void *arg, const struct sluice_answer *answer)
+{
+    struct run_request *request = arg;
+    const bool commits = request->kind == RUN_REQUEST_COMMIT;
+    request->status = answer->status;
+    sim.totals.cursors += request->kind == RUN_REQUEST_CURSOR && answer->status == SLUICE_OK;
+    sim.totals.outboxes += commits && answer->status == SLUICE_OK && request->commit.outbox != NULL;
+    sim.totals.effects += request->kind != RUN_REQUEST_CURSOR && answer->status == SLUICE_OK;
+    sim.totals.effects_again += request->kind != RUN_REQUEST_CURSOR && answer->status != SLUICE_OK;
+    sim_lambda_poke(request->sender, 1);
+    delivery_respond(request);
+}
+
+static void send_requests(struct sim_node *node, struct run_request *request)
+{
+    struct sim_lambda *self = node->lambda;
+    for (struct run_request *next; request != NULL; request = next) {
+        const struct lambda__event *event = lambda__request_of(request)->event;
+        next = request->next;
+        request->sender = node;
+        if (event != NULL && event->outbox.map_stamp == 0) {
+            uint64_t *revision = &self->without_ledger[event->item.feed->shard];
+            *revision = MAX(*revision, MAX(event->revision, run_event_revision(event->batch_end)));
+        }
+        sim.user = &self->user;
+        if (self->user.client == NULL)
+            responded(request, &(struct sluice_answer){.status = SLUICE_CLOSED});
+        else
+            sluice__run_request(self->user.client, request, request->timeout_ms, responded, request);
+        sim.user = NULL;
+    }
+}
+
+static void tell_notes(struct sim_node *node, struct delivery_note *note)
+{
+    for (struct delivery_note *next; note != NULL; note = next) {
+        next = note->next;
+        if (note->kind == DELIVERY_NOTE_LOG)
+            sim_say("node %u: %s", node->id, note->text);
+        else if (note->kind == DELIVERY_NOTE_ROOM)
+            node->lambda->feeds[note->tag].kicked = true;
+        else if (note->kind == DELIVERY_NOTE_GUEST)
+            sim_guest_respond(note->guest);
+        free(note);
+    }
+}
+
+static void free_leftovers(const struct delivery_actions *actions)
+{
+    for (struct lambda__event *event = actions->finished, *next; event != NULL; event = next) {
+        struct lambda__guest *guest = event->guest;
+        next = event->next;
+        if (guest != NULL && !guest->answered)
+            sim_guest_respond(guest);
+        version_unref(lambda__event_free(event));
+        if (guest != NULL)
+            sim_guest_free(guest);
+    }
+    for (struct lambda *lambda = actions->unused, *next; lambda != NULL; lambda = next) {
+        next = lambda->next_job;
+        version_unref(lambda_ref(lambda));
+    }
+    for (struct lambda_feed *feed = actions->retired, *next; feed != NULL; feed = next) {
+        next = feed->next;
+        version_unref(feed->serving);
+        lambda__feed_free(feed);
+    }
+}
+
+void sim_lambda_step(struct sim_node *node, struct delivery_input input)
+{
+    struct sim_lambda *self = node->lambda;
+    struct delivery_actions actions = {0};
+    const uint64_t conflicts = self->slot.statistics.conflicts;
+    input.now_ns = MAX(input.now_ns, now_ns());
+    input.wall_ns = node->up ? host_time(node->host) : 1;
+    if (node->up)
+        self->engine.level = sim_delivery.chains ? node->host->level : RUN_CHAIN_LEVEL - 1;
+    delivery_step(&self->engine, &input, &actions);
+    sim.totals.conflicts += self->slot.statistics.conflicts - conflicts;
+    send_requests(node, actions.requests);
+    tell_notes(node, actions.notes);
+    free_leftovers(&actions);
+}
+
+/* --- Workers --- */
+
+static void worker_end(struct sim_worker *worker)
+{
+    struct lambda__outbox outbox = {0};
+    struct sim_node *node = worker->node;
+    sim_run_end(worker, &outbox);
+    worker->run.ended_ns = MAX(now_ns(), worker->run.started_ns);
+    if (worker->run.feed->guest != NULL)
+        sim_guest_ran(worker->run.feed->guest, &worker->result);
+    sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_RAN, .run = &worker->run});
+    LL_DELETE(node->lambda->workers, worker);
+    lambda__batch_unref(worker->run.batch);
+    lambda__arena_free(&outbox.arena);
+    free(worker);
+}
+
+/* False: there is no job. */
+static bool worker_begin(struct sim_node *node)
+{
+    struct sim_worker *worker = calloc(1, sizeof(*worker));
+    ASSERT(worker != NULL);
+    worker->node = node;
+    sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_WORKER, .run = &worker->run});
+    const bool has_job = worker->run.event != NULL;
+    if (has_job && worker->run.job != LAMBDA__JOB_ASK) {
+        LL_APPEND(node->lambda->workers, worker);
+        sim_run_begin(worker);
+        return true;
+    }
+    if (has_job)
+        sim_dispatch(node, &worker->run);
+    free(worker);
+    return has_job;
+}
+
+/* --- Turns --- */
+
+static bool reread(void *arg, struct key_backlog *backlog, size_t *steps)
+{
+    const struct sim_feed *feed = arg;
+    return host_feed_reread(feed->source, backlog, steps);
+}
+
+/* Returns when the next turn is due. */
+static uint64_t work(struct sim_node *node)
+{
+    struct sim_lambda *self = node->lambda;
+    if (sim_delivery.upgrades && one_in(self->slot.current->absent ? 40 : 200))
+        upgrade(node);
+    sim_lambda_step(node,
+                    (struct delivery_input){.fact = self->engine.due_ns <= now_ns() ? DELIVERY_TIME : DELIVERY_INTAKE});
+    for (struct sim_worker *worker = self->workers, *next; worker != NULL; worker = next) {
+        next = worker->next;
+        if (worker->ends_ns <= sim.now)
+            worker_end(worker);
+    }
+    while (delivery_has_work(&self->engine) && worker_begin(node))
+        continue;
+    uint64_t due = self->engine.due_ns == UINT64_MAX ? UINT64_MAX : MAX(self->engine.due_ns, now_ns()) - NS_PER_S;
+    for (const struct sim_worker *worker = self->workers; worker != NULL; worker = worker->next)
+        due = MIN(due, worker->ends_ns);
+    return self->slot.current->absent ? MIN(due, sim.now + 50 * NS_PER_MS) : due;
+}
+
+static void turn(struct sim_event *event)
+{
+    struct sim_node *node = event->arg;
+    struct sim_lambda *self = node->lambda;
+    const bool is_due = node->up && self->poke_ns == event->time;
+    sim_free_event(event);
+    if (!is_due)
+        return;
+    self->poke_ns = 0;
+    if (sim.now < node->paused_until) {
+        sim_lambda_poke(node, node->paused_until - sim.now + 1);
+        return;
+    }
+    const uint64_t due = work(node);
+    if (due != UINT64_MAX)
+        sim_lambda_poke(node, MAX(due, sim.now + 1) - sim.now);
+    sim_user_turn(&self->user);
+    bool kicked = false;
+    for (const struct sim_feed *feed = self->feeds; feed <= self->feeds + sim.group_count; feed++)
+        kicked |= feed->kicked;
+    if (kicked && node->up)
+        sim_node_round(node);
+}
+
+void sim_lambda_poke(struct sim_node *node, uint64_t delay_ns)
+{
+    struct sim_lambda *self = node->lambda;
+    if (!node->up || (self->poke_ns != 0 && self->poke_ns <= sim.now + delay_ns))
+        return;
+    self->poke_ns = sim.now + delay_ns;
+    sim_after(delay_ns, turn, node);
+}
+
+/* --- Feeds --- */
+
+static const struct pattern *pattern(void *arg, size_t number)
+{
+    (void)arg;
+    return number == 0 ? watched() : NULL;
+}
+
+/* As the node asks for the order "latest". A key whose newer event still waits for its join supersedes nothing. */
+static bool is_superseded(const struct sim_feed *feed, const struct version *version)
+{
+    struct version newest;
+    const bool was_looking = sim.looking;
+    sim.looking = true;
+    const enum sluice_status status = versions_latest(host_group_versions(feed->node->host, feed->group),
+                                                      (struct slice){version->key, version->key_size}, false, &newest);
+    sim.looking = was_looking;
+    if (status != SLUICE_OK)
+        return false;
+    const bool superseded =
+        newest.version > version->version && (sim_delivery.lateness_ms == 0 || version->time <= feed->sink->inherited);
+    version_release(&newest);
+    return superseded;
 }
 
 static bool offer(void *arg, const struct version *version, const struct run_origin *origin)
 {
-    struct sim_feed *feed = arg;
-    (void)origin;
-    if (feed->count == QUEUE_MAX) {
-        feed->refused = true;
-        return false;
-    }
-    feed->queue[feed->count++] = (struct item){.revision = version->revision,
-                                               .operation = version->operation,
-                                               .key = (uint32_t)sim_key_number(version->key, version->key_size),
-                                               .inherited = version->time <= feed->inherited};
-    feed->wanted = true;
-    return true;
+    const struct sim_feed *feed = arg;
+    const struct lambda__offer offered = {
+        .version = version, .origin = origin, .superseded = sim_delivery.latest && is_superseded(feed, version)};
+    return lambda__feed_offer(feed->sink, &offered) != LAMBDA__NO_ROOM;
+}
+
+static bool accepts(void *arg, const struct version *version)
+{
+    const struct sim_feed *feed = arg;
+    return lambda__feed_receiver(feed->sink, version) != NULL;
 }
 
 static void passed(void *arg, uint64_t revision)
 {
-    struct sim_feed *feed = arg;
-    feed->passed = revision;
+    const struct sim_feed *feed = arg;
+    lambda_feed_passed(feed->sink, revision);
 }
 
-/* ---- Effects and cursors ---- */
-
-static void retry(struct sim_event *event)
+static void feed_start(struct sim_node *node, struct sim_feed *feed)
 {
-    const struct flight *flight = (const void *)event->data;
-    if (flight->feed->source != NULL && flight->feed->generation == flight->generation)
-        pump(flight->feed);
-    sim_free_event(event);
+    struct sim_lambda *self = node->lambda;
+    const uint64_t from = host_cursor(node->host, feed->group, RUN_LAMBDA) + 1;
+    uint64_t time = 0;
+    (void)versions_applied(host_group_versions(node->host, feed->group), &time);
+    feed->sink = lambda__feed_start(self->slot.current, LAMBDA__FEED_LIVE, feed->group, 1, from, feed->group);
+    ASSERT(feed->sink != NULL);
+    lambda_feed_inherits(feed->sink, host_time(node->host));
+    /* Without either, it is a feed of a cluster below RUN_LEVEL. */
+    if (!sim_delivery.deterministic || self->engine.map_stamp != 0)
+        lambda_feed_generation(feed->sink, time);
+    if (sim_delivery.checkpoints)
+        lambda_feed_allow_deferring(feed->sink, host_checkpoint(node->host, feed->group, sim_run_feed(feed->group)));
+    lambda__feed_resize(feed->sink);
+    if (sim_delivery.placed)
+        feed->sink->peers = ((UINT64_C(2) << sim.node_count) - 2) & ~(UINT64_C(1) << node->id);
+    const struct host_feed_options options = {.group = feed->group,
+                                              .epoch = 1,
+                                              .from = from,
+                                              .pattern = pattern,
+                                              .accepts = accepts,
+                                              .offer = offer,
+                                              .passed = passed,
+                                              .arg = feed};
+    if (host_feed_start(node->host, &options, &feed->source) != SLUICE_OK)
+        sim_fail("node %u cannot feed group %u", node->id, feed->group);
 }
 
-static struct flight *flight_of(struct sim_feed *feed, uint64_t revision, uint32_t operation)
+static void feed_stop(struct sim_feed *feed)
 {
-    struct flight *flight = malloc(sizeof(*flight));
-    ASSERT(flight != NULL);
-    *flight =
-        (struct flight){.feed = feed, .generation = feed->generation, .revision = revision, .operation = operation};
-    return flight;
-}
-
-static void again_later(struct sim_feed *feed, uint64_t delay)
-{
-    sim_after(delay, retry, NULL)->data = (void *)flight_of(feed, 0, 0);
-}
-
-/* The cursor then lags, and checkpoints prune the ledgers. A new feed runs their events again, as after a race. */
-static bool has_checkpoints(const struct sim_feed *feed)
-{
-    return feed->fence != 0 && !sim_runs_batches() && (sim.seed + feed->group) % 2 == 0;
-}
-
-static uint32_t hash_of(uint32_t key)
-{
-    return (key + 1) << 20;
-}
-
-/* Feeds with and without ledgers follow each other, as around an upgrade. */
-static bool has_ledgers(const struct sim_feed *feed)
-{
-    return has_checkpoints(feed) || (feed->generation + feed->group) % 4 != 0;
-}
-
-static struct run_feed feed_of(const struct sim_feed *feed, uint64_t settled)
-{
-    return (struct run_feed){.name = NAME,
-                             .shard = feed->group,
-                             .id = sim_run_feed(feed->group),
-                             .generation = feed->fence,
-                             .settled = settled,
-                             .map_stamp = feed->fence != 0 && has_ledgers(feed)};
-}
-
-/* The event that the answer is for; NULL: the feed has stopped. */
-static struct item *landed(const struct flight *flight)
-{
-    struct sim_feed *feed = flight->feed;
-    struct item *item = feed->queue;
-    if (feed->source == NULL || feed->generation != flight->generation)
-        return NULL;
-    while (item->revision != flight->revision || item->operation != flight->operation)
-        item++;
-    ASSERT(item < feed->queue + feed->count);
-    item->writing = false;
-    return item;
-}
-
-static void handled(struct sim_feed *feed, struct item *item)
-{
-    uint64_t revision = item->revision;
-    feed->handled = revision > feed->handled ? revision : feed->handled;
-    memmove(item, item + 1, (size_t)(feed->queue + --feed->count - item) * sizeof(*item));
-    sim.totals.effects++;
-    sim.totals.effects_again += !sim.disorder && revision <= sim.handled[feed->group];
-    if (feed->handled > sim.handled[feed->group])
-        sim.handled[feed->group] = feed->handled;
-    if (feed->refused) {
-        feed->refused = false;
-        host_feed_kick(feed->source);
+    if (feed->sink != NULL) {
+        atomic_store(&feed->sink->stopped, true);
+        lambda__feed_end(feed->sink);
     }
+    *feed = (struct sim_feed){.node = feed->node, .group = feed->group};
 }
-
-static void go_on(struct flight *flight, struct item *item, bool at_once)
-{
-    struct sim_feed *feed = flight->feed;
-    free(flight->commit.outbox);
-    free(flight);
-    if (item == NULL)
-        return;
-    if (item->run.committed && item->run.sent == item->run.count) {
-        feed->covered = item->batch_end > feed->covered ? item->batch_end : feed->covered;
-        handled(feed, item);
-    }
-    again_later(feed, 1 + random_below(&sim.random, at_once ? 100 * NS_PER_US : 50 * NS_PER_MS));
-}
-
-void sim_lambda_ran(const struct sim_ticket *ticket, bool succeeded)
-{
-    struct item *item = landed(&(struct flight){.feed = ticket->feed,
-                                                .generation = ticket->generation,
-                                                .revision = ticket->revision,
-                                                .operation = ticket->operation});
-    if (item == NULL)
-        return;
-    item->ran = succeeded;
-    again_later(ticket->feed, 1);
-}
-
-static void counter_read(void *arg, const struct sluice_answer *answer)
-{
-    struct flight *flight = arg;
-    struct item *item = landed(flight);
-    bool known = answer->status == SLUICE_OK || answer->status == SLUICE_NOT_FOUND;
-    if (item != NULL && known) {
-        /* Each commit adds one version and counts one. */
-        item->run.counter_version = answer->status == SLUICE_OK ? answer->objects[0].version : 0;
-        item->run.counter = item->run.counter_version + 1;
-        sim_run_draw(&item->run, flight->feed->group, item->revision, item->operation);
-    }
-    go_on(flight, item, known);
-}
-
-static void committed(void *arg, const struct sluice_answer *answer)
-{
-    struct flight *flight = arg;
-    const struct run_commit *commit = &flight->commit;
-    struct item *item = landed(flight);
-    if (item != NULL && answer->status == SLUICE_CONFLICT) {
-        item->run.drawn = item->ran = false;
-        sim.totals.conflicts++;
-    } else if (item != NULL && answer->status == SLUICE_OK) {
-        item->run.committed = true;
-        item->run.sent = commit->first_sent && commit->first_status == SLUICE_OK;
-        item->batch_end = commit->preceded ? commit->covered : item->batch_end;
-        flight->feed->fresh = commit->fresh != 0 ? commit->fresh : flight->feed->fresh;
-        if (commit->preceded)
-            sim_run_adopt(&item->run, commit->outbox, commit->outbox_size);
-        sim.totals.outboxes += commit->outbox != NULL;
-    }
-    go_on(flight, item, answer->status == SLUICE_OK);
-}
-
-static void written(void *arg, const struct sluice_answer *answer)
-{
-    struct item *item = landed(arg);
-    if (item != NULL && answer->status == SLUICE_OK)
-        item->run.sent++;
-    go_on(arg, item, answer->status == SLUICE_OK);
-}
-
-static void moved(void *arg, const struct sluice_answer *answer)
-{
-    struct flight *flight = arg;
-    struct sim_feed *feed = flight->feed;
-    if (feed->source != NULL && feed->generation == flight->generation) {
-        feed->moving = false;
-        if (answer->status == SLUICE_OK && flight->revision > feed->durable) {
-            feed->durable = flight->revision;
-            sim.totals.cursors++;
-        }
-        again_later(feed, CURSOR_NS);
-    }
-    free(flight);
-}
-
-static bool is_inherited(const struct sim_feed *feed, const struct item *item)
-{
-    return item->inherited && (feed->fresh == 0 || run_event(item->revision, item->operation) < feed->fresh);
-}
-
-static void draw_batch(struct sim_feed *feed)
-{
-    uint64_t size = 1 + random_below(&sim.random, RUN_EFFECTS_MAX);
-    for (const struct item *item = feed->queue; item < feed->queue + feed->count && size-- > 0; item++) {
-        sim_run_join(&feed->queue->run, feed->group, item->revision, item->operation);
-        feed->queue->batch_end = run_event(item->revision, item->operation);
-    }
-}
-
-static void describe(struct flight *flight, const struct item *item)
-{
-    const struct sim_feed *feed = flight->feed;
-    struct run_commit *commit = &flight->commit;
-    flight->run = item->run;
-    /* A watermark lets the target forget effects: only of a cursor that is older than any effect on its way. */
-    *commit = (struct run_commit){.feed = feed_of(feed, feed->durable),
-                                  .event = item->batch_end != 0 ? item->batch_end
-                                                                : run_event(item->revision, item->operation),
-                                  .covers = item->batch_end != 0,
-                                  .watermark = feed->aged == 0 ? 0 : run_sequence(run_event(feed->aged + 1, 0), 0),
-                                  .inherited = is_inherited(feed, item),
-                                  .deterministic = sim_runs_deterministic(),
-                                  .states = &flight->state,
-                                  .state_count = sim_runs_count(),
-                                  .writes = flight->writes,
-                                  .write_count = item->run.count};
-    if (has_checkpoints(feed))
-        commit->feed.map_stamp |= (uint64_t)run_key_tag(hash_of(item->key)) << RUN_TAG_SHIFT;
-    commit->oldest = item == feed->queue;
-    uint64_t *without_ledger = &feed->node->lambda->without_ledger[feed->group];
-    if (commit->feed.map_stamp == 0 && run_event_revision(commit->event) > *without_ledger)
-        *without_ledger = run_event_revision(commit->event);
-    if (commit->feed.map_stamp != 0 && feed->durable != 0)
-        commit->watermark = run_sequence(run_event(feed->durable + 1, 0), 0);
-    flight->state = (struct run_state){.key = RUN_COUNTER_KEY,
-                                       .key_size = strlen(RUN_COUNTER_KEY),
-                                       .version = item->run.counter_version,
-                                       .changed = true,
-                                       .content_type = "",
-                                       .value = flight->counter,
-                                       .value_size = (size_t)snprintf(flight->counter, sizeof(flight->counter), "%llu",
-                                                                      (unsigned long long)item->run.counter)};
-    for (uint32_t i = 0; i < item->run.count; i++) {
-        const struct sim_effect *effect = &flight->run.effects[i];
-        flight->writes[i] = (struct lambda_write){.client = commit->feed.id,
-                                                  .sequence = run_sequence(commit->event, effect->index),
-                                                  .watermark = commit->watermark,
-                                                  .map_stamp = commit->feed.map_stamp,
-                                                  .generation = commit->feed.generation,
-                                                  .oldest = commit->oldest,
-                                                  .key = effect->key,
-                                                  .key_size = strlen(effect->key),
-                                                  .content_type = "",
-                                                  .value = effect->value,
-                                                  .value_size = strlen(effect->value)};
-    }
-}
-
-static void take_step(struct sim_feed *feed, struct item *item, struct sluice_client *client)
-{
-    const struct sluice_call call = {.timeout_ms = 1000};
-    const struct sluice_get counter = {.call = call, .key = RUN_COUNTER_KEY, .key_size = strlen(RUN_COUNTER_KEY)};
-    item->writing = true;
-    if (sim_dispatches && !item->ran) {
-        sim_dispatch(feed->node, feed->group,
-                     &(struct sim_ticket){feed, feed->generation, item->revision, item->operation});
-        return;
-    }
-    struct flight *flight = flight_of(feed, item->revision, item->operation);
-    if (!item->run.drawn && sim_runs_count()) {
-        sluice_get(client, &counter, counter_read, flight);
-        return;
-    }
-    if (!item->run.drawn && sim_runs_batches() && !is_inherited(feed, item))
-        draw_batch(feed);
-    else if (!item->run.drawn)
-        sim_run_draw(&item->run, feed->group, item->revision, item->operation);
-    describe(flight, item);
-    if (item->run.committed)
-        sluice__run_write(client, &call, &flight->writes[item->run.sent], written, flight);
-    else
-        sluice__run_commit(client, &call, &flight->commit, committed, flight);
-}
-
-static void move_cursor(struct sim_feed *feed, struct sluice_client *client)
-{
-    uint64_t cursor = feed->count > 0 ? feed->queue[0].revision - 1 : feed->passed;
-    if (sim.now - feed->durable_since > WATERMARK_NS) {
-        feed->aged = feed->durable;
-        feed->durable_since = sim.now;
-    }
-    if (feed->moving || feed->handled <= feed->durable || cursor <= feed->durable)
-        return;
-    feed->moving = true;
-    struct run_lag lags[RUN_HANDLED_KEYS];
-    const struct run_progress progress = {.checkpoint = feed->passed, .lags = lags, .lag_count = RUN_HANDLED_KEYS};
-    for (uint32_t key = 0; key < RUN_HANDLED_KEYS; key++)
-        lags[key] = (struct run_lag){hash_of(key), feed->passed + 1};
-    for (uint32_t i = feed->count; i-- > 0;)
-        lags[feed->queue[i].key].revision = feed->queue[i].revision;
-    if (has_checkpoints(feed) && random_below(&sim.random, 8) != 0)
-        cursor = feed->durable;
-    struct run_feed moving = feed_of(feed, cursor);
-    moving.progress = has_checkpoints(feed) ? &progress : NULL;
-    sluice__run_cursor(client, &moving, moved, flight_of(feed, cursor, 0));
-}
-
-static void pump(struct sim_feed *feed)
-{
-    struct sim_user *user = &feed->node->lambda->user;
-    if (!feed->node->up || feed->source == NULL || user->client == NULL)
-        return;
-    if (sim.now < feed->node->paused_until) {
-        again_later(feed, feed->node->paused_until - sim.now + 1);
-        return;
-    }
-    sim.user = user;
-    while (feed->count > 0 && run_event(feed->queue->revision, feed->queue->operation) <= feed->covered)
-        handled(feed, feed->queue);
-    uint32_t next = sim.disorder && feed->count > 0 ? (uint32_t)random_below(&sim.random, feed->count) : 0;
-    if (next < feed->count && !feed->queue[next].writing)
-        take_step(feed, &feed->queue[next], user->client);
-    move_cursor(feed, user->client);
-    sim.user = NULL;
-    sim_user_turn(user);
-}
-
-/* ---- Leading, and ceasing to ---- */
 
 void sim_lambda_role(struct sim_node *node, uint32_t group, bool leading)
 {
-    if (!sim.lambdas)
+    if (!sim.lambdas || group == 0)
         return;
     struct sim_feed *feed = &node->lambda->feeds[group];
-    feed->generation++;
     if (feed->source != NULL)
         host_feed_stop(feed->source);
-    feed->source = NULL;
-    /* The host is in the midst of a step: a feed begins at the end of the round. */
-    feed->wanted = leading;
+    feed_stop(feed);
+    feed->leads = leading; /* the host is in the midst of a step: a feed begins at the end of the round */
 }
 
 void sim_lambda_round(struct sim_node *node)
 {
-    for (uint32_t group = 1; sim.lambdas && group <= sim.group_count; group++) {
-        struct sim_feed *feed = &node->lambda->feeds[group];
-        if (!feed->wanted)
-            continue;
-        feed->wanted = false;
-        if (feed->source == NULL) {
-            uint64_t cursor = host_cursor(node->host, group, NAME), time = 0;
-            (void)versions_applied(host_group_versions(node->host, group), &time);
-            *feed = (struct sim_feed){.node = node,
-                                      .group = group,
-                                      .generation = feed->generation,
-                                      .fence = time,
-                                      .inherited = host_time(node->host),
-                                      .passed = cursor,
-                                      .handled = cursor,
-                                      .durable = cursor,
-                                      .durable_since = sim.now};
-            if (sim_runs_deterministic() && !has_ledgers(feed))
-                feed->fence = 0;
-            const struct host_feed_options options = {.group = group,
-                                                      .epoch = 1,
-                                                      .from = cursor + 1,
-                                                      .pattern = pattern,
-                                                      .offer = offer,
-                                                      .passed = passed,
-                                                      .arg = feed};
-            if (host_feed_start(node->host, &options, &feed->source) != SLUICE_OK)
-                sim_fail("node %u cannot feed group %u", node->id, group);
+    struct sim_lambda *self = node->lambda;
+    if (!sim.lambdas || self == NULL || self->slot.current == NULL)
+        return;
+    for (struct sim_feed *feed = self->feeds + 1; feed <= self->feeds + sim.group_count; feed++) {
+        if (feed->leads && feed->sink == NULL)
+            feed_start(node, feed);
+        if (feed->sink != NULL && (feed->kicked || feed->refills)) {
+            feed->refills = !lambda_feed_refill(feed->sink, reread, feed);
+            host_feed_kick(feed->source);
         }
-        again_later(feed, 1);
+        feed->kicked = false;
     }
+    if (self->engine.owed)
+        sim_lambda_poke(node, 1 + random_below(&sim.random, 100 * NS_PER_US));
+    self->engine.owed = false;
 }
+
+/* --- The process --- */
 
 void sim_lambda_start(struct sim_node *node)
 {
@@ -453,184 +446,61 @@ void sim_lambda_start(struct sim_node *node)
         return;
     if (node->lambda == NULL)
         node->lambda = calloc(1, sizeof(*node->lambda));
-    ASSERT(node->lambda != NULL);
-    if (sim_dispatches)
-        sim_dispatch_start(node);
-    node->lambda->user.id = 100 + node->id;
-    node->lambda->user.wake_at = 0;
-    sim.user = &node->lambda->user;
-    if (sluice_open(&options, &node->lambda->user.client) != SLUICE_OK)
+    struct sim_lambda *self = node->lambda;
+    ASSERT(self != NULL);
+    self->starts++;
+    self->poke_ns = 0;
+    /* Processes with and without ledgers follow each other, as around an upgrade. */
+    self->engine = (struct delivery){.options = {.deadline_ns = sim_delivery.fails ? 400 * NS_PER_MS : 600 * NS_PER_S,
+                                                 .away_ns = 300 * NS_PER_MS,
+                                                 .retry_first_ns = 5 * NS_PER_MS,
+                                                 .cursor_ns = 100 * NS_PER_MS,
+                                                 .watermark_ns = 5 * NS_PER_S,
+                                                 .queue_bytes_max = 16U << 20,
+                                                 .workers = RUN_WORKERS,
+                                                 .tries = 3,
+                                                 .queue_events_max = sim_delivery.queue_events,
+                                                 .node = (uint16_t)node->id},
+                                     .map_stamp = sim_delivery.checkpoints || (self->starts + node->id) % 4 != 0,
+                                     .slots = &self->slot};
+    self->slot = (struct lambda__slot){.delivery = &self->engine, .name = RUN_LAMBDA, .has_peers = sim_delivery.placed};
+    self->slot.current = version_create(self);
+    for (uint32_t group = 1; group <= SIM_GROUPS_MAX; group++)
+        self->feeds[group] = (struct sim_feed){.node = node, .group = group, .leads = self->feeds[group].leads};
+    self->user.id = 100 + node->id;
+    self->user.wake_at = 0;
+    sim.user = &self->user;
+    if (sluice_open(&options, &self->user.client) != SLUICE_OK)
         sim_fail("no memory");
     sim.user = NULL;
-    sim_user_turn(&node->lambda->user);
+    sim_user_turn(&self->user);
 }
 
-/* The process ends: nothing of it is left but the requests that are on their way. */
+/* The process ends: nothing of it is left but the requests that are on their way. The engine winds up with a closed
+ * client, which also checks that it always can. */
 void sim_lambda_stop(struct sim_node *node)
 {
-    if (node->lambda == NULL)
+    struct sim_lambda *self = node->lambda;
+    if (self == NULL || self->slot.current == NULL)
         return;
-    for (uint32_t group = 1; group <= SIM_GROUPS_MAX; group++) {
-        node->lambda->feeds[group].generation++;
-        node->lambda->feeds[group].source = NULL;
-        node->lambda->feeds[group].wanted = false;
-    }
-    struct sluice_client *client = node->lambda->user.client;
-    node->lambda->user.client = NULL;
-    sim.user = &node->lambda->user;
+    for (uint32_t group = 1; group <= SIM_GROUPS_MAX; group++)
+        feed_stop(&self->feeds[group]);
+    struct sluice_client *client = self->user.client;
+    self->user.client = NULL;
+    sim.user = &self->user;
     sluice_close(client);
     sim.user = NULL;
-}
-
-/* ---- Checks ---- */
-
-struct event {
-    uint64_t revision;
-    uint32_t operation;
-};
-
-struct outputs {
-    struct event *items;
-    size_t count, capacity;
-    uint64_t last; /* version of the output */
-};
-
-static void add(struct outputs *outputs, struct event item)
-{
-    if (outputs->count == outputs->capacity) {
-        outputs->capacity = outputs->capacity == 0 ? 256 : 2 * outputs->capacity;
-        outputs->items = realloc(outputs->items, outputs->capacity * sizeof(*outputs->items));
-        ASSERT(outputs->items != NULL);
+    sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_CLOSING});
+    while (self->workers != NULL)
+        worker_end(self->workers);
+    for (unsigned steps = 0; self->engine.feed_count > 0 || self->engine.guests != NULL; steps++) {
+        if (steps == 1000)
+            sim_fail("the delivery engine of node %u does not come to an end", node->id);
+        sim_lambda_step(node,
+                        (struct delivery_input){.fact = DELIVERY_TIME, .now_ns = self->engine.now_ns + NS_PER_MS});
     }
-    outputs->items[outputs->count++] = item;
-}
-
-static bool collect(void *arg, const struct version *version)
-{
-    struct outputs *outputs = arg;
-    char text[48] = "";
-    struct event item = {0};
-    if ((version->flags & VERSION_TOMBSTONE) != 0)
-        return true;
-    /* A hold may have kept one that others followed: what lies between is not known any more. */
-    if (version->version != outputs->last + 1)
-        outputs->count = 0;
-    outputs->last = version->version;
-    memcpy(text, version->value, version->value_size < sizeof(text) - 1 ? version->value_size : sizeof(text) - 1);
-    unsigned long long revision = 0;
-    if (sscanf(text, "%llu.%u", &revision, &item.operation) != 2)
-        sim_fail("a lambda's output is not what it wrote: %s", text);
-    item.revision = revision;
-    add(outputs, item);
-    return true;
-}
-
-static bool collect_event(void *arg, const struct version *version)
-{
-    add(arg, (struct event){.revision = version->revision, .operation = version->operation});
-    return true;
-}
-
-static int by_revision(const void *a, const void *b)
-{
-    const struct event *left = a, *right = b;
-    if (left->revision != right->revision)
-        return left->revision < right->revision ? -1 : 1;
-    return left->operation < right->operation ? -1 : left->operation > right->operation;
-}
-
-/* Only ledgers refuse a former leader's effect of an event that retention dropped before its successor saw it. */
-static bool may_be_late(uint32_t group, const struct outputs *events, const struct event *output)
-{
-    if (events->count > 0 && bsearch(output, events->items, events->count, sizeof(*output), by_revision) != NULL)
-        return false;
-    for (uint32_t id = 1; id <= sim.node_count; id++)
-        if (sim.nodes[id].lambda != NULL && output->revision <= sim.nodes[id].lambda->without_ledger[group])
-            return true;
-    return false;
-}
-
-/* Moves such effects to their place, where a repeated one is still found. */
-static void place_late(uint32_t group, const struct outputs *events, struct outputs *outputs)
-{
-    for (size_t i = 1; i < outputs->count; i++) {
-        const struct event late = outputs->items[i];
-        size_t at = i;
-        for (; at > 0 && by_revision(&outputs->items[at - 1], &late) > 0 && may_be_late(group, events, &late); at--)
-            outputs->items[at] = outputs->items[at - 1];
-        outputs->items[at] = late;
-    }
-}
-
-/* Versions are missing on both sides. What is left of the effects must rise, and pass no event that is still there
- * (`gaps`: but those whose turn may still come). */
-static bool check_kept(uint32_t group, const struct outputs *events, const struct outputs *outputs, bool gaps)
-{
-    size_t next = 0, passed = 0;
-    while (next < events->count && outputs->count > 0 && by_revision(&events->items[next], &outputs->items[0]) < 0)
-        next++;
-    for (size_t i = 0; i < outputs->count; i++) {
-        const struct event *output = &outputs->items[i];
-        if (i > 0 && by_revision(&outputs->items[i - 1], output) >= 0)
-            sim_fail("a lambda's effect of event %llu.%u in shard %u comes twice, or after a later one's",
-                     (unsigned long long)output->revision, output->operation, group);
-        for (; next < events->count && by_revision(&events->items[next], output) < 0; next++, passed++)
-            if (!gaps)
-                sim_fail("a lambda has passed event %llu.%u in shard %u, which is still there",
-                         (unsigned long long)events->items[next].revision, events->items[next].operation, group);
-        next += next < events->count && by_revision(&events->items[next], output) == 0;
-    }
-    return passed == 0 && next == events->count;
-}
-
-/* Each event once, and no other. */
-static bool check_each(uint32_t group, const struct outputs *events, const struct outputs *outputs, bool gaps)
-{
-    size_t next = 0;
-    for (size_t i = 0; i < outputs->count; i++, next++) {
-        const struct event *output = &outputs->items[i], *event = &events->items[next];
-        for (; gaps && next < events->count && by_revision(event, output) < 0; event++)
-            next++;
-        if (next >= events->count || by_revision(event, output) != 0)
-            sim_fail("a lambda's effect %zu in shard %u is of event %llu.%u, not %llu.%u: not once each, in order", i,
-                     group, (unsigned long long)output->revision, output->operation,
-                     next < events->count ? (unsigned long long)event->revision : 0,
-                     next < events->count ? event->operation : 0);
-    }
-    return outputs->count == events->count;
-}
-
-/* False: there are events whose effects are still to come. */
-static bool check_group(uint32_t group, bool complete)
-{
-    struct outputs events = {0}, outputs = {0};
-    char key[16];
-    for (uint32_t number = 0; number < SIM_KEYS; number++) {
-        size_t size = sim_key_name(number, key);
-        if (sim_group_of(key, size) == group && handled_key(key, size))
-            sim_run_history(key, size, collect_event, &events);
-    }
-    if (events.count > 0)
-        qsort(events.items, events.count, sizeof(*events.items), by_revision);
-    sim_run_history(key, sim_run_output(group, key), collect, &outputs);
-    if (sim.disorder && outputs.count > 0)
-        qsort(outputs.items, outputs.count, sizeof(*outputs.items), by_revision);
-    if (sim.retains)
-        place_late(group, &events, &outputs);
-    bool gaps = sim.disorder && !complete;
-    bool all = sim.retains ? check_kept(group, &events, &outputs, gaps) : check_each(group, &events, &outputs, gaps);
-    if (!all && complete)
-        sim_fail("liveness: a lambda handled %zu of %zu events of shard %u, long after the last fault", outputs.count,
-                 events.count, group);
-    free(events.items);
-    free(outputs.items);
-    return all;
-}
-
-bool sim_check_lambdas(bool complete)
-{
-    bool all = true;
-    for (uint32_t group = 1; sim.lambdas && group <= sim.group_count; group++)
-        all = check_group(group, complete) && all;
-    return (!sim.lambdas || sim_check_runs(complete)) && all;
+    ASSERT(self->slot.in_flight == 0 && self->engine.working == 0 && self->engine.turns == NULL);
+    version_unref(self->slot.current);
+    self->slot.current = NULL;
+    delivery_deinit(&self->engine);
 }

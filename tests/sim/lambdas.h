@@ -1,62 +1,113 @@
-/* What lambdas.c and lambda_runs.c share. */
+/* The simulator's lambda. Each node drives the real delivery engine (core/lambda/delivery) in simulated time. */
 #ifndef TESTS_SIM_LAMBDAS_H
 #define TESTS_SIM_LAMBDAS_H
 
-#include "protocol/lambda/run.h"
+/* The client's and the lambdas' headers give this name to different types. */
+#define sluice_codec sluice_lambda_codec
+#include "api/sluice_lambda.h"
+#undef sluice_codec
+
+#include "client/lambda/runs.h"
+#include "core/lambda/delivery/remote__.h"
 #include "tests/sim/sim.h"
 
-#define RUN_EFFECTS_MAX  3u
-#define RUN_HANDLED_KEYS 2u /* the first ones */
-#define RUN_COUNTER_KEY  "outcount"
+#define RUN_LAMBDA       "counter"
+#define RUN_EFFECTS_MAX  3U /* and the events of a batch */
+#define RUN_HANDLED_KEYS 2U /* the first ones */
+#define RUN_WORKERS      2U
 
-struct sim_effect {
-    char key[16], value[96];
-    uint32_t index;
+/* The options of this seed's lambda, and how its handler behaves. */
+struct sim_delivery {
+    enum lambda__order order; /* of its lines */
+    enum { SIM_NO_STATE, SIM_SHARED_STATE, SIM_STATE_BY_KEY } state;
+    uint32_t batch, batch_ms, lateness_ms, queue_events;
+    bool latest, deterministic, placed, network;
+    bool fails;       /* some runs fail once, some always, and some do not return in time */
+    bool upgrades;    /* now and then a node puts another version into service */
+    bool checkpoints; /* feeds defer events, and report their progress beyond the cursor */
+    bool chains;      /* the cluster has RUN_CHAIN_LEVEL */
+    bool one_shard;   /* all effects of an event go to the shard of its output */
+    bool misled;      /* some hints name the wrong shard */
 };
+extern struct sim_delivery sim_delivery;
+extern bool sim_delivers;   /* --delivery: every seed has a lambda */
+extern bool sim_dispatches; /* --dispatch: and its placement is "auto" */
 
-/* What one run of an event does. */
+/* What one run does, as plain data. */
 struct sim_run {
-    struct sim_effect effects[RUN_EFFECTS_MAX];
-    uint32_t count, sent;
-    bool drawn, committed;
+    struct sim_effect {
+        char key[16], value[112];
+    } effects[RUN_EFFECTS_MAX];
+    uint32_t count;
+    bool parks;
+    char state_key[16];                /* empty: it has no state */
     uint64_t counter, counter_version; /* the state that it writes, and the version that it has read */
 };
 
-/* How this seed's lambda behaves: one of four is deterministic and has no generation, as below RUN_LEVEL, and one
- * counts its events in state. */
-static inline bool sim_runs_deterministic(void)
-{
-    return sim.seed / 2 % 4 == 0;
-}
-static inline bool sim_runs_count(void)
-{
-    return sim.seed / 2 % 4 == 1;
-}
+struct sim_worker {
+    struct sim_worker *next;
+    struct sim_node *node;
+    struct lambda__run run;
+    struct sim_run result;
+    struct run_writer writer;
+    uint64_t ends_ns; /* UINT64_MAX: it waits for the store */
+    bool unread;      /* its state could not be read */
+};
 
-/* A third one runs in batches of a random size, where it keeps the shard's order. */
-static inline bool sim_runs_batches(void)
-{
-    return sim.seed / 2 % 4 == 2 && !sim.disorder;
-}
+/* One shard's feed on the node that leads it. */
+struct sim_feed {
+    struct sim_node *node;
+    uint32_t group;
+    struct host_feed *source;
+    struct lambda_feed *sink;
+    bool leads, kicked, refills;
+};
 
-static inline uint64_t sim_run_feed(uint32_t group)
-{
-    return 1000 + 2 * group;
-}
+/* The lambda host of a node. */
+struct sim_lambda {
+    struct sim_user user; /* the node's inner client */
+    struct delivery engine;
+    struct delivery_actions actions;
+    struct lambda__slot slot;
+    struct sim_worker *workers;
+    struct sim_feed feeds[SIM_GROUPS_MAX + 1];
+    uint64_t starts;                             /* of its process */
+    uint64_t poke_ns;                            /* when its next turn is due; 0: none is */
+    uint64_t without_ledger[SIM_GROUPS_MAX + 1]; /* the highest revision whose effects it has sent without one */
+};
 
+/* lambdas.c */
+void sim_lambda_draw(void);
+uint64_t sim_run_feed(uint32_t group);
+void sim_lambda_step(struct sim_node *node, struct delivery_input input);
+/* The node's lambda host gets a turn after so long at the latest. */
+void sim_lambda_poke(struct sim_node *node, uint64_t delay_ns);
+
+/* lambda_runs.c */
 /* The key to which every run of the group's events writes once. */
 size_t sim_run_output(uint32_t group, char out[16]);
-/* Draws the keys, the values and the number of the effects. */
-void sim_run_draw(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation);
-/* Adds an event to a batch: its one effect is the output. */
-void sim_run_join(struct sim_run *run, uint32_t group, uint64_t revision, uint32_t operation);
-/* Takes over what is left of an earlier run. */
-void sim_run_adopt(struct sim_run *run, const void *outbox, size_t size);
+size_t sim_run_extra_key(uint32_t number, char out[16]);
+#define RUN_EXTRA_KEYS 6U
+/* The fields of an effect's value, in order. A parked event's ID is RUN_PARKED. */
+enum { RUN_REVISION, RUN_OPERATION, RUN_GROUP, RUN_ID, RUN_INDEX, RUN_COUNT, RUN_COUNTER, RUN_KEY, RUN_FIELDS };
+#define RUN_PARKED UINT32_MAX
+/* The worker has got a job other than LAMBDA__JOB_ASK. The second ends it, and fills in its outcome. */
+void sim_run_begin(struct sim_worker *worker);
+void sim_run_end(struct sim_worker *worker, struct lambda__outbox *outbox);
+void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out);
+
+/* dispatch.c */
+/* Does the LAMBDA__JOB_ASK. */
+void sim_dispatch(struct sim_node *leader, struct lambda__run *run);
+void sim_guest_ran(struct lambda__guest *guest, const struct sim_run *result);
+void sim_guest_respond(const struct lambda__guest *guest);
+void sim_guest_free(struct lambda__guest *guest);
+/* Prints what all seeds have done. False: they have not reached every outcome of a request. */
+bool sim_dispatch_summary(void);
+
+/* lambda_checks.c */
 /* Visits a key's versions, as any node that holds it shows them. */
 void sim_run_history(const char *key, size_t size, versions_visit visit, void *arg);
-/* Each event shows the effects of one run only, each at most once; with `complete`, all of them. False: some are still
- * to come. */
-bool sim_check_runs(bool complete);
 /* causes.c */
 void sim_check_causes(void);
 

@@ -10,8 +10,8 @@
 #include "core/base/audit.h"
 #include "tests/sim/balance.h"
 #include "tests/sim/delivered.h"
-#include "tests/sim/dispatch.h"
 #include "tests/sim/healing.h"
+#include "tests/sim/lambdas.h"
 #include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/slow_disks.h"
@@ -55,17 +55,13 @@ static void aborted(int number)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
-                                            {"seeds", required_argument, NULL, 'n'},
-                                            {"minutes", required_argument, NULL, 'm'},
-                                            {"steps", required_argument, NULL, 't'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {"zones", required_argument, NULL, 'z'},
-                                            {"healing", no_argument, NULL, 'h'},
-                                            {"balance", no_argument, NULL, 'b'},
-                                            {"dispatch", no_argument, NULL, 'p'},
-                                            {"slow-disks", no_argument, NULL, 'd'},
-                                            {0}};
+    static const struct option options[] = {
+        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
+        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},       {"zones", required_argument, NULL, 'z'},
+        {"healing", no_argument, NULL, 'h'},       {"balance", no_argument, NULL, 'b'},
+        {"dispatch", no_argument, NULL, 'p'},      {"delivery", no_argument, NULL, 'y'},
+        {"slow-disks", no_argument, NULL, 'd'},    {0}};
     uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
@@ -90,7 +86,9 @@ int main(int argc, char **argv)
         else if (option == 'd')
             slow_disks = true;
         else if (option == 'p')
-            sim_dispatches = true;
+            sim_delivers = sim_dispatches = true;
+        else if (option == 'y')
+            sim_delivers = true;
         else if (option == 'v')
             sim.verbose = true;
         else

@@ -6,7 +6,6 @@
 #include "tests/sim/bulk.h"
 #include "tests/sim/clocks.h"
 #include "tests/sim/delivered.h"
-#include "tests/sim/dispatch.h"
 #include "tests/sim/expiry.h"
 #include "tests/sim/frames.h"
 #include "tests/sim/lambdas.h"
@@ -43,7 +42,7 @@ static void draw(void)
     sim.client_count = 2 + (uint32_t)random_below(&sim.random, SIM_CLIENTS_MAX - 1);
     sim.user_count = (uint32_t)random_below(&sim.random, SIM_USERS_MAX + 1);
     sim.replica_count = sim.node_count == 5 && random_below(&sim.random, 2) == 0 ? 3 : sim.node_count;
-    sim.lambdas = random_below(&sim.random, 3) == 0 || sim_dispatches;
+    sim.lambdas = random_below(&sim.random, 3) == 0 || sim_delivers;
     sim.memory_only = random_below(&sim.random, 4) == 0;
     sim.real_log = random_below(&sim.random, 3) == 0;
     sim.keep_versions = !sim.memory_only && random_below(&sim.random, 4) == 0;
@@ -91,7 +90,8 @@ static void draw(void)
         sim.hold_time = sim.seed / 20 % 2 == 0 ? SIM_EPOCH_NS + NS_PER_S : 0;
         sim.keep_versions = !sim.memory_only;
     }
-    sim.disorder = sim.lambdas && !sim.retains && sim.seed % 2 == 0;
+    if (sim.lambdas)
+        sim_lambda_draw();
     if (random_below(&sim.random, 3) == 0) {
         /* A violent run: leaders come and go before they have told everybody anything. */
         sim.faults.crash = 3000 + (uint32_t)random_below(&sim.random, 15000);

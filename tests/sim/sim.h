@@ -214,7 +214,7 @@ struct sim_client {
                 fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(resumed,                   \
                                                                                             "watches resumed")         \
                 x(repeated, "writes repeated by key") x(coded, "patches applied by users' code") x(                    \
-                    effects, "effects of lambdas") x(effects_again, "effects tried again") x(cursors, "cursors moved") \
+                    effects, "requests of lambdas") x(effects_again, "that failed") x(cursors, "cursors moved")        \
                     x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")  \
                         x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(                       \
                             wiped, "nodes made empty") x(relabelled, "nodes relabelled")                               \
@@ -270,7 +270,6 @@ struct sim {
     uint64_t catch_up_rate; /* bytes a second; 0: as always */
     uint32_t behind_max;    /* entries; who lacks more gets a snapshot. 0: nobody */
     bool lambdas;           /* feeds, cursors and effects */
-    bool disorder;          /* lambdas have no order of events; else it is by shard */
     bool real_log;          /* core/versions' own segments over a simulated device, instead of a list of records */
     struct sim_node nodes[SIM_NODES_MAX + 1];
     bool cut[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1]; /* from, to; 0: users */
@@ -280,11 +279,10 @@ struct sim {
     struct sim_direct directs[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1][2]; /* from, to */
     struct map *map; /* the newest that any node has shown; at first: the one that all propose */
     char *map_first;
-    uint32_t map_crcs[SIM_MAPS_MAX];      /* by epoch; 0: not seen */
-    uint64_t quiet_until;                 /* nobody asks for anything new */
-    uint32_t frozen;                      /* the leader that freeze() paused last; 0: none */
-    uint64_t asked_until;                 /* an operator's wish may be under way */
-    uint64_t handled[SIM_GROUPS_MAX + 1]; /* by lambdas, on any node */
+    uint32_t map_crcs[SIM_MAPS_MAX]; /* by epoch; 0: not seen */
+    uint64_t quiet_until;            /* nobody asks for anything new */
+    uint32_t frozen;                 /* the leader that freeze() paused last; 0: none */
+    uint64_t asked_until;            /* an operator's wish may be under way */
     struct sim_bad bad[SIM_BAD_MAX];
     size_t bad_count;
     bool looking;          /* it is the simulator that reads */

@@ -11,14 +11,26 @@
 #define BRANCHING_LENGTHS 3
 #define SAMPLE_IDLE_NS    NS_PER_S
 
+static void park(struct lambda__event *event)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
+                   "%s comes from a chain of %u lambda runs, and max_hops is %u, so it is parked",
+                   lambda__event_label(event).text, lambda__chain_length(event), event->lambda->options.max_hops);
+    lambda__say(slot, "%s", slot->last_failure);
+    lambda__condemn(event, slot->last_failure);
+}
+
 uint64_t lambda__chain_due(struct lambda__event *event)
 {
     struct lambda__slot *slot = event->item.feed->slot;
-    if (event->throttled || event->lambda->options.max_hops != 0 || event->item.feed->guest != NULL)
+    if (event->item.feed->guest == NULL && event->lambda->options.max_hops != 0)
+        park(event);
+    if (event->gates == LAMBDA__THROTTLED || event->lambda->options.max_hops != 0 || event->item.feed->guest != NULL)
         return 0;
-    uint64_t now = clock_monotonic_ns();
+    uint64_t now = slot->delivery->now_ns;
     bool begins = slot->throttled_ns + NS_PER_S < now;
-    event->throttled = true;
+    event->gates = LAMBDA__THROTTLED;
     slot->statistics.throttled++;
     slot->throttled_ns += SPACING_NS;
     if (slot->throttled_ns < now + HOP_PAUSE_NS)
@@ -28,21 +40,8 @@ uint64_t lambda__chain_due(struct lambda__event *event)
                    "End the loop, set max_hops, or mark the cycle in a graph with \"loop\": true",
                    lambda__event_label(event).text, lambda__chain_length(event));
     if (begins)
-        lambda__print(slot, "%s", slot->last_failure);
+        lambda__say(slot, "%s", slot->last_failure);
     return slot->throttled_ns;
-}
-
-void lambda__chain_pick(struct lambda__event *event)
-{
-    struct lambda__slot *slot = event->item.feed->slot;
-    if (event->lambda->options.max_hops == 0 || event->item.feed->guest != NULL)
-        return;
-    (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
-                   "%s comes from a chain of %u lambda runs, and max_hops is %u, so it is parked",
-                   lambda__event_label(event).text, lambda__chain_length(event), event->lambda->options.max_hops);
-    lambda__print(slot, "%s", slot->last_failure);
-    /* Without memory for the note the event runs, and the chain's next event is parked. */
-    event->parked = event->sending = lambda__park(event, slot->last_failure, &event->outbox);
 }
 
 /* A loop with two writes per run needs 2^100 events to get a long chain. One origin is followed at a time, until it
@@ -56,7 +55,7 @@ void lambda__chain_sample(const struct lambda__event *event)
         run_origin_cycle_hops(&event->origin) != 0 || event->attempts != 0 || event->conflicts != 0 || event->timer ||
         lambda__chain_long(event))
         return;
-    uint64_t now = clock_monotonic_ns();
+    uint64_t now = slot->delivery->now_ns;
     if (self->origin != event->origin.id) {
         if (now < self->seen_ns + SAMPLE_IDLE_NS)
             return;
@@ -71,5 +70,5 @@ void lambda__chain_sample(const struct lambda__event *event)
                    "lambda write several keys that it watches? End the loop, or set max_hops",
                    (unsigned long long)self->events, lambda__event_label(event).text, lambda__chain_length(event));
     if (self->events == BRANCHING_EVENTS)
-        lambda__print(slot, "%s", slot->last_failure);
+        lambda__say(slot, "%s", slot->last_failure);
 }

@@ -3,8 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/crc.h"
-#include "core/lambda/delivery/feed__.h"
+#include "core/lambda/delivery/delivery__.h"
 
 #define LAG_NS             NS_PER_S /* an event lags if one that is so much newer has finished */
 #define FINISHED_BYTES_MAX (256U << 10)
@@ -16,14 +15,6 @@ static int by_hash(const void *left, const void *right)
     return (a->hash > b->hash) - (a->hash < b->hash);
 }
 
-bool lambda__checkpoint_covers(const struct lambda_feed *feed, const struct version *version)
-{
-    const struct run_checkpoint inherited =
-        run_checkpoint_read(feed->checkpoint.inherited.data, feed->checkpoint.inherited.size);
-    return version->revision <= inherited.revision &&
-           run_checkpoint_covers(inherited, version->revision, crc32c(version->key, version->key_size));
-}
-
 void lambda__checkpoint_note(const struct lambda__event *event)
 {
     struct lambda_feed *feed = event->item.feed;
@@ -31,21 +22,22 @@ void lambda__checkpoint_note(const struct lambda__event *event)
     const uint64_t number = lambda__event_number(event);
     const bool ahead = (feed->oldest != NULL && feed->oldest->time + LAG_NS < event->time) ||
                        lambda__deferred_before(&feed->deferred, number);
-    if (!ahead || feed->generation == 0 || atomic_load(&feed->stopped))
+    if (!ahead || feed->generation == 0 || lambda__feed_stopping(feed))
         return;
     self->due = true;
     /* An outbox that is not listed stays until the cursor passes it. */
-    if (event->outbox.committed && event->outbox.first == NULL && self->finished.size < FINISHED_BYTES_MAX)
+    if (event->outbox.commit == LAMBDA__DONE && event->outbox.first == NULL && self->finished.size < FINISHED_BYTES_MAX)
         (void)!bytes_append(&self->finished, &number, sizeof(number));
 }
 
-void lambda__checkpoint_prepare(struct lambda_feed *feed, uint64_t now)
+/* A snapshot says what had been queued, so it is of no use while some of that is still in the intake. */
+static void take_snapshot(struct lambda_feed *feed)
 {
-    struct lambda__checkpoint *self = &feed->checkpoint;
-    if (!self->due || now < feed->report_at_ns || atomic_load(&feed->deferred.snapshot) == NULL)
-        return;
-    free(self->backlogs);
-    self->backlogs = atomic_exchange(&feed->deferred.snapshot, NULL);
+    struct lambda__backlogs *snapshot = atomic_exchange(&feed->deferred.snapshot, NULL);
+    const bool usable = snapshot != NULL && atomic_load(&feed->offered) == feed->entered;
+    free(usable ? feed->checkpoint.backlogs : snapshot);
+    if (usable)
+        feed->checkpoint.backlogs = snapshot;
 }
 
 /* Lists each unfinished key once. If they do not fit, there is no checkpoint. */
@@ -82,6 +74,7 @@ void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *repo
     *report = (struct run_progress){0};
     if (!self->due)
         return;
+    take_snapshot(feed);
     if (self->skips > 0) {
         self->skips--;
     } else if (feed->dropped == 0) {

@@ -1,46 +1,123 @@
-/* When and how an event reaches its handler: skipping to the latest, micro-batches, long chains and backfills. See
- * docs/design/lambdas.md. Under host->lock unless a comment says otherwise. */
+/* What the parts of the engine call in each other, all within a step. */
 #ifndef LAMBDA_DELIVERY_INTERNAL_H
 #define LAMBDA_DELIVERY_INTERNAL_H
 
-#include "core/lambda/effects/effects__.h"
+#include "core/lambda/delivery/job__.h"
+
+static inline struct delivery *lambda__delivery(const struct lambda__event *event)
+{
+    return event->item.feed->delivery;
+}
+
+/* The next DELIVERY_TIME must come by then. */
+static inline void lambda__due(struct delivery *self, uint64_t at_ns)
+{
+    if (at_ns < self->due_ns)
+        self->due_ns = at_ns;
+}
+
+/* May an earlier generation of the feed have committed a run of it? */
+static inline bool lambda__event_inherited(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    return event->time <= feed->inherited && feed->generation != 0 && event->gates == LAMBDA__FRESH &&
+           (feed->fresh == 0 || lambda__event_number(event) < feed->fresh);
+}
+
+/* Does its next worker leave the lambda's code alone? It then needs no slot, and stays on this node. */
+static inline bool lambda__event_needs_no_code(const struct lambda__event *event)
+{
+    return event->park_reason != NULL || event->lost;
+}
+
+/* notes.c */
+/* NULL: no memory, and nothing is told. */
+struct delivery_note *lambda__note(struct lambda__slot *slot, int kind, size_t text_size);
+void lambda__say(struct lambda__slot *slot, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void lambda__warn(struct lambda__slot *slot, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void lambda__stall_say(struct lambda_feed *feed, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* event.c */
+/* Asserts that the transition exists. */
+void lambda__event_become(struct lambda__event *event, enum lambda__event_state state);
+/* `due_ns` is 0 for a wait without an alarm. */
+void lambda__event_wait(struct lambda__event *event, enum lambda__wait reason, uint64_t due_ns);
+void lambda__event_alarm(struct lambda__event *event, uint64_t due_ns);
+/* Makes it QUEUED, and takes it out of the lists of its state. It must not be running or have requests in flight. */
+void lambda__event_recall(struct lambda__event *event);
+/* The same, and it begins again as soon as it may. */
+void lambda__event_reconsider(struct lambda__event *event);
+/* It has been handled, parked or skipped. */
+void lambda__event_finish(struct lambda__event *event);
+/* It is given up undone: the cursor stays before it. */
+void lambda__event_discard(struct lambda__event *event);
+/* It leaves its feed, and is freed after the step. */
+void lambda__event_remove(struct lambda__event *event);
+
+/* lines.c */
+void lambda__line_enter(struct lambda__event *event);
+void lambda__line_leave(struct lambda__event *event);
+/* `fresh` is a copy of `event`, and takes its place. */
+void lambda__line_replace(struct lambda__event *event, struct lambda__event *fresh);
+/* Before the step ends, the line sends what it can and lets its runner begin. */
+void lambda__line_touch(struct lambda__line *line);
+/* The same for all lines of the feed. */
+void lambda__lines_touch(struct lambda_feed *feed);
+/* The line is touched when one of its lambda's requests returns. */
+void lambda__line_starve(struct lambda__line *line);
+/* Takes it out of its list. */
+void lambda__line_unlist(struct lambda__line *line);
+/* Gives the feed the order of the version in service, as soon as none of its events has begun. */
+void lambda__order_follow(struct lambda_feed *feed);
+/* Looks at the lines that were touched. */
+void lambda__lines_settle(struct delivery *self);
+/* The event is back from a worker or a request. True: its line is `spoiled`, so it is QUEUED again. */
+bool lambda__line_rejects(struct lambda__event *event);
+
+/* gates.c */
+/* For a QUEUED runner: moves it on to whatever is next for it, unless something keeps it there. */
+void lambda__gates_pass(struct lambda__event *event);
+/* Is it for the version that it was given to, whatever comes of it there? That one is in service, or the next one does
+ * not watch the key. Another node's event is for the version that was asked for. */
+bool lambda__event_stays(const struct lambda__event *event);
+
+/* ready.c */
+void lambda__ready_add(struct lambda__event *event);
+/* Puts a live event into its lambda's list, behind another live one or (NULL) at the front. */
+void lambda__ready_insert(struct lambda__event *before, struct lambda__event *event);
+void lambda__ready_remove(struct lambda__event *event);
+/* DELIVERY_WORKER */
+void lambda__run_begin(struct delivery *self, struct lambda__run *run);
+
+/* outcome.c */
+/* DELIVERY_RAN */
+void lambda__run_end(struct delivery *self, struct lambda__run *run);
+/* Gives up the runs that do not return. */
+void lambda__runs_watch(struct delivery *self);
+/* These four take an event that is RUNNING or AWAY. */
+/* Takes the contents of `outbox`. */
+void lambda__succeeded(struct lambda__event *event, struct lambda__outbox *outbox);
+void lambda__failed(struct lambda__event *event, const char *error);
+/* The run is repeated, which is no failure. This one also takes an event that is QUEUED again. */
+void lambda__conflicted(struct lambda__event *event);
+/* Makes its next worker park it. */
+void lambda__condemn(struct lambda__event *event, const char *reason);
 
 /* latest.c */
 /* The event has just become its feed's newest: it supersedes the waiting event of its key. */
 void lambda__latest_enter(struct lambda__event *event);
-/* `event` was picked and is not `sending`. Returns the event to work on in its place, which may be itself. */
+/* `event` was picked. Returns the event to run in its place, which may be itself; NULL: none. */
 struct lambda__event *lambda__latest_pick(struct lambda__event *event);
 
 /* batch.c */
-#define LAMBDA__BATCH_BYTES_MAX (64u << 20) /* of the values of a batch of several events */
-/* A copy of a batch's events that outlives them, because a feed can stop during a run. */
-struct lambda__batch {
-    atomic_uint refs;
-    uint32_t count;
-    const struct sluice_event *events[LAMBDA_BATCH_MAX];
-    struct lambda__member {
-        struct sluice_event view;
-        struct buf *owner;
-        uint32_t content_type_size; /* with its trace context */
-    } members[];
-};
 /* The event has just become its feed's newest, and may fill the batch for which the oldest one waits. */
 void lambda__batch_enter(struct lambda__event *event);
 /* Until when the event, which may begin, waits for its batch to fill; 0: it does not. */
 uint64_t lambda__batch_due(const struct lambda__event *event);
 /* The event is about to begin a run, and takes the events behind it along. NULL: it runs alone. */
 struct lambda__batch *lambda__batch_form(struct lambda__event *event);
-/* Without the lock: a batch of these events, which it copies. NULL: no memory. */
-struct lambda__batch *lambda__batch_of(struct lambda__event *const *events, uint32_t count);
-/* Without the lock: `view` becomes the batch's last event, and the context reads as of that. */
-void lambda__batch_open(struct lambda__batch *self, struct sluice_event *view, struct sluice_context *context);
-/* Any thread; both accept NULL. */
-struct lambda__batch *lambda__batch_ref(struct lambda__batch *self);
-void lambda__batch_unref(struct lambda__batch *self);
 /* The run has failed. True: it was a batch, whose events now run one by one so that only the faulty one is parked. */
 bool lambda__batch_split(struct lambda__event *event);
-/* The event is finished but still in its feed. Finishes the others that its commit covers. */
-void lambda__batch_done(struct lambda__event *event);
 
 /* chain.c */
 #define LAMBDA__CHAIN_LONG 100u /* hops from which an event is reported and throttled, unless max_hops is set */
@@ -54,31 +131,48 @@ static inline bool lambda__chain_long(const struct lambda__event *event)
     uint32_t limit = event->lambda->options.max_hops;
     return lambda__chain_length(event) >= (limit != 0 ? limit : LAMBDA__CHAIN_LONG);
 }
-/* For an event of a long chain that may begin: until when it is throttled; 0: it is not. */
+/* For an event of a long chain that may begin: until when it is throttled; 0: it is not, though it may be parked. */
 uint64_t lambda__chain_due(struct lambda__event *event);
-/* For an event of a long chain that was picked and is not `sending`: parks it if the lambda has max_hops. */
-void lambda__chain_pick(struct lambda__event *event);
 /* For an event that is about to run: reports a loop that branches, whose chains never get long. */
 void lambda__chain_sample(const struct lambda__event *event);
-
-/* unsent.c */
-/* A worker is done with the event for now. `unsent`: it has to be taken up again, because a write got `status`. */
-void lambda__unsent_note(struct lambda__event *event, bool unsent, enum sluice_status status);
-/* How long an event that was noted as unsent waits for its next attempt. */
-uint64_t lambda__unsent_pause(const struct lambda__event *event);
-/* The event has just left its feed. If it was blocked, or the oldest, blocked events try again early. */
-void lambda__unsent_leave(struct lambda__event *event);
-/* The event's turn has come. True: it is QUEUED again, because its feed holds too many unsent effects. */
-bool lambda__unsent_withhold(struct lambda__event *event);
-/* Makes the withheld events ready that may run now. */
-void lambda__unsent_release(struct lambda_feed *feed);
 
 /* backfill.c */
 /* Must this result of a live event wait for a split backfill, because its effect depends on their order? */
 bool lambda__backfill_holds(struct lambda__event *event);
-/* Needs no lock. False: there is no need to ask that. */
-bool lambda__backfill_concerns(const struct lambda__event *event);
-/* Adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */
-void lambda__backfill_show(const struct lambda_feed *feed, struct json_t *entry);
+/* The lambda's backfill may have ended in this shard, or with 0 in any: its HELD events are considered again. */
+void lambda__backfill_release(struct lambda__slot *slot, uint32_t shard);
+/* Between steps: adds the progress of the feed's backfill, if it has one, to the feed's entry in the status. */
+void lambda__backfill_show(struct lambda_feed *feed, struct json_t *entry);
+
+/* feed.c */
+void lambda__feed_enter(struct lambda_feed *feed);
+void lambda__feed_take(struct lambda__event *event);
+void lambda__feed_stop(struct lambda_feed *feed);
+/* The last event has left a feed that is STOPPING. */
+void lambda__feed_drained(struct lambda_feed *feed);
+/* Tells the reactor if it has been waiting for room in the feed's queue. */
+void lambda__feed_room(struct lambda_feed *feed);
+/* DELIVERY_VERSIONS */
+void lambda__feeds_follow(struct lambda__slot *slot);
+
+/* cursor.c */
+struct lambda__request;
+/* The feed's cursor is looked at by then. */
+void lambda__cursor_due(struct lambda_feed *feed, uint64_t at_ns);
+/* A shard is waiting for the cursor. */
+void lambda__cursor_hurry(struct lambda_feed *feed);
+void lambda__cursor_look(struct lambda_feed *feed);
+void lambda__cursor_responded(struct lambda__request *request);
+
+/* checkpoint.c */
+/* The event has left its feed. */
+void lambda__checkpoint_note(const struct lambda__event *event);
+/* Adds the progress beyond the cursor to a report. The caller frees its lists. */
+void lambda__checkpoint_take(struct lambda_feed *feed, struct run_progress *report);
+
+/* arrival.c */
+/* The event is done with. */
+void lambda__arrived(const struct lambda__event *event);
+void lambda__effect_arrived(const struct lambda__event *event, const struct lambda__effect *effect);
 
 #endif

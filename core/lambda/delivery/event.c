@@ -1,161 +1,146 @@
-/* Events and their memory.
- *
- * The reactor makes them and workers are done with them. An allocator that gets back on one thread what another took
- * from it costs a quarter of all that an event costs, so a number of them go round: workers hand their memory back. */
-#include <stdlib.h>
-#include <string.h>
+/* The states of an event, and its end. */
+#include <utlist.h>
 
-#include "core/base/crc.h"
-#include "core/base/memory/shared.h"
-#include "core/lambda/delivery/feed__.h"
-#include "protocol/stored_type.h"
+#include "core/lambda/commit/commit__.h"
+#include "core/lambda/delivery/calls__.h"
+#include "core/lambda/delivery/remote__.h"
 
-#define SPARE_BYTES 640u  /* of an event with such memory; larger ones are allocated */
-#define SPARE_MAX   1024u /* events */
+#define TO(state) (1U << LAMBDA__##state)
 
-/* All `size` bytes are zero. `spares`: the caller is the reactor. */
-static struct lambda__event *take(struct lambda_host *host, size_t size, bool spares)
+/* docs/design/delivery.md gives the reason for each. */
+static const unsigned transitions[] = {
+    [LAMBDA__NEW] = TO(QUEUED),
+    [LAMBDA__QUEUED] = TO(LOOKING) | TO(WAITING) | TO(READY) | TO(RUNNING) | TO(GONE),
+    [LAMBDA__LOOKING] = TO(QUEUED) | TO(WAITING) | TO(SENDING),
+    [LAMBDA__WAITING] = TO(QUEUED),
+    [LAMBDA__READY] = TO(QUEUED),
+    [LAMBDA__RUNNING] = TO(QUEUED) | TO(WAITING) | TO(AWAY) | TO(HELD) | TO(SENDING),
+    [LAMBDA__AWAY] = TO(QUEUED) | TO(WAITING) | TO(HELD) | TO(SENDING),
+    [LAMBDA__HELD] = TO(QUEUED) | TO(WAITING) | TO(SENDING),
+    [LAMBDA__SENDING] = TO(STALLED) | TO(QUEUED) | TO(GONE),
+    [LAMBDA__STALLED] = TO(SENDING) | TO(QUEUED),
+    [LAMBDA__GONE] = 0,
+};
+
+static inline bool has_begun(enum lambda__event_state state)
 {
-    bool pooled = spares && size <= SPARE_BYTES;
-    if (pooled && host->spare == NULL)
-        host->spare = atomic_exchange(&host->given, NULL);
-    struct lambda__event *event = pooled ? host->spare : NULL;
-    if (event != NULL) {
-        host->spare = event->list_next;
-    } else {
-        pooled = pooled && host->spared < SPARE_MAX;
-        event = malloc(pooled ? SPARE_BYTES : size);
-        if (event == NULL)
-            return NULL;
-        if (pooled)
-            host->spared++;
-    }
-    memset(event, 0, size);
-    event->pooled = pooled;
-    return event;
+    return ((TO(LOOKING) | TO(RUNNING) | TO(AWAY) | TO(HELD) | TO(SENDING) | TO(STALLED)) >> state & 1) != 0;
 }
 
-static void give(struct lambda_host *host, struct lambda__event *event)
+void lambda__event_become(struct lambda__event *event, enum lambda__event_state state)
 {
-    if (!event->pooled) {
-        free(event);
+    struct lambda_feed *feed = event->item.feed;
+    ASSERT((transitions[event->state] >> state & 1) != 0);
+    if (alarm_is_set(&event->alarm))
+        alarms_cancel(&feed->delivery->event_alarms, &event->alarm);
+    if (event->state == LAMBDA__AWAY)
+        DL_DELETE(feed->delivery->away, event);
+    else if (state == LAMBDA__AWAY)
+        DL_APPEND(feed->delivery->away, event);
+    feed->begun += (unsigned)has_begun(state) - (unsigned)has_begun(event->state);
+    event->state = state;
+}
+
+void lambda__event_alarm(struct lambda__event *event, uint64_t due_ns)
+{
+    struct delivery *delivery = lambda__delivery(event);
+    alarms_set(&delivery->event_alarms, &event->alarm, due_ns);
+    lambda__due(delivery, due_ns);
+}
+
+void lambda__event_wait(struct lambda__event *event, enum lambda__wait reason, uint64_t due_ns)
+{
+    lambda__event_become(event, LAMBDA__WAITING);
+    event->wait = reason;
+    if (due_ns != 0)
+        lambda__event_alarm(event, due_ns);
+}
+
+void lambda__event_recall(struct lambda__event *event)
+{
+    if (event->state == LAMBDA__QUEUED)
         return;
+    if (event->state == LAMBDA__READY)
+        lambda__ready_remove(event);
+    else if (event->route.node != 0)
+        lambda__away_over(event);
+    else if (event->state == LAMBDA__WAITING && event->wait == LAMBDA__FOR_STATE)
+        lambda__name_leave(event);
+    const bool had_result = event->state == LAMBDA__HELD || lambda__event_sends(event);
+    lambda__event_become(event, LAMBDA__QUEUED);
+    if (had_result) {
+        lambda__names_release(event, false);
+        lambda__outbox_clear(&event->outbox);
+        lambda__unsent_count(event);
     }
-    event->list_next = atomic_load_explicit(&host->given, memory_order_relaxed);
-    while (!atomic_compare_exchange_weak(&host->given, &event->list_next, event))
-        continue;
 }
 
-static void spares_free(struct lambda__event *event)
+void lambda__event_reconsider(struct lambda__event *event)
 {
-    while (event != NULL) {
-        struct lambda__event *next = event->list_next;
-        free(event);
-        event = next;
+    lambda__event_recall(event);
+    lambda__line_touch(event->line);
+}
+
+void lambda__event_remove(struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    struct delivery_actions *actions = feed->delivery->actions;
+    const bool was_oldest = event->older == NULL;
+    lambda__line_leave(event);
+    lambda__event_become(event, LAMBDA__GONE);
+    *(event->older != NULL ? &event->older->newer : &feed->oldest) = event->newer;
+    *(event->newer != NULL ? &event->newer->older : &feed->newest) = event->older;
+    atomic_fetch_sub(&feed->queued_events, 1);
+    atomic_fetch_sub(&feed->queued_bytes, event->value_size);
+    if (event->share != NULL)
+        lambda__share_refund(event);
+    else if (atomic_load(&feed->deferred.first) != 0) /* a backlog may be waiting for its room */
+        atomic_store(&feed->deferred.wants_refill, true);
+    if (atomic_load(&feed->deferred.enabled))
+        lambda__checkpoint_note(event);
+    if (event->name != NULL)
+        lambda__name_leave(event);
+    if (event->stall.bytes != 0 || feed->withholds || feed->blocked_events != NULL)
+        lambda__unsent_leave(event, was_oldest);
+    event->next = actions->finished;
+    actions->finished = event;
+    lambda__feed_room(feed);
+    if (feed->oldest == NULL && feed->state == LAMBDA__STOPPING)
+        lambda__feed_drained(feed);
+}
+
+static void count_finished(struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    lambda__call_finished(event);
+    if (event->outbox.kind != LAMBDA__PARKS && !event->superseded)
+        lambda__arrived(event);
+    if (event->revision > feed->done)
+        feed->done = event->revision;
+}
+
+void lambda__event_finish(struct lambda__event *event)
+{
+    struct lambda_feed *feed = event->item.feed;
+    count_finished(event);
+    if (event->outbox.states != NULL)
+        lambda__names_release(event, true);
+    if (event->outbox.covered > feed->covered)
+        feed->covered = event->outbox.covered;
+    while (event->behind != NULL && lambda__event_number(event->behind) <= event->batch_end) {
+        count_finished(event->behind);
+        lambda__event_remove(event->behind);
     }
+    /* A backfill's end lets the live results go that wait for it. */
+    const bool ends = feed->background != 0 && feed->oldest == feed->newest;
+    lambda__cursor_due(feed, feed->delivery->now_ns + (ends ? 0 : feed->delivery->options.cursor_ns));
+    lambda__event_remove(event);
 }
 
-void lambda__spares_free(struct lambda_host *host)
+void lambda__event_discard(struct lambda__event *event)
 {
-    spares_free(host->spare);
-    spares_free(atomic_load(&host->given));
-}
-
-struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lambda *lambda,
-                                           const struct version *version, const struct run_origin *origin)
-{
-    size_t size = sizeof(struct lambda__event) + version->key_size + version->content_type_size + 2;
-    struct lambda__event *event = take(feed->host, size, feed->guest == NULL);
-    if (event == NULL)
-        return NULL;
-    event->item = (struct lambda__item){.feed = feed, .kind = LAMBDA__ITEM_EVENT};
-    event->value = version->value;
-    event->value_size = version->value_size;
-    struct buf *shared = shared_find(version->owner, version->value, version->value_size);
-    if (shared != NULL) { /* the entry's own mapping of it would have to be faulted in */
-        event->owner = buf_ref(shared);
-        event->value = shared->data;
-    } else if (version->owner != NULL) {
-        event->owner = buf_ref(version->owner);
-    } else if (version->value != NULL) {
-        event->owner = buf_dup(version->value, version->value_size);
-        if (event->owner == NULL) {
-            give(feed->host, event);
-            return NULL;
-        }
-        event->value = event->owner->data;
-    }
-    event->lambda = lambda_ref(lambda);
-    event->version = version->version;
-    event->revision = version->revision;
-    event->ballot = feed->ballot_revision == version->revision ? feed->ballot : 0;
-    event->time = version->time;
-    event->object_time = version->object_time;
-    event->origin = *origin;
-    event->operation = version->operation;
-    event->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
-    event->lost = (version->flags & VERSION_LOST) != 0;
-    event->hash = crc32c(version->key, version->key_size);
-    event->key_size = version->key_size;
-    event->content_type_size = version->content_type_size;
-    memcpy(event->text, version->key, version->key_size);
-    if (version->content_type_size > 0)
-        memcpy(event->text + version->key_size + 1, version->content_type, version->content_type_size);
-    return event;
-}
-
-struct sluice_event lambda__event_view(const struct lambda__event *event)
-{
-    const struct lambda_feed *feed = event->item.feed;
-    const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
-    const uint64_t timeout_ns = lambda__deadline_ns(event->lambda);
-    return (struct sluice_event){
-        .size = sizeof(struct sluice_event),
-        .attempt = event->attempts,
-        .object =
-            {
-                .key = lambda__event_key(event),
-                .content_type = lambda__event_content_type(event),
-                .value = event->value,
-                .size = event->value_size,
-                .version = event->version,
-                .revision = feed->triggers ? 0 : event->revision,
-                .time_ns = event->time,
-                .object_time_ns = event->object_time,
-                .shard = feed->shard,
-                .deleted = event->deleted,
-            },
-        .timeout_ns = timeout_ns,
-        .origin_time_ns = event->origin.time,
-        .origin_object_time_ns = event->origin.object_time,
-        .hops = event->origin.hops,
-        .labels = labels,
-        /* With every member named, the compiler does not clear the whole structure first. */
-        .traceparent = NULL,
-        .run_traceparent = NULL,
-        .timer = NULL,
-        .window_start_ns = 0,
-        .window_end_ns = 0,
-        .inputs = NULL,
-        .input_count = 0,
-        .arrived = 0,
-    };
-}
-
-void lambda__event_free(struct lambda__event *event)
-{
-    struct lambda_host *host = event->lambda->host;
-    lambda__arena_free(&event->outbox.arena);
-    buf_unref(event->owner);
-    lambda_unref(event->lambda);
-    give(host, event);
-}
-
-void lambda__garbage_free(struct lambda__event *garbage)
-{
-    while (garbage != NULL) {
-        struct lambda__event *next = garbage->list_next;
-        lambda__event_free(garbage);
-        garbage = next;
-    }
+    struct lambda_feed *feed = event->item.feed;
+    if (feed->dropped == 0 || event->revision < feed->dropped)
+        feed->dropped = event->revision;
+    lambda__event_remove(event);
 }

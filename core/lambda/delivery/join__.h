@@ -2,28 +2,36 @@
 #ifndef LAMBDA_JOIN_INTERNAL_H
 #define LAMBDA_JOIN_INTERNAL_H
 
-#include "core/lambda/run/run__.h"
+#include "core/lambda/delivery/feed__.h"
+
+struct lambda__join {
+    uint64_t event_time; /* that the run has waited for */
+    uint64_t cut;        /* of its reads by event time */
+    uint64_t reach;      /* no such read has shown a version with a later timestamp */
+};
+/* Any thread. */
+struct lambda__join lambda__join_of(const struct lambda *lambda, uint64_t time, uint64_t object_time);
 
 static inline bool lambda__joins(const struct lambda *lambda)
 {
     return lambda->options.wait_for[0] != '\0';
 }
 
-/* These need host->lock. */
-/* Takes the pools' lateness from the map. */
-void lambda__joins_follow(struct lambda_host *host, const struct map *map);
+/* These belong to the engine. */
 /* How long after its commit the event may run. */
 uint64_t lambda__join_delay(const struct lambda__event *event);
 /* Is it still too early for the event to run? */
 bool lambda__join_pending(const struct lambda__event *event);
 /* The monotonic time until which the event is held back, also for its batch to fill; 0: it is not. */
-uint64_t lambda__join_due(struct lambda__event *event);
-
-/* Sets context->join for a run whose events are known. */
-void lambda__join_begin(struct sluice_context *context);
+uint64_t lambda__join_due(const struct lambda__event *event);
 /* A timestamp that the writes of the run must follow, as they follow the versions that it joined. */
 uint64_t lambda__join_after(const struct lambda__event *event);
+
 /* Lets a read also see all versions up to this timestamp. */
-void lambda__join_extend(struct lambda_call *call, uint64_t time);
+static inline void lambda__join_extend(struct lambda_call *call, uint64_t time)
+{
+    call->at = call->at > time ? call->at : time;
+    call->cut_time = call->cut_time > time ? call->cut_time : time;
+}
 
 #endif

@@ -2,24 +2,29 @@
  *
  * Nothing records a skip. A new leader skips again whatever has a newer version in its shard, so it never runs an event
  * after a later one of the same key. An earlier leader may have committed a run of the event, though. Such an event
- * therefore stays in its line, without its value, and is sent like a run without effects: that finds the commit and
- * finishes its outbox. */
+ * therefore stays in its line, without its value, until the feed has looked for that commit. */
 #include <string.h>
 
-#include "core/lambda/calls__.h"
+#include "core/lambda/delivery/calls__.h"
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
-#include "core/lambda/run/run__.h"
+
+/* May a newer event supersede it? The origin decides, because later stages get a backfill's results as new writes. */
+static bool skips(const struct lambda__event *event, const struct lambda *lambda)
+{
+    return event->park_reason == NULL && event_rule_skips(lambda__rule(event->item.feed, lambda), event->origin.time);
+}
 
 static void supersede(struct lambda__event *event)
 {
+    struct lambda_feed *feed = event->item.feed;
     if (event->superseded)
         return;
     event->superseded = true;
     if (!lambda__event_inherited(event))
         lambda__call_finished(event);
-    event->item.feed->slot->statistics.superseded++;
-    atomic_fetch_sub(&event->item.feed->queued_bytes, event->value_size);
+    feed->slot->statistics.superseded++;
+    atomic_fetch_sub(&feed->queued_bytes, event->value_size);
     if (event->share != NULL) /* it was queued under the order "key" */
         lambda__share_refund(event);
     event->share = NULL;
@@ -29,77 +34,74 @@ static void supersede(struct lambda__event *event)
     event->value_size = 0;
 }
 
-static void drop(struct lambda__event *event)
-{
-    lambda__call_finished(event);
-    lambda__event_remove(event);
-    lambda__garbage_add(event->item.feed->host, event);
-}
-
+/* With batches, the line has the events of all keys. */
 static struct lambda__event *previous_of_key(const struct lambda__event *event)
 {
-    struct lambda__event *other = event->older;
+    struct lambda__event *other = event->ahead;
     while (other != NULL &&
            (lambda__event_internal(other) || other->hash != event->hash || other->key_size != event->key_size ||
             memcmp(other->text, event->text, event->key_size) != 0))
-        other = other->older;
+        other = other->ahead;
     return other;
 }
 
 static void supersede_previous(struct lambda__event *event)
 {
-    const struct lambda_feed *feed = event->item.feed;
     struct lambda__event *previous = lambda__event_internal(event) ? NULL : previous_of_key(event);
-    if (previous == NULL || !lambda__skips(previous, event->lambda) || previous->state == LAMBDA__HELD ||
-        previous->sending || previous->node != 0 || lambda__event_number(previous) <= feed->pinned)
+    if (previous == NULL || !skips(previous, event->lambda) ||
+        lambda__event_number(previous) <= event->item.feed->pinned ||
+        (previous->state != LAMBDA__QUEUED && previous->state != LAMBDA__WAITING && previous->state != LAMBDA__READY))
         return;
     supersede(previous);
     event->entered_ns = previous->entered_ns; /* or a key that changes often would wait for its batch for ever */
     if (previous->state == LAMBDA__QUEUED && !lambda__event_inherited(previous))
-        drop(previous);
+        lambda__event_finish(previous);
 }
 
 /* An event that waits for a join supersedes no other yet, or a busy key would never run. */
 void lambda__latest_enter(struct lambda__event *event)
 {
     event->item.feed->slot->statistics.superseded += event->superseded;
-    event->postponed = lambda__join_pending(event);
-    if (!event->postponed)
+    if (!lambda__join_pending(event))
         supersede_previous(event);
 }
 
-/* Batches have no lines of keys in which to look for a newer event. */
-static void supersede_postponed(const struct lambda__event *first)
+/* In a line of all keys, the next event need not be the newer one of the same key. */
+static void supersede_after_joins(const struct lambda__event *first)
 {
-    for (struct lambda__event *each = first->newer; each != NULL && !lambda__join_pending(each); each = each->newer) {
-        if (each->postponed)
+    struct lambda_feed *feed = first->item.feed;
+    for (struct lambda__event *each = first->behind; each != NULL && !lambda__join_pending(each); each = each->behind) {
+        if (lambda__event_number(each) < feed->supersedes_from)
+            continue;
+        feed->supersedes_from = lambda__event_number(each) + 1;
+        struct lambda__event *previous = lambda__event_internal(each) ? NULL : previous_of_key(each);
+        if (previous != first)
             supersede_previous(each);
-        each->postponed = false;
+        else if (skips(first, each->lambda) && lambda__event_number(first) > feed->pinned)
+            supersede(previous);
     }
 }
 
 /* The newer event takes the older one's turn. At the end of the ready list it could be superseded again and again. */
 struct lambda__event *lambda__latest_pick(struct lambda__event *event)
 {
-    if (lambda__joins(event->lambda) && event->lambda->options.batch > 1)
-        supersede_postponed(event);
-    for (struct lambda__event *next = event->behind; next != NULL && lambda__skips(event, event->lambda);
+    const bool by_key = event->item.feed->order == LAMBDA__BY_KEY;
+    if (lambda__joins(event->lambda) && !by_key)
+        supersede_after_joins(event);
+    for (struct lambda__event *next = event->behind; by_key && next != NULL && skips(event, event->lambda);
          next = event->behind) {
         if (lambda__event_internal(event) || lambda__event_internal(next) || lambda__join_pending(next))
             break;
         supersede(event);
-        if (lambda__event_inherited(event) || next->lambda != event->lambda || next->state != LAMBDA__QUEUED ||
-            next->sending)
-            break;
-        next->state = LAMBDA__HELD;
-        drop(event);
+        if (next->lambda != event->lambda || lambda__event_inherited(next) || lambda__event_needs_no_code(next) ||
+            lambda__chain_long(next) || event->lost ||
+            (event->line->results > 0 && next->attempts + next->conflicts > 0))
+            break; /* it must pass the gates */
+        lambda__event_finish(event);
         event = next;
     }
-    event->sending = event->superseded;
-    return event;
-}
-
-bool lambda_feed_skips(const struct lambda_feed *feed, const struct run_origin *origin)
-{
-    return event_rule_skips(lambda__rule(feed, feed->serving), origin->time);
+    if (!event->superseded)
+        return event;
+    lambda__event_finish(event);
+    return NULL;
 }

@@ -1,213 +1,226 @@
-/* Which of a feed's events may be worked on: the order that the lambda asks for.
+/* The order that a lambda asks for, as lines of events; see struct lambda__line.
  *
- * By key, the events of a key stand in a line and the first one is at work. By shard, the feed's oldest event is.
- * Without an order all of them are. A line is kept in the first case alone: the others follow from the feed's own list.
- */
+ * Whatever changes an event only touches its line. The step looks at the touched lines last, so that no part of the
+ * engine is entered while it is in the midst of a change. */
+#include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
-#include "core/lambda/delivery/delivery__.h"
-#include "core/lambda/run/run__.h"
+#include "core/lambda/commit/commit__.h"
 
-enum lambda__order lambda__ordered(const struct map_lambda *map)
+/* --- Entering and leaving --- */
+
+/* NULL: the event gets a line of its own. */
+static struct lambda__line **bucket_of(struct lambda_feed *feed, const struct lambda__event *event)
 {
-    const char *order = map->options.batch > 1 ? "shard" : map_lambda_order(map); /* see batch.c */
-    return strcmp(order, "shard") == 0 ? LAMBDA__BY_SHARD : strcmp(order, "free") == 0 ? LAMBDA__FREE : LAMBDA__BY_KEY;
+    if (feed->order != LAMBDA__BY_KEY)
+        return feed->order == LAMBDA__BY_SHARD ? &feed->bucket : NULL;
+    if (feed->buckets == NULL && feed->bucket == NULL) /* most feeds never have an event */
+        feed->buckets = calloc(LAMBDA__BUCKETS, sizeof(struct lambda__line *));
+    return feed->buckets != NULL ? &feed->buckets[event->hash & (LAMBDA__BUCKETS - 1)] : &feed->bucket;
 }
 
-/* --- By key ---------------------------------------------------------------------------------------------------------
- */
-
-static struct lambda__event **bucket_of(struct lambda_feed *feed, const struct lambda__event *event)
+static bool same_key(const struct lambda__event *a, const struct lambda__event *b)
 {
-    return &feed->buckets[event->hash & (LAMBDA__BUCKETS - 1)];
+    return a->hash == b->hash && a->key_size == b->key_size && memcmp(a->text, b->text, a->key_size) == 0;
 }
 
-/* Where the head of the event's line is linked in, or the end of the bucket. */
-static struct lambda__event **head_of(struct lambda_feed *feed, const struct lambda__event *event)
+void lambda__line_enter(struct lambda__event *event)
 {
-    struct lambda__event **link = bucket_of(feed, event);
-    while (*link != NULL && ((*link)->hash != event->hash || (*link)->key_size != event->key_size ||
-                             memcmp((*link)->text, event->text, event->key_size) != 0))
-        link = &(*link)->bucket_next;
-    return link;
-}
-
-static inline void line_enter(struct lambda__event *event)
-{
-    struct lambda__event **head = head_of(event->item.feed, event);
-    if (*head != NULL) {
-        (*head)->line_end->behind = event;
-        (*head)->line_end = event;
+    struct lambda_feed *feed = event->item.feed;
+    struct lambda__line **bucket = bucket_of(feed, event), *line = bucket == NULL ? NULL : *bucket;
+    while (line != NULL && feed->order == LAMBDA__BY_KEY && !same_key(line->first, event))
+        line = line->bucket_next;
+    if (line == NULL) {
+        line = event->line_memory;
+        *line = (struct lambda__line){.bucket = bucket, .first = event, .window = LAMBDA__IN_FLIGHT_MAX};
+        if (bucket != NULL)
+            LL_PREPEND2(*bucket, line, bucket_next);
     } else {
-        *head = event;
-        event->line_end = event;
+        line->last->behind = event;
     }
-}
-
-/* Returns who is first now. */
-static struct lambda__event *line_leave(struct lambda__event *event)
-{
-    struct lambda__event **link = bucket_of(event->item.feed, event), *next = event->behind;
-    while (*link != event)
-        link = &(*link)->bucket_next;
-    if (next == NULL) {
-        *link = event->bucket_next;
-        return NULL;
-    }
-    next->bucket_next = event->bucket_next;
-    next->line_end = event->line_end;
-    *link = next;
-    return next;
-}
-
-/* For an event that is neither the first nor the last of its line. */
-static void line_skip(const struct lambda__event *event)
-{
-    struct lambda__event *before = *head_of(event->item.feed, event);
-    while (before->behind != event)
-        before = before->behind;
-    before->behind = event->behind;
-}
-
-static void line_replace(struct lambda__event *event, struct lambda__event *fresh)
-{
-    struct lambda__event **link = bucket_of(event->item.feed, event);
-    while (*link != event)
-        link = &(*link)->bucket_next;
-    *link = fresh;
-    fresh->bucket_next = event->bucket_next;
-    fresh->behind = event->behind;
-    fresh->line_end = event->line_end == event ? fresh : event->line_end;
-}
-
-void lambda__line_alone(struct lambda__event *event)
-{
-    struct lambda__event **bucket = bucket_of(event->item.feed, event);
+    event->line = line;
+    event->ahead = line->last;
     event->behind = NULL;
-    event->line_end = event;
-    event->bucket_next = *bucket;
-    *bucket = event;
-}
-
-/* --- In any order ---------------------------------------------------------------------------------------------------
- */
-
-void lambda__event_enter(struct lambda__event *event)
-{
-    struct lambda_feed *feed = event->item.feed;
-    event->older = feed->newest;
-    while (event->reread && event->older != NULL && lambda__event_number(event->older) > lambda__event_number(event)) {
-        event->newer = event->older;
-        event->older = event->older->older;
+    line->last = event;
+    if (line->runner == NULL) {
+        line->runner = event;
+        lambda__line_touch(line);
     }
-    *(event->older != NULL ? &event->older->newer : &feed->oldest) = event;
-    *(event->newer != NULL ? &event->newer->older : &feed->newest) = event;
-    if (feed->order == LAMBDA__BY_KEY)
-        line_enter(event);
-    lambda__event_ready(event);
 }
 
-void lambda__event_remove(struct lambda__event *event)
+/* Results leave from the front. */
+static void forget_result(struct lambda__line *line, const struct lambda__event *event)
 {
-    struct lambda_feed *feed = event->item.feed;
-    struct lambda__event *next = NULL;
-    if (event->older != NULL)
-        event->older->newer = event->newer;
-    else
-        feed->oldest = event->newer;
-    if (event->newer != NULL)
-        event->newer->older = event->older;
-    else
-        feed->newest = event->older;
-    if (feed->order == LAMBDA__BY_KEY && event->line_end == NULL)
-        line_skip(event);
-    else if (feed->order == LAMBDA__BY_KEY)
-        next = line_leave(event);
-    else if (feed->order == LAMBDA__BY_SHARD)
-        next = feed->oldest;
-    /* Else it was tried while the order was another one, and waits for its next try. */
-    if (next != NULL && next->state == LAMBDA__QUEUED)
-        lambda__event_ready(next);
-    event->behind = event->bucket_next = event->line_end = NULL;
-    atomic_fetch_sub(&feed->queued_events, 1);
-    atomic_fetch_sub(&feed->queued_bytes, event->value_size);
-    if (event->share != NULL)
-        lambda__share_refund(event);
-    else if (atomic_load(&feed->deferred.first) != 0) /* a backlog may be waiting for its room */
-        atomic_store(&feed->deferred.wants_refill, true);
-    if (atomic_load(&feed->deferred.enabled))
-        lambda__checkpoint_note(event);
-    if (event->unsent_bytes != 0 || atomic_load(&feed->blocked) > 0)
-        lambda__unsent_leave(event);
+    struct lambda__walk *walk = &line->walk;
+    struct lambda__event **const marks[] = {&walk->committed, &walk->barrier, &walk->own, &walk->outbox,
+                                            &walk->written};
+    ASSERT(event == line->first && line->results > 0);
+    if (walk->written == NULL)
+        walk->write = NULL;
+    for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++)
+        if (*marks[i] == event)
+            *marks[i] = NULL;
+    line->stateful -= event->outbox.states != NULL;
+    if (--line->results == 0)
+        line->troubled = false;
 }
 
-void lambda__event_replace(struct lambda__event *event, struct lambda__event *fresh)
+void lambda__line_leave(struct lambda__event *event)
+{
+    struct lambda__line *line = event->line;
+    const bool ends = line->first == line->last;
+    if (ends) {
+        ASSERT(line->in_flight == 0);
+        lambda__line_unlist(line);
+        if (line->bucket != NULL)
+            LL_DELETE2(*line->bucket, line, bucket_next);
+    } else if (lambda__event_sends(event)) {
+        forget_result(line, event);
+    }
+    *(event->ahead != NULL ? &event->ahead->behind : &line->first) = event->behind;
+    *(event->behind != NULL ? &event->behind->ahead : &line->last) = event->ahead;
+    if (line->runner == event)
+        line->runner = event->behind;
+    if (ends)
+        return;
+    if (event->line_memory == line) {
+        event->line_memory = line->first->line_memory;
+        line->first->line_memory = line;
+    }
+    lambda__line_touch(line);
+}
+
+void lambda__line_replace(struct lambda__event *event, struct lambda__event *fresh)
 {
     struct lambda_feed *feed = event->item.feed;
-    fresh->older = event->older;
-    fresh->newer = event->newer;
+    struct lambda__line *line = event->line;
     *(event->older != NULL ? &event->older->newer : &feed->oldest) = fresh;
     *(event->newer != NULL ? &event->newer->older : &feed->newest) = fresh;
-    if (feed->order == LAMBDA__BY_KEY)
-        line_replace(event, fresh);
-    event->older = event->newer = event->behind = event->bucket_next = event->line_end = NULL;
-    lambda__event_ready(fresh);
+    *(event->ahead != NULL ? &event->ahead->behind : &line->first) = fresh;
+    *(event->behind != NULL ? &event->behind->ahead : &line->last) = fresh;
+    if (line->runner == event)
+        line->runner = fresh;
+    event->line_memory = NULL;
+    event->pooled = false; /* such memory would need that of a line */
 }
 
-/* --- From one order to another --------------------------------------------------------------------------------------
- */
-
-/* Here, or on another node. */
-static bool at_work(const struct lambda_feed *feed)
+bool lambda__line_rejects(struct lambda__event *event)
 {
-    if (feed->held > 0)
-        return true;
-    const struct lambda__event *event = feed->oldest;
-    while (event != NULL && event->node == 0)
-        event = event->newer;
-    return event != NULL;
+    struct lambda__line *line = event->line;
+    lambda__line_touch(line);
+    if (!line->spoiled)
+        return false;
+    line->spoiled = false;
+    lambda__event_recall(event);
+    return true;
 }
 
-void lambda__order_settle(struct lambda_feed *feed)
+/* --- Lists of lines --- */
+
+void lambda__line_unlist(struct lambda__line *line)
 {
-    if (feed->next_order != LAMBDA__FREE && at_work(feed))
+    const struct lambda_feed *feed = line->first->item.feed;
+    if (line->listed == LAMBDA__TOUCHED)
+        DL_DELETE(feed->delivery->touched, line);
+    else if (line->listed == LAMBDA__STARVED)
+        DL_DELETE(feed->slot->starved, line);
+    line->listed = LAMBDA__UNLISTED;
+}
+
+void lambda__line_touch(struct lambda__line *line)
+{
+    if (line->listed == LAMBDA__TOUCHED)
         return;
+    if (line->listed == LAMBDA__STARVED)
+        lambda__line_unlist(line);
+    line->listed = LAMBDA__TOUCHED;
+    DL_APPEND(lambda__delivery(line->first)->touched, line);
+}
+
+void lambda__lines_touch(struct lambda_feed *feed)
+{
+    for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer)
+        lambda__line_touch(event->line);
+}
+
+void lambda__line_starve(struct lambda__line *line)
+{
+    lambda__line_unlist(line);
+    line->listed = LAMBDA__STARVED;
+    DL_APPEND(line->first->item.feed->slot->starved, line);
+}
+
+/* --- From one order to another --- */
+
+static bool waits(const struct lambda__event *event)
+{
+    return event->state == LAMBDA__QUEUED || event->state == LAMBDA__WAITING || event->state == LAMBDA__READY;
+}
+
+/* Without an order, events that have begun need nothing of the others, unless those belong to their batch. */
+static bool may_reorder(const struct lambda_feed *feed)
+{
+    if (feed->begun == 0)
+        return true;
+    for (const struct lambda__event *event = feed->oldest; event != NULL; event = event->newer)
+        if (feed->next_order != LAMBDA__FREE || event->line->spoiled || (event->batch_end != 0 && !waits(event)))
+            return false;
+    return true;
+}
+
+static void reorder(struct lambda_feed *feed)
+{
+    for (struct lambda__event *event = feed->newest; event != NULL; event = event->older) {
+        if (waits(event)) {
+            lambda__event_recall(event);
+            lambda__line_leave(event);
+        }
+    }
     feed->order = feed->next_order;
-    memset(feed->buckets, 0, sizeof(feed->buckets));
-    for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
-        event->behind = event->bucket_next = event->line_end = NULL;
-        if (feed->order == LAMBDA__BY_KEY)
-            line_enter(event);
-    }
-    for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
-        if (event->state != LAMBDA__QUEUED)
-            continue;
-        lambda__event_ready(event);
-        lambda__worker_wake(feed->host);
-    }
+    for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer)
+        if (event->state == LAMBDA__QUEUED)
+            lambda__line_enter(event);
 }
 
 void lambda__order_follow(struct lambda_feed *feed)
 {
     const struct lambda *current = feed->slot->current;
     /* What a lambda has left that was removed keeps its order, though another one has its name. */
-    if (current == NULL || !lambda_active(current) || feed->stop_seen ||
+    if (current == NULL || !lambda_active(current) || lambda__feed_stopping(feed) ||
         feed->registered_ns != current->registered_ns || feed->next_order == current->order)
         return;
-    if (feed->oldest != NULL && feed->oldest->batch_end != 0)
-        return; /* the other events of the batch must not begin by themselves */
-    lambda__turn_forget(feed);
+    feed->next_order = current->order;
     for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer)
         if (event->state == LAMBDA__READY)
-            event->state = LAMBDA__QUEUED;
-    feed->order = LAMBDA__BETWEEN;
-    feed->next_order = current->order;
-    lambda__order_settle(feed);
+            lambda__event_recall(event);
+    lambda__lines_touch(feed);
+    if (feed->order != feed->next_order && may_reorder(feed))
+        reorder(feed);
 }
 
-void lambda__orders_follow(const struct lambda__slot *slot)
+/* --- The end of a step --- */
+
+static void settle(struct lambda__line *line)
 {
-    for (struct lambda_feed *feed = slot->host->feeds; feed != NULL; feed = feed->next)
-        if (feed->slot == slot)
-            lambda__order_follow(feed);
+    struct lambda_feed *feed = line->first->item.feed;
+    const bool remains = (line->results == 0 && !lambda__feed_stopping(feed)) || lambda__line_send(line);
+    if (feed->order != feed->next_order && !lambda__feed_stopping(feed)) {
+        if (may_reorder(feed))
+            reorder(feed);
+        else if (feed->oldest->state == LAMBDA__QUEUED) /* a result may be waiting for the cursor */
+            lambda__gates_pass(feed->oldest);
+    } else if (remains && line->runner != NULL && line->runner->state == LAMBDA__QUEUED) {
+        lambda__gates_pass(line->runner);
+    }
+}
+
+void lambda__lines_settle(struct delivery *self)
+{
+    while (self->touched != NULL) {
+        struct lambda__line *line = self->touched;
+        DL_DELETE(self->touched, line);
+        line->listed = LAMBDA__UNLISTED;
+        settle(line);
+    }
 }

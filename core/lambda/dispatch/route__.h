@@ -1,5 +1,5 @@
-/* Between an event becoming ready and a worker taking it: the choice of its node, and the queues for other nodes. All
- * under host->lock, and only for a lambda that is lambda__routed. */
+/* Between an event becoming ready and a worker taking it: the choice of its node, and the queues for other nodes. Part
+ * of the engine, and only for a lambda that is lambda__routed. */
 #ifndef LAMBDA_ROUTE_INTERNAL_H
 #define LAMBDA_ROUTE_INTERNAL_H
 
@@ -7,12 +7,10 @@
 #include "core/lambda/dispatch/balance.h"
 
 struct lambda__routes {
-    struct lambda__routes *next; /* in host->routes, while `queued` is not 0 */
-    uint64_t queued;             /* a mask of the queues that have events */
+    struct lambda__routes *prev, *next; /* in delivery.routes, while `queued` is not 0 */
+    uint64_t queued;                    /* a mask of the queues that have events */
     uint64_t review_ns;
-    struct lambda__route {
-        struct lambda__event *first, *last; /* READY; the one that has waited longest is first */
-    } queues[BALANCE_NODES];
+    struct lambda__event *queues[BALANCE_NODES]; /* READY; the one that has waited longest is first */
     struct balance balance;
 };
 
@@ -39,27 +37,25 @@ static inline uint64_t lambda__route_peers(const struct lambda__event *event)
 }
 
 /* That of its routes, brought up to date with this node's load. */
-struct balance *lambda__balance(const struct lambda__event *event, uint64_t now);
+struct balance *lambda__balance(const struct lambda__event *event);
 
-/* The event has just become READY, and is not `sending`. False: the caller appends it to its lambda's ready list. */
+/* The event has just become READY. False: the caller appends it to its lambda's ready list. */
 bool lambda__route(struct lambda__event *event);
-/* Is there an event for a node that has room? */
-bool lambda__routes_due(const struct lambda_host *host);
-/* Takes such an event out of its queue; NULL: there is none. */
-struct lambda__event *lambda__routes_take(struct lambda_host *host);
-/* A worker takes `event`, which is `picked` or has superseded it. Sets event->node and event->moved. */
-void lambda__route_picked(struct lambda__event *event, const struct lambda__event *picked);
+/* Takes it out of the queue for event->route.node. */
+void lambda__route_remove(struct lambda__event *event);
+/* An event for a node that has room, or NULL. */
+struct lambda__event *lambda__routes_next(const struct delivery *delivery);
+/* A worker takes `event`, in place of a ready one with this route. */
+void lambda__route_picked(struct lambda__event *event, const struct lambda__route_state *route);
 struct wire_run_terms lambda__route_terms(const struct lambda__event *event);
 /* Its handler has returned on this node, or on another one. `took_ns` is 0 if it has failed. */
-void lambda__route_ran_here(struct lambda__event *event, uint64_t took_ns, uint64_t now);
+void lambda__route_ran_here(struct lambda__event *event, uint64_t took_ns);
 void lambda__route_ran_there(struct lambda__event *event, const struct wire_run_report *report);
 void lambda__route_heard(const struct lambda__event *event, const struct wire_run_report *report, bool refused);
 
 /* Routes the lambda's events for these nodes again. */
 void lambda__routes_redo(struct lambda__routes *self, uint64_t nodes);
-/* Takes the feed's events out of all queues. */
-void lambda__routes_forget(const struct lambda_feed *feed);
-/* For the keeper: moves waiting events to nodes that have become better. Lowers `until` while any wait. */
-void lambda__routes_review(struct lambda_host *host, uint64_t now, uint64_t *until);
+/* Moves waiting events to nodes that have become better. */
+void lambda__routes_review(struct delivery *delivery);
 
 #endif

@@ -19,6 +19,7 @@
 #include "core/lambda/process/loans__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/permit__.h"
+#include "core/lambda/services/wake__.h"
 #include "protocol/lambda/conventions.h"
 
 #define LINES_MAX      1024u            /* of a run */
@@ -546,7 +547,7 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
 struct lambda__process *lambda__processes_look(struct lambda_host *host, uint64_t now, uint64_t *until)
 {
     struct lambda__process *surplus = NULL;
-    for (struct lambda__slot *slot = host->slots; slot != NULL; slot = slot->next) {
+    for (struct lambda__slot *slot = host->delivery.slots; slot != NULL; slot = slot->next) {
         if (slot->current != NULL)
             look_at(slot->current, now, until, &surplus);
         if (slot->canary != NULL)

@@ -4,9 +4,9 @@
 
 #include <sys/types.h>
 
+#include "core/lambda/common/arena__.h"
 #include "core/lambda/lambda__.h"
 #include "core/lambda/process/channel__.h"
-#include "core/lambda/run/arena__.h"
 
 struct lambda__process {
     struct lambda__process *next; /* lambda->idle */

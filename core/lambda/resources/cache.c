@@ -26,7 +26,7 @@ enum sluice_status lambda__resources_create(struct lambda_host *host)
 
 void lambda__resources_destroy(struct lambda_host *host)
 {
-    for (struct lambda__slot *slot = host->slots; slot != NULL; slot = slot->next)
+    for (struct lambda__slot *slot = host->delivery.slots; slot != NULL; slot = slot->next)
         resource__followed_free(slot);
     if (host->resources != NULL)
         pthread_cond_destroy(&host->resources->changed);

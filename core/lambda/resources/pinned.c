@@ -1,18 +1,5 @@
 #include "core/lambda/resources/pinned__.h"
 
-#include "protocol/lambda/window_origin.h"
-
-/* The origin decides, because later stages of a pipeline get old footage as new writes. */
-json_t *lambda__backfill_pins(const struct lambda__event *event)
-{
-    const struct run_origin *origin = &event->origin;
-    const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
-    const struct map_background *background = &event->lambda->background;
-    if (time <= background->to_ns && event->time >= background->from_ns)
-        return background->pins;
-    return time <= event->lambda->registered_ns ? event->lambda->pins : NULL;
-}
-
 enum sluice_status lambda__pin_find(const struct lambda__event *event, const char *key, struct lambda_pin *out)
 {
     if (event->replays) {

@@ -5,8 +5,6 @@
 #include "core/lambda/delivery/feed__.h"
 #include "protocol/lambda/lambda_pins.h"
 
-/* Borrowed. NULL: the backfill has none, or the event is not part of it. */
-json_t *lambda__backfill_pins(const struct lambda__event *event);
 /* OK, NOT_FOUND if the key is not pinned, or MEMORY. */
 enum sluice_status lambda__pin_find(const struct lambda__event *event, const char *key, struct lambda_pin *out);
 /* Adds the pins to a parked event's record, which outlasts the backfill and is backed up. False: out of memory. */

@@ -11,6 +11,8 @@ static struct lambda *find(struct lambda_host *self, const char *name, const str
     pthread_mutex_lock(&self->lock);
     const struct lambda__slot *slot = lambda__slot_find(self, name);
     struct lambda *lambda = slot == NULL || !slot->present ? NULL : slot->current;
+    if (lambda != NULL && lambda == slot->upcoming)
+        lambda = NULL;
     *status = slot != NULL && slot->present && slot->enabled && lambda == NULL ? SLUICE_UNAVAILABLE : SLUICE_CONFLICT;
     *why = slot == NULL || !slot->present
                ? "there is no such lambda; upload it, or name another one in the pool's deltas"
@@ -21,7 +23,7 @@ static struct lambda *find(struct lambda_host *self, const char *name, const str
     if (lambda != NULL && !permissions_allow(lambda->permissions, coding->diff ? PERMISSION_READ : PERMISSION_WRITE,
                                              coding->key.data, coding->key.size)) {
         *why = "its permissions do not cover this key";
-    } else if (lambda != NULL && lambda_active(lambda)) {
+    } else if (lambda != NULL && lambda_active(lambda) && lambda->state == LAMBDA__ACTIVE) {
         bool codes = false;
         for (size_t i = 0; i < lambda->wanted_count; i++)
             codes = codes || lambda->wanted[i].kind == MAP_WATCH_DELTAS;

@@ -8,6 +8,7 @@
 #include "core/base/text.h"
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/copies__.h"
 #include "core/lambda/run/large__.h"
@@ -17,32 +18,6 @@
 #include "core/lambda/run/values__.h"
 #include "protocol/stored_type.h"
 #include "protocol/wire.h"
-
-int lambda__code_of(enum sluice_status status)
-{
-    switch (status) {
-    case SLUICE_OK:
-        return 0;
-    case SLUICE_NOT_FOUND:
-    case SLUICE_DELETED:
-        return SLUICE_LAMBDA_NOT_FOUND;
-    case SLUICE_GONE:
-    case SLUICE_EPOCH_LOST:
-        return SLUICE_LAMBDA_GONE;
-    case SLUICE_INVALID:
-    case SLUICE_FORBIDDEN:
-    case SLUICE_METHOD_NOT_ALLOWED:
-    case SLUICE_TRIGGER_POOL:
-    case SLUICE_TOO_LARGE:
-        return SLUICE_LAMBDA_INVALID;
-    case SLUICE_DEADLINE:
-        return SLUICE_LAMBDA_DEADLINE;
-    case SLUICE_MEMORY:
-        return SLUICE_LAMBDA_MEMORY;
-    default:
-        return SLUICE_LAMBDA_UNAVAILABLE;
-    }
-}
 
 /* Drops the leading slash that the store ignores. False for what is no key. */
 static bool key_good(const char **key, size_t *size)
@@ -382,7 +357,7 @@ static bool labels_good(struct sluice_context *self, const struct lambda__effect
     const char *why =
         given->remove ? "a remove carries no labels" : sluice_labels_read(type->labels, type->labels_size, &checked);
     /* A sandboxed process has no host: its node checks the effect again. */
-    if (why == NULL && self->host != NULL && atomic_load(&self->host->level) < WIRE_LABELS_LEVEL)
+    if (why == NULL && self->host != NULL && atomic_load(&self->host->delivery.level) < WIRE_LABELS_LEVEL)
         why = STORED_TYPE_LEVEL_ERROR;
     if (why != NULL)
         snprintf(self->error, sizeof(self->error), "write %.200s: %s", given->key, why);

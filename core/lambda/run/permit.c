@@ -48,7 +48,7 @@ bool lambda__permit_load(const struct lambda *lambda, char error[LAMBDA__ERROR_B
             return false;
         }
     }
-    if (lambda->absent || permissions_owner(lambda->permissions) == NULL || lambda__owned_error() == NULL)
+    if (lambda->unselected || permissions_owner(lambda->permissions) == NULL || lambda__owned_error() == NULL)
         return true;
     (void)snprintf(error, LAMBDA__ERROR_BYTES, "%s", lambda__owned_error());
     return false;

@@ -181,7 +181,7 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     if (!lambda__permit(context, PERMISSION_READ, query.key, strlen(query.key)))
         return SLUICE_LAMBDA_FORBIDDEN;
     if (query.kind != SLUICE_QUERY_AT && (query.flags & SLUICE_QUERY_EVENT_TIME) != 0 &&
-        atomic_load(&context->host->level) < RUN_LEVEL) {
+        atomic_load(&context->host->delivery.level) < RUN_LEVEL) {
         lambda__print(context->feed->slot,
                       "nearest and ranges by event time need cluster level %u; finish upgrading the nodes", RUN_LEVEL);
         return SLUICE_LAMBDA_UNAVAILABLE;

@@ -2,8 +2,8 @@
 #ifndef LAMBDA_QUERY_INTERNAL_H
 #define LAMBDA_QUERY_INTERNAL_H
 
+#include "core/lambda/common/arena__.h"
 #include "core/lambda/lambda__.h"
-#include "core/lambda/run/arena__.h"
 
 struct lambda__page_item {
     struct lambda__page_item *next;

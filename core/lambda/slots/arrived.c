@@ -2,9 +2,9 @@
  *
  * It has not if it ran the version before. But lambdas skip versions, so it also counts if the process ran the key
  * earlier in the same stay. A stay ends with the leader's feed, or with a run on another node. */
-#include "core/lambda/delivery/delivery__.h"
-#include "core/lambda/delivery/resumed__.h"
-#include "core/lambda/run/run__.h"
+#include <string.h>
+
+#include "core/lambda/slots/slots__.h"
 
 static void forget(const struct lambda *lambda, uint64_t id)
 {
@@ -45,8 +45,8 @@ __attribute__((noinline)) static void mark_by_shard(struct lambda__run *run, uin
     const struct lambda__event *event = run->event;
     const struct lambda *lambda = event->lambda;
     struct key_record *shard = keys_use(lambda->keys, lambda__stream_id(event, key_id_of_shard(run->feed->shard)));
-    if (shard->version == 0 || shard->stay != run->feed->serial || event->moved)
-        shard->version = ++lambda->host->serials;
+    if (shard->version == 0 || shard->stay != run->feed->serial || event->route.moved)
+        shard->version = ++run->feed->delivery->serials;
     shard->stay = run->feed->serial;
     const uint64_t stay = shard->version;
     if (run->batch == NULL && (!lambda__event_internal(event) || lambda__event_resumed(event)))
@@ -65,7 +65,7 @@ void lambda__arrived_mark(struct lambda__run *run, uint64_t process)
         mark_by_shard(run, process);
     else if (!lambda__event_internal(event) || lambda__event_resumed(event))
         run->arrived = arrives(event, key_id(event->text, event->key_size), event->version, process, run->feed->serial,
-                               event->moved);
+                               event->route.moved);
 }
 
 void lambda__arrived_undo(const struct lambda__run *run)
@@ -76,4 +76,9 @@ void lambda__arrived_undo(const struct lambda__run *run)
     for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++)
         if (run->batch->members[i].view.arrived != 0)
             forget(event->lambda, lambda__stream_id(event, id_of(&run->batch->members[i].view)));
+}
+
+void lambda__arrived_forget(const struct lambda__event *event)
+{
+    forget(event->lambda, lambda__stream_id(event, key_id(event->text, event->key_size)));
 }

@@ -1,17 +1,15 @@
 /* Connects the ready events and the runs of a sandboxed lambda with its lanes. */
-#include "core/lambda/run/run__.h"
-#include "core/lambda/timers/timed__.h"
+#include "core/lambda/slots/slots__.h"
 
 #define SCAN_MAX 128U /* if so many events wait for busy lanes, the oldest moves to a free one */
 
 /* What stays in one process: a key with its timers, or a shard whose events run one after another. */
 static uint64_t unit_of(const struct lambda__event *event)
 {
-    struct lambda__timer timer;
     if (event->lambda->order == LAMBDA__BY_SHARD)
         return lambda__stream_id(event, key_id_of_shard(event->item.feed->shard));
-    if (event->timer && lambda__timer_read(&timer, event->value, event->value_size))
-        return key_id(timer.key, timer.head.key_size);
+    if (event->timer)
+        return key_id(event->text, event->key_size);
     return lambda__stream_id(event, key_id(event->text, event->key_size));
 }
 
@@ -25,18 +23,18 @@ static int choose(const struct lambda__event *event, uint64_t now)
     const struct lambda *lambda = event->lambda;
     const int lane = lanes_choose(&lambda->lanes, keys_find(lambda->keys, unit_of(event)), waited_ns(event, now), now);
     /* With no order, a key uses several lanes. One that comes from another node has nothing to lose. */
-    const bool unbound = lambda->order == LAMBDA__FREE || (event->moved && !event->timer);
+    const bool unbound = lambda->order == LAMBDA__FREE || (event->route.moved && !event->timer);
     return lane == LANE_NONE && unbound ? lanes_choose(&lambda->lanes, NULL, 0, now) : lane;
 }
 
 struct lambda__event *lambda__lanes_next(struct lambda *lambda)
 {
-    const uint64_t now = clock_monotonic_ns();
+    const uint64_t now = lambda->slot->delivery->now_ns;
     struct lambda__event *event = lambda->ready_first;
     int lane = LANE_NONE;
     ASSERT(event != NULL);
-    for (unsigned seen = 0; event != NULL && seen < SCAN_MAX; seen++, event = event->list_next) {
-        if (event->sending)
+    for (unsigned seen = 0; event != NULL && seen < SCAN_MAX; seen++, event = event->next) {
+        if (lambda__event_needs_no_code(event))
             return event;
         lane = choose(event, now);
         if (lane != LANE_NONE)
@@ -65,15 +63,13 @@ void lambda__lane_take(struct lambda__run *run)
     key->time = run->event->time;
     key->background = lambda__in_background(run->event);
     lanes_begin(&lambda->lanes, run->lane, key, lambda->choice.waited_ns, run->started_ns);
-    if (lambda->lanes.open != open) /* other lambdas must not count on the same memory */
-        lambda->host->slots_due_ns = 0;
-    lambda__slots_refresh(lambda->host, run->started_ns);
+    run->opens_lane = lambda->lanes.open != open;
 }
 
 void lambda__lane_release(struct lambda__run *run)
 {
     struct lambda *lambda = run->event->lambda;
-    const uint64_t now = clock_monotonic_ns();
+    const uint64_t now = lambda->slot->delivery->now_ns;
     lanes_end(&lambda->lanes, run->lane, keys_use(lambda->keys, run->unit),
               now > run->started_ns ? now - run->started_ns : 0, now);
     lambda->warm_lanes |= LANE_BIT(run->lane) & lambda->lanes.open;

@@ -74,7 +74,7 @@ static int inputs_read(struct sluice_context *context, const struct run_origin *
         const struct lambda_query query = {
             .kind = LAMBDA_QUERY_RANGE, .key = self->prefixes[i].text, .prefix = true, .from = origin->time};
         input->origin = call.cut_needs_tags ? NULL : origin;
-        input->by_key = atomic_load(&context->host->level) >= WAITING_LEVEL;
+        input->by_key = atomic_load(&context->host->delivery.level) >= WAITING_LEVEL;
         result = lambda__timed_query(context, &call, &query, take_first, input);
         if (input->time == 0)
             continue;

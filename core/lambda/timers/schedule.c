@@ -357,7 +357,7 @@ static bool state_in_use(struct lambda_host *host, const struct lambda__state_ke
 {
     bool used = false;
     pthread_mutex_lock(&host->lock);
-    for (const struct lambda__slot *slot = host->slots; slot != NULL && !used; slot = slot->next) {
+    for (const struct lambda__slot *slot = host->delivery.slots; slot != NULL && !used; slot = slot->next) {
         struct lambda__state_key own;
         lambda__state_prefix(slot->first_name, slot->identity, &own);
         used = slot->identified && strcmp(own.text, prefix->text) == 0;
@@ -566,7 +566,7 @@ static void event_of(const struct lambda_feed *feed, const struct lambda__timer 
         out->origin.object_time = timer->head.since + timer->timed.span - 1;
     else
         out->origin.time = out->origin.object_time = timer->head.due;
-    if (timer->timed.kind == LAMBDA__WINDOW && atomic_load(&feed->host->level) >= WINDOW_ORIGIN_LEVEL)
+    if (timer->timed.kind == LAMBDA__WINDOW && atomic_load(&feed->host->delivery.level) >= WINDOW_ORIGIN_LEVEL)
         out->origin.id |= WINDOW_ORIGIN_MARK;
 }
 
@@ -617,7 +617,7 @@ static bool has_timers(const struct map_lambda *entry)
 void lambda__scheduler_map(struct lambda_host *host, const struct map *map)
 {
     bool pool = map_pool_find(map, RUN_STATE_POOL, strlen(RUN_STATE_POOL)) != NULL;
-    for (struct lambda__slot *slot = host->slots; slot != NULL && host->scheduler != NULL; slot = slot->next) {
+    for (struct lambda__slot *slot = host->delivery.slots; slot != NULL && host->scheduler != NULL; slot = slot->next) {
         const struct map_lambda *entry = map_lambda_find(map, slot->name);
         if (pool && slot->identified && (entry == NULL || entry->identity != slot->identity))
             order_chore(host, slot, true);

@@ -304,14 +304,3 @@ bool lambda__timer_park(const struct lambda__event *event, json_t *note, struct 
            json_object_set_new(note, "timer_record", json_string(hex)) == 0 &&
            (!removes_entry(event, &timer) || entry_remove(outbox, &name, event->version));
 }
-
-bool lambda__timer_label(const struct lambda__event *event, struct lambda__label *out)
-{
-    struct lambda__timer timer;
-    uint64_t fired;
-    if (!timer_of(event, &timer, &fired))
-        return false;
-    (void)snprintf(out->text, sizeof(out->text), "\"%s\"%s%.900s", timer.text, timer.key[0] == '\0' ? "" : " of ",
-                   timer.key);
-    return true;
-}

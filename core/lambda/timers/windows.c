@@ -75,14 +75,13 @@ static int require_lateness(struct sluice_context *context, uint64_t *out)
 }
 
 /* Without this count, input with a wrong clock or unit would give no windows and no sign of the cause. */
-void lambda__windows_count_late(const struct lambda__event *event)
+void lambda__windows_count_late(const struct lambda *lambda, const struct version *version)
 {
-    const struct lambda *lambda = event->lambda;
     for (size_t i = 1; i < lambda->wanted_count; i++) {
         const struct lambda__watch *watch = &lambda->wanted[i];
         struct lambda__timed timed;
         if (watch->kind == MAP_WATCH_TIMED && lambda__timed_parse(watch->text, &timed) == NULL &&
-            timed.kind == LAMBDA__WINDOW && pattern_match(watch[-1].pattern, event->text, event->key_size)) {
+            timed.kind == LAMBDA__WINDOW && pattern_match(watch[-1].pattern, version->key, version->key_size)) {
             lambda__count(lambda->slot, "late_versions", 1);
             return;
         }

@@ -11,6 +11,11 @@ enum sluice_status replica__queue(struct replica *self, struct buf *body, uint32
                                   const struct host__pending *who);
 /* The same for what the leader itself has to say: a copy, and nobody waits for it. False: no memory. */
 bool replica__queue_own(struct replica *self, const void *body, size_t size, uint16_t kind);
+/* Bookkeeping waits for a sync. All of it is written after `wait_ns` at most. */
+void host__unhurried(struct host *self, uint64_t wait_ns);
+/* The entry that was queued last is bookkeeping, and should cause no sync of its own. It is proposed with the node's
+ * next entry for a persistent shard, or else with all such entries after `wait_ns` at most. */
+void replica__defer_last(struct replica *self, uint64_t wait_ns);
 
 /* closed.c */
 /* Time up to now is to be closable for a while. `time`: of the host's clock. */

@@ -32,6 +32,21 @@ bool replica__queue_own(struct replica *self, const void *body, size_t size, uin
     return false;
 }
 
+void host__unhurried(struct host *self, uint64_t wait_ns)
+{
+    const uint64_t due_ns = host__turn(self) + wait_ns;
+    if (self->unhurried_due_ns == 0 || due_ns < self->unhurried_due_ns)
+        self->unhurried_due_ns = due_ns;
+}
+
+void replica__defer_last(struct replica *self, uint64_t wait_ns)
+{
+    if (self->memory_only)
+        return;
+    self->queued_unhurried++;
+    host__unhurried(self->host, wait_ns);
+}
+
 bool replica__takes_writes(const struct replica *self)
 {
     uint32_t room = paxos_room(&self->paxos);

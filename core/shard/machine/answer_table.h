@@ -10,7 +10,8 @@
 #define ANSWER_OF_CLIENT  'c' /* its ID is a client and a sequence number */
 #define ANSWER_OF_KEY     'i' /* its ID is the digest of an idempotency key */
 #define ANSWER_NAME_BYTES 17u /* of its fact: the kind, then the ID */
-#define ANSWER_COMMITS    1u  /* as a digest: the command had WIRE_RUN_COMMITS */
+#define ANSWER_COMMITS    1u  /* in a digest: the command had WIRE_RUN_COMMITS */
+#define ANSWER_RUN_SHIFT  8u  /* there: run_link.own_run of a command with WIRE_RUN_CHAINED */
 #define ANSWER_SPARES_MAX 128u
 
 /* The frozen value of an answer's fact. */

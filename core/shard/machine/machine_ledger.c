@@ -239,6 +239,15 @@ bool ledger__superseded(const struct ledgers *self, const struct wire_command *c
     return ledger != NULL && generation < ledger->fact.generation && !recovered_since(ledger, command);
 }
 
+bool ledger__follows(const struct ledgers *self, const struct run_link *link)
+{
+    if (link == NULL || link->client == 0)
+        return true;
+    const uint64_t id[2] = {link->client, link->sequence};
+    const struct answer *record = answer_table_find(&self->records, RECORD_FACT, id);
+    return record != NULL && (link->run == 0 || link->run == (uint32_t)(record->fact.digest >> ANSWER_RUN_SHIFT));
+}
+
 bool ledger__fits(const struct ledgers *self, const struct wire_command *command)
 {
     if (self->records.count < LEDGER_RECORDS_MAX / 2 || (wire_run_of(command)->flags & WIRE_RUN_OLDEST) != 0)
@@ -271,6 +280,9 @@ enum sluice_status ledger__keep(struct machine *self, const struct wire_command 
                              .time = outcome->time,
                              .digest = (wire_run_of(command)->flags & WIRE_RUN_COMMITS) != 0 ? ANSWER_COMMITS : 0};
     record->fact.digest |= (uint64_t)run_stamp_tag(wire_run_map_stamp(wire_run_of(command))) << RUN_TAG_SHIFT;
+    const struct run_link *link = wire_run_link(wire_run_of(command));
+    if (link != NULL)
+        record->fact.digest |= (uint64_t)link->own_run << ANSWER_RUN_SHIFT;
     return store_record(self, facts, record, true, fresh);
 }
 

@@ -26,6 +26,8 @@ struct ledgers {
 const struct answer_fact *ledger__find(const struct ledgers *self, const struct wire_command *command);
 /* Has a later generation of the feed written here? It may have passed this write's event, if retention dropped that. */
 bool ledger__superseded(const struct ledgers *self, const struct wire_command *command);
+/* Has the predecessor that the link names been applied? True if there is none, or `link` is NULL. */
+bool ledger__follows(const struct ledgers *self, const struct run_link *link);
 /* The next three take a command with WIRE_RUN_LEDGER. */
 bool ledger__fits(const struct ledgers *self, const struct wire_command *command);
 enum sluice_status ledger__keep(struct machine *self, const struct wire_command *command,

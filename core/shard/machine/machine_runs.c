@@ -224,6 +224,8 @@ enum sluice_status runs__admit(struct machine *self, const struct wire_command *
                                struct machine_outcome *outcome)
 {
     const struct wire_run *run = wire_run_of(command);
+    if (!ledger__follows(&self->ledgers, wire_run_link(run)))
+        return refuse(outcome, SLUICE_CONFLICT, "the write that this one follows has not been applied");
     if (!fits(self, command, run))
         return refuse(outcome, SLUICE_BUSY, "too many committed effects of lambdas have yet to be sent");
     if (run->check_count == 0 && wire_command_in_background(command) && command->request_digest != 0)
@@ -553,12 +555,17 @@ void runs__deinit(struct runs *self)
 
 /* ---- Answers ---- */
 
+static bool answer_commits(const struct answer_fact *fact)
+{
+    return (fact->digest & ((1U << ANSWER_RUN_SHIFT) - 1)) == ANSWER_COMMITS;
+}
+
 static enum sluice_status list_answers(const struct answer *answer, uint64_t settled, struct bytes *out)
 {
     enum sluice_status status = SLUICE_OK;
     for (; answer != NULL && status == SLUICE_OK; answer = answer->next_of_client) {
         const struct wire_commit commit = {.event = run_sequence_event(answer->id[1])};
-        if (run_stamp_untagged(answer->fact.digest) == ANSWER_COMMITS && run_event_revision(commit.event) > settled)
+        if (answer_commits(&answer->fact) && run_event_revision(commit.event) > settled)
             status = bytes_append(out, &commit, sizeof(commit));
     }
     return status;
@@ -599,20 +606,27 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
     return status != SLUICE_OK || checkpoint.size == 0 ? status : bytes_append(out, checkpoint.data, checkpoint.size);
 }
 
-struct slice machine_outbox(const struct machine *self, uint64_t revision)
+uint64_t machine_committed_at(const struct machine *self, const struct wire_command *command)
 {
-    const struct runs_outbox *outbox = outbox_find(&self->runs, revision);
+    const struct answer_fact *record = ledger__find(&self->ledgers, command);
+    return record != NULL && answer_commits(record) ? record->revision : 0;
+}
+
+struct slice machine_outbox(const struct machine *self, uint64_t revision, uint64_t event)
+{
+    const struct runs_outbox *outbox = outbox_find(&self->runs, revision), *later = outbox;
+    while (event != 0 && outbox != NULL && (outbox->name.event != event || outbox->name.feed != later->name.feed))
+        outbox = outbox->hh.prev;
     return outbox == NULL ? (struct slice){0} : (struct slice){outbox->data, outbox->name.size};
 }
 
 void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg)
 {
     for (const struct answer *record = self->ledgers.records.oldest; record != NULL; record = record->newer)
-        visit(arg, &(struct machine_mark){
-                       .client = record->id[0],
-                       .sequence = record->id[1],
-                       .flags = WAITING_APPLIED |
-                                (run_stamp_untagged(record->fact.digest) == ANSWER_COMMITS ? WAITING_COMMITS : 0)});
+        visit(arg,
+              &(struct machine_mark){.client = record->id[0],
+                                     .sequence = record->id[1],
+                                     .flags = WAITING_APPLIED | (answer_commits(&record->fact) ? WAITING_COMMITS : 0)});
     for (const struct runs_feed *feed = self->runs.feeds; feed != NULL; feed = feed->hh.next) {
         const uint64_t client = run_own_client(feed->id);
         const uint32_t flags = WAITING_APPLIED | WAITING_COMMITS;

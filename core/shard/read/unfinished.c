@@ -79,7 +79,7 @@ static uint64_t finished_upto(const struct host__reader *feed)
     if (feed->feed.lambda != NULL && !feed->feed.unawaited)
         return host_cursor(feed->replica->host, feed->replica->group, feed->feed.lambda);
     uint64_t offered = feed->next_revision - 1;
-    uint64_t settled = feed->feed.settled == NULL ? offered : feed->feed.settled(feed->feed.arg);
+    uint64_t settled = feed->feed.settled == NULL ? offered : feed->feed.settled(feed->feed.arg, true);
     return settled < offered ? settled : offered;
 }
 

@@ -4,6 +4,7 @@
  * forward when it recycles segments, and releases without marks ignore such a group. */
 #include <string.h>
 
+#include "core/shard/common/common__.h"
 #include "core/shard/replication/replication__.h"
 
 #define MARK_KIND_SHIFT 8
@@ -34,7 +35,8 @@ struct host_mark host_mark_durable(const struct host *self, enum host_mark_kind 
     return self->marks.durable[kind][node];
 }
 
-void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node, struct host_mark mark)
+void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node, struct host_mark mark,
+                     uint64_t wait_ns)
 {
     if (!host_mark_before(self->marks.latest[kind][node], mark))
         return;
@@ -49,7 +51,10 @@ void host_mark_raise(struct host *self, enum host_mark_kind kind, uint16_t node,
     }
     self->marks.latest[kind][node] = mark;
     self->marks.ticket = HOST_MARKS_UNSUBMITTED;
-    self->noted = true;
+    if (wait_ns == 0)
+        self->noted = true;
+    else
+        host__unhurried(self, wait_ns);
 }
 
 void marks__persisted(struct host *self)

@@ -13,6 +13,7 @@
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
 #include "core/versions/trimmed_log.h"
+#include "protocol/lambda/run_request.h"
 
 #define CAUGHT_UP_EVERY_NS (100 * NS_PER_MS)
 #define BUSY_TICK_NS       (5 * NS_PER_MS) /* a leader with work is ticked at least so often */
@@ -418,6 +419,7 @@ static uint32_t propose_batch(struct replica *self, uint32_t first, uint32_t mos
     struct host__pending who[PAXOS_MESSAGE_ENTRIES_MAX];
     uint32_t count = 0;
     uint64_t bytes = 0;
+    bool has_write = false;
     who[0].type = 0;
     hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
     while (first + count < self->queued_count && count < most) {
@@ -438,14 +440,17 @@ static uint32_t propose_batch(struct replica *self, uint32_t first, uint32_t mos
                                         .body_crc = queued->body_crc,
                                         .body = queued->body};
         who[count] = queued->who;
+        has_write |= queued->who.type != 0 && (queued->who.flags & WIRE_FLAG_UNHURRIED) == 0;
         if (self->bodies != NULL)
             refer__proposing(self, &entries[count]);
         count++;
     }
     host__load_drop(self, bytes);
     pace__proposed(self, bytes, count);
-    /* Who asks for a cut of now while there are writes finds that time can be closed. */
-    replica__want_ceiling(self, host->clock.last, host__turn_wall(host));
+    /* Who asks for a cut of now while clients write finds that time can be closed. Bookkeeping is not worth the sync.
+     */
+    if (has_write)
+        replica__want_ceiling(self, host->clock.last, host__turn_wall(host));
     struct paxos_event event = {.type = PAXOS_EVENT_PROPOSE, .proposals = proposals, .proposal_count = count};
     replica__step(self, &event, entries, who);
     host->figures.proposals += count;
@@ -472,6 +477,7 @@ void replica__propose(struct replica *self)
         clock__before_proposing(self, done);
         done += propose_batch(self, done, room);
     }
+    self->queued_unhurried = 0;
     self->queued_count -= done;
     memmove(self->queued, self->queued + done, self->queued_count * sizeof(*self->queued));
 }

@@ -105,7 +105,7 @@ static void report_if_due(struct host *host, uint64_t now)
                 continue;
             /* The lambda may have had no use for the event, and then moves its cursor only on request. */
             if (feed->feed.settled != NULL)
-                (void)feed->feed.settled(feed->feed.arg);
+                (void)feed->feed.settled(feed->feed.arg, true);
             add(&own, (struct backlog){lambda_of(feed), origin});
         }
     publish(host, &own);

@@ -31,7 +31,9 @@
 #define RECENT_NS         (250 * NS_PER_MS)
 #define PIN_NS_MAX        (NS_PER_S * 86400 * 7)
 #define BACKLOG_BYTES_MIN (UINT64_C(1) << 20) /* a smaller backlog is not worth giving up */
-#define COUNT_ON_NS       (200 * NS_PER_US)   /* pause between two steps of counting missed events */
+/* An age limit of an hour or more moves in steps, at the same moment in all shards, so that an idle disk can rest. */
+#define AGE_STEP_NS (60 * NS_PER_S)
+#define COUNT_ON_NS (200 * NS_PER_US) /* pause between two steps of counting missed events */
 
 /* The latest entries, by size: those beyond `end` have options.retain_tail_bytes at most, and a third of that at least,
  * but where a large one ends them. */
@@ -84,6 +86,7 @@ struct host__retain {
     uint64_t unseen_bytes; /* of the entries that were applied since the last look */
     struct tail_bytes tail_bytes;
     struct samples samples;
+    uint64_t stepped;   /* the time from which a long age limit counts; see AGE_STEP_NS */
     uint64_t inherited; /* history of unknown event times was committed up to this time; 0: none */
     /* For retain__sample. */
     const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
@@ -195,6 +198,7 @@ void host_group_retain(struct host *self, uint32_t group, const struct host_rete
     expiry__set(&retain->expiry, wanted->ttl_ns, wanted->max_bytes);
     retain->map_epoch = wanted->map_epoch;
     retain->lambdas = wanted->lambdas;
+    retain->stepped = 0;
     retain->hold_count = wanted->hold_count < VERSIONS_HOLDS_MAX ? wanted->hold_count : VERSIONS_HOLDS_MAX;
     if (retain->hold_count > 0)
         memcpy(retain->holds, wanted->holds, retain->hold_count * sizeof(retain->holds[0]));
@@ -413,16 +417,20 @@ static uint64_t time_of_limits(const struct replica *self, uint64_t age_ns, uint
 }
 
 /* Each lambda yields by itself, so a stalled one costs the others nothing. A quota on part of the pool takes events
- * only from a lambda that waits for space, because it may be another team's. */
-static uint64_t time_of_feed(const struct replica *self, struct host__reader *reader, struct disk__shortage shortage)
+ * only from a lambda that waits for space, because it may be another team's. A lambda is asked to move its cursor only
+ * if that is before `needed`, because each move is an entry. */
+static uint64_t time_of_feed(const struct replica *self, struct host__reader *reader, struct disk__shortage shortage,
+                             uint64_t needed)
 {
     uint64_t done = reader->next_revision - 1;
     if (reader->feed.settled != NULL)
-        done = lower(done, reader->feed.settled(reader->feed.arg));
+        done = lower(done, reader->feed.settled(reader->feed.arg, false));
     const uint64_t events = retain__time_before(self, done + 1), reads = backlog__needed(reader);
     const bool is_short =
         shortage.disks || shortage.pool_quota ||
         (shortage.any_quota && reader->feed.blocked != NULL && reader->feed.blocked(reader->feed.arg));
+    if (reader->feed.settled != NULL && (events < needed || is_short))
+        (void)reader->feed.settled(reader->feed.arg, true);
     /* This hold moves in larger steps, which must not make a lambda that advances look stalled. */
     const bool reads_yield = disk__overrules(self, &reader->reads, reads, is_short || shortage.lambda_refused);
     if (disk__overrules(self, &reader->events, done, is_short && events != UINT64_MAX))
@@ -443,7 +451,7 @@ static uint64_t time_of_parked(const struct replica *self, const struct host__re
 
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
  * this replica has only begun to lead, may need everything. */
-static uint64_t time_of_feeds(struct replica *self, uint64_t now)
+static uint64_t time_of_feeds(struct replica *self, uint64_t now, uint64_t needed)
 {
     const struct host_options *options = &self->host->options;
     const struct disk__shortage shortage = disk__shortage(self);
@@ -453,7 +461,7 @@ static uint64_t time_of_feeds(struct replica *self, uint64_t now)
     for (struct host__reader *reader = self->feeds; reader != NULL; reader = reader->feed_next) {
         if (reader->feed.unawaited)
             continue;
-        least = lower(least, time_of_feed(self, reader, shortage));
+        least = lower(least, time_of_feed(self, reader, shortage, needed));
         parked = lower(parked, time_of_parked(self, reader, shortage));
         fed += reader->feed.beside == NULL;
     }
@@ -539,6 +547,10 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
     const struct scope_limits limits = limits_of(self, scope);
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
     uint64_t age = limits.age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, limits.age_ns);
+    if (now / AGE_STEP_NS != retain->stepped / AGE_STEP_NS || now < retain->stepped)
+        retain->stepped = now;
+    if (limits.age_ns >= 60 * AGE_STEP_NS)
+        age = (age - lower(age, now - retain->stepped)) / NS_PER_MS * NS_PER_MS;
     uint64_t bytes = limits.size_time;
     const uint64_t minimum = time_of_minimum(self);
     uint64_t limit = minimum, memory = time_of_memory(self);
@@ -555,10 +567,12 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
         return 0;
     if (!passes(state, all, 1) && (limits.count == 0 || !passes(state, limit, limits.count)))
         return 0;
-    /* Each lambda that is asked commits its cursor, which is of no use while a backup holds all history. */
     const uint64_t backups = time_of_backups(self), mirrors = time_of_mirrors(self);
-    const uint64_t lambdas = backups == 0 && !disk__shortage(self).disks ? now : time_of_feeds(self, now);
     const uint64_t wanted = limits.count > 0 ? higher(all, limit) : all;
+    /* Cursors should be ahead of the next decisions too, unless another reader holds those back. */
+    const uint64_t needed =
+        self->memory_only ? UINT64_MAX : lower(wanted + 2 * every_ns(self), lower(mirrors, backups));
+    const uint64_t lambdas = backups == 0 && !disk__shortage(self).disks ? now : time_of_feeds(self, now, needed);
     const uint64_t imports = restate__cutoff(&retain->restate, self, wanted, memory != 0);
     const uint64_t feeds = lower(lower(lambdas, mirrors), lower(imports, backups));
     retain->held_at = feeds;
@@ -604,8 +618,10 @@ static void propose(struct replica *self, const struct wire_retain_rule *rules, 
                                      .hold_count = (uint16_t)retain->hold_count,
                                      .map_epoch = retain->map_epoch};
     struct wire_command *command = wire_retain_command(&head, rules, retain->holds);
-    if (command != NULL)
-        (void)replica__queue_own(self, command, command->size, ENTRY_COMMAND); /* else it is said the next time */
+    /* Without memory, it is said the next time. */
+    if (command != NULL && replica__queue_own(self, command, command->size, ENTRY_COMMAND) && !holds &&
+        map_epoch >= retain->expiry_epoch && !disk__pressed(self))
+        replica__defer_last(self, every_ns(self) / 4);
     free(command);
     self->host->next_tick_ns = 0; /* it goes with the next round */
 }

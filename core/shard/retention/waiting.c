@@ -225,6 +225,8 @@ static void find_marks(struct inquiry *self, const struct entry *entry, const st
     for (uint32_t i = 0;
          !applied && command->kind == WIRE_COMMAND_WRITE && wire_operation_next(command, &offset, &view); i++)
         applied = made(self, entry, &view, i, &version);
+    /* A later run of its key may commit before this one has written anything. */
+    applied = applied || machine_committed_at(self->replica->machine, command) == entry->index;
     add_mark(self, &(struct machine_mark){.client = command->client,
                                           .sequence = command->sequence,
                                           .flags = (applied ? WAITING_APPLIED : 0) |
@@ -427,7 +429,7 @@ static void find_outbox(struct inquiry *self, const struct entry *entry, const s
 static void tell_outbox(struct inquiry *self)
 {
     uint64_t revision = MAX(asked(self, "from"), 1);
-    const struct slice kept = machine_outbox(self->replica->machine, revision);
+    const struct slice kept = machine_outbox(self->replica->machine, revision, 0);
     if (kept.size > 0)
         set_outbox(self, kept);
     else if (visit_next(self, &revision, find_outbox) == SLUICE_AGAIN)

@@ -17,6 +17,7 @@
 #include "core/versions/delta.h"
 #include "protocol/bulk.h"
 #include "protocol/lambda/precedence.h"
+#include "protocol/lambda/run_request.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"
 
@@ -169,6 +170,8 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
                "purged";
     if (host->level < PIPELINE_LEVEL && has_put(command, wire_is_pipelined))
         return "pipelined puts need cluster level 6, which the leader has not reached";
+    if (host->level < RUN_CHAIN_LEVEL && wire_run_of(command) != NULL && wire_run_link(wire_run_of(command)) != NULL)
+        return "linked writes of lambdas need cluster level 7, which the leader has not reached";
     if (wire_command_in_background(command))
         restate__announce(self, command);
     if (has_put(command, may_import)) {
@@ -285,6 +288,8 @@ static inline bool admit(struct replica *self, void *link, const struct wire_hea
         serve__text(host, link, header, SLUICE_MEMORY, "the node is out of memory; nothing was applied");
         return false;
     }
+    if ((who.flags & WIRE_FLAG_UNHURRIED) != 0)
+        replica__defer_last(self, RUN_UNHURRIED_MS * NS_PER_MS);
     if ((who.flags & WIRE_FLAG_DELIVERED) != 0)
         delivered__want(self);
     host->figures.writes++;

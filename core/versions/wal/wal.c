@@ -131,6 +131,7 @@ enum sluice_status wal_open(const struct wal_options *options,
     }
     self->device = options->device;
     self->thread = options->thread;
+    self->interval_ns = options->interval_ns;
     self->slice_bytes = options->slice_bytes == 0 ? WAL_SLICE_BYTES : options->slice_bytes;
     self->damaged = options->damaged;
     self->known = options->known;

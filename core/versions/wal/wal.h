@@ -82,6 +82,7 @@ struct wal_options {
     struct wal_device device; /* taken; closed by wal_close */
     bool thread;              /* false: wal_flush does the work in the caller (tests, simulator) */
     uint32_t slice_bytes;     /* larger entries are written in slices of at least this size; 0: WAL_SLICE_BYTES */
+    uint64_t interval_ns;     /* with a thread: the least time between the starts of two group commits */
     /* Called for each damage that is found, before the records. NULL: damage is an error (CORRUPT, or what reading
      * gave): right for who has no peer to be repaired from. */
     void (*damaged)(void *arg, const struct wal_damage *damage);

@@ -111,6 +111,7 @@ struct wal {
     atomic_bool holds; /* a whole batch in `buffer` waits for room */
     atomic_uint_fast64_t bytes_written, bytes_payload, batches, records;
     atomic_uint_fast64_t sync_began_ns;
+    uint64_t interval_ns;                   /* as in struct wal_options */
     uint64_t last_sync_ns, commit_delay_ns; /* the persist thread's */
     struct latency syncs;
 

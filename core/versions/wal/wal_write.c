@@ -284,6 +284,14 @@ static void await_submission(struct wal *self, const struct timespec *timeout)
     queue_awake(self->submitted);
 }
 
+/* What is submitted meanwhile shares the next block. */
+static void keep_interval(const struct wal *self, uint64_t began_ns)
+{
+    const uint64_t took_ns = clock_monotonic_ns() - began_ns, left_ns = self->interval_ns - took_ns;
+    if (took_ns < self->interval_ns && !self->stop_seen)
+        nanosleep(&(struct timespec){(time_t)(left_ns / NS_PER_S), (long)(left_ns % NS_PER_S)}, NULL);
+}
+
 void *wal__persist_run(void *arg)
 {
     struct wal *self = arg;
@@ -294,8 +302,12 @@ void *wal__persist_run(void *arg)
         if (self->backlog.count > 0 && self->backlog.items[0].record.values == NULL &&
             self->backlog.alone_bytes <= PAUSED_SLICES * (uint64_t)self->slice_bytes)
             await_submission(self, &(struct timespec){.tv_nsec = SLICE_PAUSE_NS});
-        if (wal__write_batch(self, 0))
+        const uint64_t began_ns = self->interval_ns != 0 ? clock_monotonic_ns() : 0;
+        if (wal__write_batch(self, 0)) {
+            if (began_ns != 0 && self->backlog.count == 0)
+                keep_interval(self, began_ns);
             continue;
+        }
         if (self->stop_seen || atomic_load(&self->closing))
             return NULL;
         if (atomic_load(&self->holds)) {

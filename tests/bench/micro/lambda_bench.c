@@ -22,7 +22,9 @@
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/lambda/delivery/feed__.h"
+#include "core/lambda/services/wake__.h"
 #include "tests/bench/lib/percentile.h"
+#include "tests/unit/lambda/responder.h"
 
 #if __has_include(<valgrind/callgrind.h>)
 #include <valgrind/callgrind.h>
@@ -66,18 +68,24 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-static enum sluice_status env_write(void *arg, const struct lambda_call *call, const struct lambda_write *write)
+static struct responder responder;
+
+static enum sluice_status serve(void *arg, struct run_request *request)
 {
-    (void)arg, (void)call;
-    memcpy(&began_ns, write->value, sizeof(began_ns));
-    sem_post(&written);
+    (void)arg;
+    if (request->kind == RUN_REQUEST_WRITE) {
+        memcpy(&began_ns, request->write.value, sizeof(began_ns));
+        sem_post(&written);
+    }
     return SLUICE_OK;
 }
 
-static enum sluice_status env_cursor(void *arg, const struct run_feed *feed)
+static void env_send(void *arg, struct run_request *requests)
 {
-    (void)arg, (void)feed;
-    return SLUICE_OK;
+    (void)arg;
+    if (responder.serve == NULL && !responder_start(&responder, serve, NULL))
+        PANIC("no thread");
+    responder_take(&responder, requests);
 }
 
 static enum sluice_status env_fetch(void *arg, const char *name, uint64_t version, struct lambda_object *out)
@@ -151,7 +159,7 @@ static void begin(struct bench *self, struct map_watch watch, const char *isolat
     if (mkdtemp(self->directory) == NULL)
         PANIC("no directory in /tmp");
     const struct lambda_host_options options = {
-        .env = {.write = env_write, .cursor = env_cursor, .fetch = env_fetch, .room = env_room, .changed = env_changed},
+        .env = {.send = env_send, .fetch = env_fetch, .room = env_room, .changed = env_changed},
         .directory = self->directory,
         .workers = workers,
         .allow_inprocess = true,
@@ -180,7 +188,7 @@ static void await_idle_worker(struct lambda_host *host)
     CALLGRIND_TOGGLE_COLLECT;
     do
         usleep(1000);
-    while (atomic_load(&host->intake) != NULL || !atomic_load(&host->near.asleep));
+    while (atomic_load(&host->delivery.intake) != NULL || !atomic_load(&host->near.asleep));
     CALLGRIND_TOGGLE_COLLECT;
 }
 

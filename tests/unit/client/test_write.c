@@ -824,7 +824,8 @@ Test(write, effects_and_cursors_carry_the_identity_that_they_are_given)
                                        .key_size = 1,
                                        .value = "x",
                                        .value_size = 1};
-    sluice__run_write(bed.client, &(struct sluice_call){0}, &write, got_answer, &got);
+    struct run_request request = {.kind = RUN_REQUEST_WRITE, .write = write};
+    sluice__run_request(bed.client, &request, 0, got_answer, &got);
     bed_run(&bed, &got.done, 2000);
     cr_assert_eq(got.status, SLUICE_OK);
     cr_assert_eq(seen.command[0].client, 77);
@@ -832,7 +833,8 @@ Test(write, effects_and_cursors_carry_the_identity_that_they_are_given)
     cr_assert_eq(seen.command[0].watermark, 10);
     cr_assert_eq(seen.command[0].request_digest, 5, "its origin, since there is no idempotency key");
     got.done = false;
-    sluice__run_cursor(bed.client, &(struct run_feed){.name = "thumb", .shard = 3, .settled = 41}, got_answer, &got);
+    request = (struct run_request){.kind = RUN_REQUEST_CURSOR, .cursor = {.name = "thumb", .shard = 3, .settled = 41}};
+    sluice__run_request(bed.client, &request, 0, got_answer, &got);
     bed_run(&bed, &got.done, 2000);
     cr_assert_eq(got.status, SLUICE_OK);
     cr_assert_eq(seen.command[1].kind, WIRE_COMMAND_CURSOR);

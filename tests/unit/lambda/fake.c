@@ -24,11 +24,14 @@ __attribute__((constructor)) static void be_the_child(int argc, char **argv)
         _exit(result);
 }
 
+static enum sluice_status serve(void *arg, struct run_request *request);
+
 struct fake *fake_create(void)
 {
     struct fake *self = calloc(1, sizeof(*self));
     self->writes = calloc(FAKE_WRITES_MAX, sizeof(*self->writes));
     pthread_mutex_init(&self->lock, NULL);
+    cr_assert(responder_start(&self->responder, serve, self));
     self->failure = SLUICE_UNAVAILABLE;
     log_set_level(LOG_LEVEL_WARN);
     self->random = 88172645463325252u;
@@ -49,6 +52,7 @@ void fake_destroy(struct fake *self)
         closedir(open);
         rmdir(directory);
     }
+    responder_stop(&self->responder);
     pthread_mutex_destroy(&self->lock);
     free(self->writes);
     free(self);
@@ -262,10 +266,9 @@ struct fake_word fake_note(struct fake *self, const char *key)
     return note;
 }
 
-static enum sluice_status env_write(void *arg, const struct lambda_call *call, const struct lambda_write *write)
+static enum sluice_status env_write(void *arg, const struct lambda_write *write)
 {
     struct fake *self = arg;
-    (void)call;
     cr_assert_geq(write->sequence, write->watermark, "a watermark above what may still be sent");
     enum sluice_status status = SLUICE_OK;
     pthread_mutex_lock(&self->lock);
@@ -305,6 +308,18 @@ static enum sluice_status env_cursor(void *arg, const struct run_feed *feed)
     if (self->on_cursor != NULL)
         self->on_cursor(self->on_cursor_arg, shard, revision);
     return SLUICE_OK;
+}
+
+static enum sluice_status serve(void *arg, struct run_request *request)
+{
+    cr_assert_neq(request->kind, RUN_REQUEST_COMMIT, "these feeds have no generation");
+    return request->kind == RUN_REQUEST_WRITE ? env_write(arg, &request->write) : env_cursor(arg, &request->cursor);
+}
+
+static void env_send(void *arg, struct run_request *requests)
+{
+    struct fake *self = arg;
+    responder_take(&self->responder, requests);
 }
 
 struct buf *fixture_read(const char *path)
@@ -357,8 +372,7 @@ struct lambda_env fake_env(struct fake *self)
                                .list = env_list,
                                .history = env_history,
                                .snapshot = env_snapshot,
-                               .write = env_write,
-                               .cursor = env_cursor,
+                               .send = env_send,
                                .fetch = env_fetch,
                                .release = env_release,
                                .room = env_room,

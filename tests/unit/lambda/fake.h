@@ -9,6 +9,7 @@
 #include "api/sluice_lambda.h"
 #include "core/base/clock.h"
 #include "core/lambda/lambda.h"
+#include "responder.h"
 
 #define FAKE_WRITES_MAX  65536
 #define FAKE_OBJECTS_MAX 256
@@ -39,6 +40,7 @@ struct fake_object {
 
 struct fake {
     pthread_mutex_t lock;
+    struct responder responder;
     struct fake_write *writes; /* applied, in order */
     size_t write_count;
     struct fake_word words[FAKE_WORDS_MAX]; /* round */

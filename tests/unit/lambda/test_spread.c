@@ -455,17 +455,18 @@ Test(spread, a_node_runs_for_others_what_it_has_in_service_and_has_room_for)
 {
     begin(UNANSWERED, 0);
     pthread_mutex_lock(&test.far->lock);
-    test.far->options.deadline_ns = 1 * NS_PER_S;
+    test.far->options.deadline_ns = test.far->delivery.options.deadline_ns = 1 * NS_PER_S;
     pthread_mutex_unlock(&test.far->lock);
     cr_assert_eq(run_far(2, 1, "in/1", &test.letters[0]), SLUICE_NOT_FOUND, "a version that comes later, or is gone");
     atomic_store(&test.far_halts, true);
     unsigned taken = 0;
     char key[32];
     enum sluice_status status = SLUICE_OK;
-    while (status == SLUICE_OK && taken < ERRANDS_MAX) {
+    for (; taken < ERRANDS_MAX; taken++) {
         snprintf(key, sizeof(key), "in/%u", taken);
-        status = run_far(1, 1, key, &test.letters[taken]);
-        taken += status == SLUICE_OK;
+        cr_assert_eq(run_far(1, 1, key, &test.letters[taken]), SLUICE_OK);
+        if (answered(&test.letters[taken], &status))
+            break;
     }
     cr_assert_eq(status, SLUICE_BUSY);
     /* Two runs that do not return keep the lambda from further ones; who asked is told all the same. */

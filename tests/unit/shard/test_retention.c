@@ -35,8 +35,9 @@ static bool offer(void *arg, const struct version *version, const struct run_ori
     return true;
 }
 
-static uint64_t settled(void *arg)
+static uint64_t settled(void *arg, bool ask)
 {
+    (void)ask;
     (void)arg;
     return lambda.settled;
 }

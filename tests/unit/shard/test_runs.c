@@ -173,10 +173,10 @@ Test(runs, a_failed_check_leaves_nothing_so_that_the_next_run_can_commit)
     cr_assert_eq(apply(asked), SLUICE_OK);
     asked.revision = 2;
     cr_assert_eq(apply(asked), SLUICE_CONFLICT);
-    cr_assert_eq(machine_outbox(machine, applied()).size, 0);
+    cr_assert_eq(machine_outbox(machine, applied(), 0).size, 0);
     asked.version = 1;
     cr_assert_eq(apply(asked), SLUICE_OK);
-    cr_assert_eq(machine_outbox(machine, applied()).size, 9);
+    cr_assert_eq(machine_outbox(machine, applied(), 0).size, 9);
 }
 
 Test(runs, a_large_outbox_is_kept_whole_until_its_event_is_settled)
@@ -186,7 +186,7 @@ Test(runs, a_large_outbox_is_kept_whole_until_its_event_is_settled)
     cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_COMMIT, .revision = 7, .outbox_size = SIZE}), SLUICE_OK);
     cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .settled = 6}), SLUICE_OK);
     reload();
-    const struct slice outbox = machine_outbox(machine, 1);
+    const struct slice outbox = machine_outbox(machine, 1, 0);
     size_t same = 0;
     while (same < outbox.size && ((const uint8_t *)outbox.data)[same] == outbox_byte(same))
         same++;
@@ -194,7 +194,7 @@ Test(runs, a_large_outbox_is_kept_whole_until_its_event_is_settled)
 
     cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .settled = 7}), SLUICE_OK);
     reload();
-    cr_assert_eq(machine_outbox(machine, 1).size, 0);
+    cr_assert_eq(machine_outbox(machine, 1, 0).size, 0);
     cr_assert_eq(versions_compact(versions, applied()), SLUICE_OK);
     cr_assert_lt(versions_hot_bytes(versions), empty + 4096);
 }
@@ -354,9 +354,9 @@ Test(runs, the_oldest_event_always_commits_and_releases_the_outboxes_before_it)
     asked.outbox_size = 16;
     cr_assert_eq(apply(asked), SLUICE_OK);
     reload();
-    cr_assert_eq(machine_outbox(machine, 1).size, 8);
-    cr_assert_eq(machine_outbox(machine, 2).size, 0);
-    cr_assert_eq(machine_outbox(machine, 3).size, 16);
+    cr_assert_eq(machine_outbox(machine, 1, 0).size, 8);
+    cr_assert_eq(machine_outbox(machine, 2, 0).size, 0);
+    cr_assert_eq(machine_outbox(machine, 3, 0).size, 16);
 }
 
 Test(runs, a_feed_is_forgotten_only_by_a_map_that_could_know_it)
@@ -364,10 +364,10 @@ Test(runs, a_feed_is_forgotten_only_by_a_map_that_could_know_it)
     const struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .stamp = 9, .revision = 7, .outbox_size = 8};
     cr_assert_not(repeats(asked));
     forget(8);
-    cr_assert(machine_outbox(machine, 1).size == 8 && forgettable(8) == 0 && forgettable(10) == 1);
+    cr_assert(machine_outbox(machine, 1, 0).size == 8 && forgettable(8) == 0 && forgettable(10) == 1);
     forget(10);
     reload();
-    cr_assert(machine_outbox(machine, 1).size == 0 && machine_answer_bytes(machine) == 0 && forgettable(10) == 0);
+    cr_assert(machine_outbox(machine, 1, 0).size == 0 && machine_answer_bytes(machine) == 0 && forgettable(10) == 0);
     cr_assert(repeats(asked), "a node that still runs the lambda retries");
     forget(10);
     now += LEDGER_CLOSED_KEPT_NS + SECOND;
@@ -382,7 +382,7 @@ Test(runs, the_outbox_of_a_feed_without_a_ledger_can_be_forgotten)
     cr_assert_not(repeats((struct asked){.kind = WIRE_COMMAND_COMMIT, .revision = 7, .outbox_size = 8}));
     cr_assert_eq(forgettable(1), 1);
     forget(1);
-    cr_assert(machine_outbox(machine, 1).size == 0 && forgettable(1) == 0);
+    cr_assert(machine_outbox(machine, 1, 0).size == 0 && forgettable(1) == 0);
 }
 
 Test(runs, the_ledger_of_a_trigger_feed_stays_until_it_has_been_unused_for_a_month)

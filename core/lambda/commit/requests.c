@@ -1,0 +1,321 @@
+/* Translates a result into the requests of the commit protocol (protocol/lambda/run.h). */
+#include <string.h>
+
+#include "core/lambda/commit/commit__.h"
+#include "core/lambda/delivery/join__.h"
+#include "core/lambda/run/values__.h"
+#include "protocol/lambda/trigger_stamp.h"
+
+#define NAMED_BYTES_MIN (16U << 10) /* a shorter value is cheaper to copy than to compare and read again */
+/* An attempt gets the time that its bytes need at this rate, or a large commit would never finish on a slow disk. */
+#define SLOWEST_BYTES_PER_MS 2048U
+
+/* --- Identities --- */
+
+/* A batch commits as its last event. */
+static uint64_t commit_number(const struct lambda__event *event)
+{
+    return event->batch_end != 0 ? event->batch_end : lambda__event_number(event);
+}
+
+/* The live feed replays what a background backfill has parked. */
+static bool is_backfilled(const struct lambda__event *event)
+{
+    const struct map_background *range = &event->lambda->background;
+    return event->item.feed->background != 0 ||
+           (event->replays && !lambda__event_resumed(event) && event->origin.time >= range->from_ns &&
+            event->origin.time <= range->to_ns);
+}
+
+static uint64_t stamp_of(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    const uint64_t stamp = lambda__map_stamp(feed);
+    if (feed->triggers && atomic_load(&feed->delivery->map_stamp) != 0)
+        return RUN_TRIGGER_STAMP;
+    const bool tagged =
+        stamp != 0 && atomic_load(&feed->deferred.allowed) && !lambda__event_internal(event) && event->batch_end == 0;
+    return tagged ? stamp | (uint64_t)run_key_tag(event->hash) << RUN_TAG_SHIFT : stamp;
+}
+
+static void set_origin(struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    struct run_origin *origin = &event->outbox.origin;
+    *origin = event->origin;
+    if (is_backfilled(event)) {
+        origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
+        event->outbox.backfill_to = event->lambda->background.to_ns;
+    } else if (event->time <= feed->backfill_to) { /* a backfill in order replaces all results */
+        origin->cycle_hops &= ~RUN_ORIGIN_BACKGROUND;
+    }
+    if (origin->hops < INT32_MAX) {
+        origin->hops++;
+        origin->cycle_hops += atomic_load(&feed->slot->cycles);
+    }
+}
+
+/* A deterministic lambda needs no commit, because each run sends the same writes under the same identities. Nor does an
+ * event that is never run again, or a trigger, which is sent at most once. A patch may leave no entry that could hold
+ * the outbox. */
+static enum lambda__commit_kind commit_kind_of(const struct lambda__event *event)
+{
+    const struct lambda__outbox *outbox = &event->outbox;
+    const struct lambda__effect *stored = outbox->first;
+    while (stored != NULL && stored->trigger)
+        stored = stored->next;
+    if (outbox->states != NULL)
+        return LAMBDA__OWN_COMMIT;
+    if (stored == NULL || event->item.feed->generation == 0 ||
+        (event->lambda->options.deterministic && outbox->kind != LAMBDA__PARKS && !event->replays))
+        return LAMBDA__NO_COMMIT;
+    return outbox->first->trigger || outbox->first->codec != 0 ? LAMBDA__OWN_COMMIT : LAMBDA__FIRST_COMMITS;
+}
+
+void lambda__result_identify(struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    struct lambda__outbox *outbox = &event->outbox;
+    const uint64_t number = commit_number(event);
+    uint32_t index = 0;
+    ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
+    outbox->map_stamp = stamp_of(event);
+    set_origin(event);
+    for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
+        if (effect->purpose != LAMBDA__EFFECT) {
+            effect->client = feed->generation != 0 ? run_own_client(feed->client) : feed->parked_client;
+            effect->sequence = run_sequence(number, effect->purpose == LAMBDA__SETTLED ? LAMBDA__INDEX_SETTLED : 0);
+            continue;
+        }
+        ASSERT(index < LAMBDA_EFFECTS_MAX);
+        effect->client = feed->client;
+        effect->sequence = run_sequence(number, index++);
+        if (event->lambda->options.cut == LAMBDA_CUT_ORIGIN && !effect->remove &&
+            (effect->flags & WIRE_OBJECT_TIME) == 0) {
+            effect->flags |= WIRE_OBJECT_TIME;
+            effect->object_time = event->origin.object_time;
+        }
+    }
+    outbox->commit_kind = commit_kind_of(event);
+    outbox->commit = outbox->commit_kind == LAMBDA__NO_COMMIT ? LAMBDA__DONE : LAMBDA__UNSENT;
+    /* It differs between the results of an event, and almost surely between generations. */
+    if (outbox->map_stamp != 0 && atomic_load(&feed->delivery->level) >= RUN_CHAIN_LEVEL)
+        outbox->run = ((uint32_t)lambda__mix(feed->generation) + 2 * event->results++) | 1;
+}
+
+uint32_t lambda__commit_shard(const struct lambda__event *event)
+{
+    return event->outbox.states != NULL ? event->outbox.states->shard : event->item.feed->shard;
+}
+
+struct run_link lambda__link_to(const struct lambda__event *event, const struct lambda__effect *effect)
+{
+    /* Whoever has sent an earlier run's write, it is the same write. */
+    const uint32_t run = event->outbox.kind == LAMBDA__ADOPTED ? 0 : event->outbox.run;
+    if (effect != NULL)
+        return (struct run_link){.client = effect->client, .sequence = effect->sequence, .run = run};
+    return (struct run_link){.client = run_own_client(event->item.feed->client),
+                             .sequence = run_sequence(commit_number(event), RUN_OWN_COMMIT_INDEX),
+                             .run = run};
+}
+
+/* --- Writes --- */
+
+/* Without a ledger, an effect must not be under way for longer than the watermark lags. */
+static uint32_t attempt_ms(const struct lambda__outbox *outbox, uint64_t bytes)
+{
+    return LAMBDA__WRITE_MS + (outbox->map_stamp == 0 ? 0 : (uint32_t)(bytes / SLOWEST_BYTES_PER_MS));
+}
+
+/* A ledger keeps its watermark and refuses what comes late, so it can follow the committed cursor at once. */
+static uint64_t watermark(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    const uint64_t confirmed = event->outbox.map_stamp != 0 ? atomic_load(&feed->durable) : feed->confirmed;
+    return confirmed == 0 ? 0 : run_sequence(run_event(confirmed + 1, 0), 0);
+}
+
+/* Are all earlier events of its feed finished? */
+static bool is_oldest(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    return event->older == NULL && feed->dropped == 0 &&
+           !lambda__deferred_before(&feed->deferred, lambda__event_number(event));
+}
+
+static bool hands_on(const struct lambda__event *event, const struct lambda_write *write)
+{
+    return write->value_size >= NAMED_BYTES_MIN && write->value_size == event->value_size && event->value != NULL &&
+           event->version != 0 && !event->replays && !wire_key_internal(lambda__event_key(event), event->key_size) &&
+           (write->value == event->value || memcmp(write->value, event->value, write->value_size) == 0);
+}
+
+/* Fills in the write's reference if it hands on the event's value. */
+static void refer(const struct lambda__event *event, struct lambda_write *write)
+{
+    if (event->ballot != 0 && write->codec == 0 && hands_on(event, write))
+        write->reference = (struct wire_reference){.magic = REFERENCE_MAGIC,
+                                                   .group = event->item.feed->shard,
+                                                   .epoch = event->item.feed->epoch,
+                                                   .index = event->revision,
+                                                   .ballot = event->ballot,
+                                                   .time = event->time,
+                                                   .operation = event->operation,
+                                                   .size = (uint32_t)event->value_size};
+}
+
+static void write_fill(const struct lambda__event *event, struct lambda__effect *effect, struct lambda_write *out)
+{
+    const struct lambda__outbox *outbox = &event->outbox;
+    *out = (struct lambda_write){
+        .client = effect->client,
+        .sequence = effect->sequence,
+        .watermark = watermark(event),
+        .origin = outbox->origin,
+        .backfill_to = outbox->backfill_to,
+        .trace = effect->purpose == LAMBDA__EFFECT ? outbox->trace : NULL,
+        .map_stamp = outbox->map_stamp,
+        .remove = effect->remove,
+        .trigger = effect->trigger,
+        .internal = effect->purpose != LAMBDA__EFFECT,
+        .probe = effect->purpose == LAMBDA__CLAIM,
+        .codec = effect->codec,
+        .flags = effect->flags,
+        .if_version = effect->if_version,
+        .object_time = effect->object_time,
+        .key = effect->key,
+        .key_size = effect->key_size,
+        .content_type = effect->content_type,
+        .content_type_size = effect->content_type_size,
+        .value = effect->value,
+        .owner = effect->shared == NULL ? NULL : (struct sluice_value *)(void *)effect->shared->buf,
+        .value_size = effect->value_size,
+        .source = effect->source,
+        .source_size = effect->source == NULL ? 0 : strlen(effect->source),
+        .source_version = effect->source_version,
+        .made = &effect->made,
+    };
+}
+
+/* --- Requests --- */
+
+/* Reuses the memory of the last attempt. */
+static struct run_request *request_init(struct lambda__event *event, struct lambda__request **memory,
+                                        enum run_request_kind kind, uint64_t bytes)
+{
+    if (*memory == NULL && (*memory = lambda__arena_take(&event->outbox.arena, sizeof(**memory))) == NULL)
+        return NULL;
+    struct lambda__request *self = *memory;
+    self->item = (struct lambda__item){.kind = LAMBDA__ITEM_RESPONSE, .feed = event->item.feed};
+    self->event = event;
+    self->effect = NULL;
+    self->request.kind = kind;
+    self->request.unhurried = false;
+    self->request.timeout_ms = attempt_ms(&event->outbox, bytes);
+    self->request.after = lambda__joins(event->lambda) ? lambda__join_after(event) : event->time;
+    return &self->request;
+}
+
+struct lambda__request *lambda__write_request(struct lambda__event *event, struct lambda__effect *effect,
+                                              struct run_link link)
+{
+    const uint64_t bytes = effect->source != NULL ? event->value_size : effect->value_size;
+    struct run_request *request = request_init(event, &effect->request, RUN_REQUEST_WRITE, bytes);
+    if (request == NULL)
+        return NULL;
+    effect->request->effect = effect;
+    write_fill(event, effect, &request->write);
+    request->write.generation = event->item.feed->generation;
+    request->write.oldest = is_oldest(event);
+    request->write.link = link;
+    request->write.link.own_run = event->outbox.run;
+    refer(event, &request->write);
+    return effect->request;
+}
+
+static void list_writes(struct lambda__event *event, struct lambda_write *writes)
+{
+    const bool kept = event->outbox.commit_kind == LAMBDA__OWN_COMMIT;
+    struct lambda_write *write = writes;
+    for (struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next, write++) {
+        write_fill(event, effect, write);
+        if (write == writes && !kept) {
+            refer(event, write);
+        } else if (hands_on(event, write)) {
+            write->source = lambda__event_key(event);
+            write->source_size = event->key_size;
+            write->source_version = event->version;
+        }
+    }
+}
+
+static void list_states(const struct lambda__event *event, struct run_state *states)
+{
+    for (const struct lambda__effect *entry = event->outbox.states; entry != NULL; entry = entry->next)
+        *states++ = (struct run_state){.key = entry->stored,
+                                       .key_size = strlen(entry->stored),
+                                       .version = entry->read_version,
+                                       .changed = entry->changed,
+                                       .removed = entry->remove,
+                                       .content_type = entry->content_type,
+                                       .value = entry->value,
+                                       .value_size = entry->value_size};
+}
+
+struct lambda__request *lambda__commit_request(struct lambda__event *event, struct run_link link,
+                                               struct run_earlier_writes earlier)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    struct lambda__outbox *outbox = &event->outbox;
+    size_t count = 0;
+    for (const struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next)
+        count++;
+    const size_t lists_size = count * sizeof(struct lambda_write) + outbox->state_count * sizeof(struct run_state);
+    if (outbox->request == NULL)
+        outbox->request = lambda__arena_take(&outbox->arena, sizeof(*outbox->request) + lists_size);
+    if (outbox->request == NULL)
+        return NULL;
+    struct run_request *request = request_init(event, &outbox->request, RUN_REQUEST_COMMIT, outbox->arena.bytes);
+    struct lambda_write *writes = (void *)(outbox->request + 1);
+    request->commit = (struct run_commit){.feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
+                                          .event = commit_number(event),
+                                          .watermark = watermark(event),
+                                          .oldest = is_oldest(event),
+                                          .covers = event->batch_end != 0,
+                                          .alone = outbox->commit_kind == LAMBDA__OWN_COMMIT,
+                                          .link = link,
+                                          .earlier = earlier,
+                                          .origin = outbox->origin,
+                                          .states = (void *)(writes + count),
+                                          .state_count = outbox->state_count,
+                                          .writes = writes,
+                                          .write_count = count};
+    request->commit.feed.map_stamp = outbox->map_stamp;
+    request->commit.link.own_run = outbox->run;
+    list_writes(event, writes);
+    list_states(event, request->commit.states);
+    outbox->request->effect = request->commit.alone ? NULL : outbox->first;
+    return outbox->request;
+}
+
+struct lambda__request *lambda__look_request(struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    struct run_request *request = request_init(event, &event->outbox.request, RUN_REQUEST_COMMIT, 0);
+    if (request == NULL)
+        return NULL;
+    request->commit = (struct run_commit){.feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
+                                          .event = lambda__event_number(event),
+                                          .inherited = true};
+    request->commit.feed.map_stamp = stamp_of(event);
+    request->after = event->time;
+    return event->outbox.request;
+}
+
+void lambda__request_send(struct lambda__request *request)
+{
+    struct delivery_actions *actions = request->item.feed->delivery->actions;
+    request->request.next = NULL;
+    *(actions->requests != NULL ? &actions->last_request->next : &actions->requests) = &request->request;
+    actions->last_request = &request->request;
+}

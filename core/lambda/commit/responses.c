@@ -1,0 +1,225 @@
+/* What the store's responses mean for the results that asked for them. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/lambda/commit/commit__.h"
+#include "core/lambda/delivery/calls__.h"
+
+/* --- Looking back --- */
+
+static void look_later(struct lambda__event *event, enum sluice_status status)
+{
+    lambda__outbox_clear(&event->outbox);
+    lambda__stall_say(event->item.feed, "the commit of its run cannot be written: %s", sluice_status_text(status));
+    lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__unsent_stall(event, status));
+}
+
+void lambda__look_back(struct lambda__event *event)
+{
+    struct lambda__request *request = lambda__look_request(event);
+    if (request == NULL) {
+        look_later(event, SLUICE_MEMORY);
+        return;
+    }
+    lambda__event_become(event, LAMBDA__LOOKING);
+    event->item.feed->looking++;
+    lambda__request_send(request);
+}
+
+/* What is left of the earlier run becomes the event's result. */
+static enum sluice_status adopt(struct lambda__event *event, const struct run_commit *commit)
+{
+    struct lambda__outbox *outbox = &event->outbox;
+    const struct lambda_feed *feed = event->item.feed;
+    const enum sluice_status status = lambda__outbox_read((struct slice){commit->outbox, commit->outbox_size}, outbox);
+    if (status != SLUICE_OK)
+        return status;
+    outbox->kind = LAMBDA__ADOPTED;
+    outbox->commit = LAMBDA__DONE;
+    outbox->covered = commit->covered;
+    if (run_origin_in_background(&outbox->origin) && feed->background != 0)
+        outbox->backfill_to = event->lambda->background.to_ns;
+    if (outbox->map_stamp != 0 && atomic_load(&feed->delivery->level) >= RUN_CHAIN_LEVEL)
+        outbox->run = 1;
+    for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next)
+        effect->shard = commit->outbox_shard;
+    lambda__call_note(event, CALL_PRECEDED, "");
+    lambda__result_take(event);
+    return SLUICE_OK;
+}
+
+static void looked(struct lambda__event *event, const struct run_request *request)
+{
+    struct lambda_feed *feed = event->item.feed;
+    const struct run_commit commit = request->commit;
+    enum sluice_status status = request->status;
+    feed->looking--;
+    if (status == SLUICE_OK && feed->fresh == 0)
+        lambda__lines_touch(feed);
+    if (status == SLUICE_OK) {
+        feed->fresh = commit.fresh;
+        lambda__unsent_resume(event);
+    }
+    lambda__outbox_clear(&event->outbox);
+    if (lambda__line_rejects(event)) {
+        status = SLUICE_OK;
+    } else if (status == SLUICE_OK && commit.preceded) {
+        status = adopt(event, &commit);
+    } else if (status == SLUICE_OK) {
+        event->gates = LAMBDA__LOOKED;
+        lambda__event_recall(event);
+    }
+    if (status != SLUICE_OK)
+        look_later(event, status);
+    free(commit.outbox);
+}
+
+/* --- Commits and writes --- */
+
+/* `status` is OK if it only came out of turn. */
+static void fail(struct lambda__event *event, enum sluice_status status)
+{
+    event->line->halted = true;
+    if (event->outbox.failure == SLUICE_OK)
+        event->outbox.failure = status;
+}
+
+static void written(struct lambda__event *event, struct lambda__effect *effect, const struct run_request *request)
+{
+    const enum sluice_status status = request->status;
+    ASSERT(effect != NULL);
+    effect->progress = LAMBDA__UNSENT;
+    if (run_write_out_of_turn(&request->write, status)) {
+        fail(event, SLUICE_OK);
+    } else if (status != SLUICE_OK && !run_write_refused(status) && (!effect->trigger || status == SLUICE_AGAIN)) {
+        fail(event, status);
+    } else if (effect->purpose != LAMBDA__PARK || status != SLUICE_CONDITION_FAILED) {
+        effect->progress = LAMBDA__DONE;
+        effect->status = status;
+    } else if (event->time > event->item.feed->inherited) { /* claimed by a later leader, which stops this feed */
+        fail(event, SLUICE_EPOCH_LOST);
+    } else {
+        effect->purpose = LAMBDA__PARK_AFTER_ALL;
+        effect->sequence |= LAMBDA__INDEX_PARK_AFTER_ALL;
+        fail(event, SLUICE_OK);
+    }
+}
+
+static void committed(struct lambda__event *event, struct lambda__effect *first, const struct run_request *request)
+{
+    const struct run_commit *commit = &request->commit;
+    struct lambda__outbox *outbox = &event->outbox;
+    outbox->commit = request->status == SLUICE_OK ? LAMBDA__DONE : LAMBDA__UNSENT;
+    if (first != NULL) {
+        first->progress = request->status == SLUICE_OK && commit->first_sent ? LAMBDA__DONE : LAMBDA__UNSENT;
+        first->status = commit->first_status;
+    }
+    if (request->status != SLUICE_OK) {
+        const bool out_of_turn = request->status == SLUICE_CONFLICT && (commit->link.client != 0 || !commit->alone);
+        fail(event, out_of_turn ? SLUICE_OK : request->status);
+        return;
+    }
+    if (first != NULL && !commit->first_sent) /* the run needed a commit of its own after all */
+        fail(event, SLUICE_OK);
+    const struct run_state *state = commit->states;
+    for (struct lambda__effect *entry = outbox->states; entry != NULL; entry = entry->next, state++) {
+        entry->confirmed = state->version != RUN_VERSION_UNKNOWN;
+        if (entry->confirmed)
+            entry->new_version = state->version;
+    }
+}
+
+void lambda__responded(struct lambda__request *request)
+{
+    struct lambda__event *event = request->event;
+    if (event == NULL) {
+        lambda__cursor_responded(request);
+        return;
+    }
+    if (event->state == LAMBDA__LOOKING) {
+        looked(event, &request->request);
+        return;
+    }
+    struct lambda__line *line = event->line;
+    struct lambda__slot *slot = event->item.feed->slot;
+    ASSERT(event->state == LAMBDA__SENDING && line->in_flight > 0);
+    line->in_flight--;
+    line->writes_in_flight -= request->effect != NULL;
+    slot->in_flight--;
+    if (request->request.kind == RUN_REQUEST_COMMIT)
+        committed(event, request->effect, &request->request);
+    else
+        written(event, request->effect, &request->request);
+    if (!line->halted) {
+        event->stall.pause_ns = 0;
+        line->window += line->window < LAMBDA__IN_FLIGHT_MAX;
+    }
+    if (slot->starved != NULL) /* first, because it has waited longer */
+        lambda__line_touch(slot->starved);
+    lambda__line_touch(line);
+}
+
+/* --- Telling what came of an effect --- */
+
+static void report_record(struct lambda__event *event, const struct lambda__effect *effect)
+{
+    struct lambda_feed *feed = event->item.feed;
+    struct lambda__slot *slot = feed->slot;
+    if (effect->purpose == LAMBDA__CLAIM && effect->status == SLUICE_OK) {
+        lambda__say(slot, "%s was parked by the previous leader, and stays parked", lambda__event_label(event).text);
+        event->outbox.kind = LAMBDA__PARKS;
+        event->outbox.first = NULL;
+    }
+    if (effect->purpose != LAMBDA__PARK && effect->purpose != LAMBDA__PARK_AFTER_ALL)
+        return;
+    event->lambda->trial.parked++;
+    const uint64_t parked = ++slot->statistics.parked;
+    if ((parked & (parked - 1)) == 0)
+        lambda__warn(slot, "%s has parked an event, %llu so far; \"sluice lambda parked\" shows why", slot->name,
+                     (unsigned long long)parked);
+    uint64_t lowest = atomic_load(&feed->parked);
+    while (!lambda__event_internal(event) && (lowest == 0 || event->revision < lowest) &&
+           !atomic_compare_exchange_weak(&feed->parked, &lowest, event->revision))
+        continue;
+}
+
+static void report_refusal(const struct lambda__event *event, const struct lambda__effect *effect)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    const char *why = sluice_status_text(effect->status);
+    if (effect->status == SLUICE_CONDITION_FAILED && run_origin_in_background(&event->outbox.origin))
+        why = "the key has a newer event's result, or a condition failed";
+    else if (effect->status == SLUICE_GONE && effect->source != NULL)
+        why = "it is lost, because the value that it forwards has expired or is corrupt";
+    slot->statistics.refused++;
+    lambda__say(slot, "%s %s, an effect of %s, was refused: %s",
+                effect->remove       ? "remove"
+                : effect->trigger    ? "trigger"
+                : effect->codec != 0 ? "patch"
+                                     : "put",
+                effect->key, lambda__event_label(event).text, why);
+}
+
+void lambda__effect_report(struct lambda__event *event)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    const struct lambda__effect *effect = event->outbox.first;
+    event->outbox.first = effect->next;
+    lambda__call_wrote(event, effect, effect->status);
+    if (effect->purpose != LAMBDA__EFFECT) {
+        report_record(event, effect);
+    } else if (effect->status != SLUICE_OK) {
+        report_refusal(event, effect);
+    } else {
+        slot->statistics.effects++;
+        if (slot->arrival_count > 1)
+            lambda__effect_arrived(event, effect);
+        if (!effect->was_read || effect->made <= effect->read_version + 1)
+            return;
+        slot->statistics.stale_writes++;
+        (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
+                       "a run read %s as of its event and then overwrote a newer version, so an update may be lost; "
+                       "keep counters and other running values in context.state",
+                       effect->key);
+    }
+}

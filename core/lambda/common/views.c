@@ -1,0 +1,119 @@
+/* What the engine, its workers and the reactor all need to know of an event. */
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "core/lambda/delivery/feed__.h"
+#include "protocol/lambda/timer_head.h"
+#include "protocol/lambda/window_origin.h"
+#include "protocol/stored_type.h"
+
+struct sluice_event lambda__event_view(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
+    const uint64_t timeout_ns = lambda__deadline_ns(event->lambda);
+    return (struct sluice_event){
+        .size = sizeof(struct sluice_event),
+        .attempt = event->attempts,
+        .object =
+            {
+                .key = lambda__event_key(event),
+                .content_type = lambda__event_content_type(event),
+                .value = event->value,
+                .size = event->value_size,
+                .version = event->version,
+                .revision = feed->triggers ? 0 : event->revision,
+                .time_ns = event->time,
+                .object_time_ns = event->object_time,
+                .shard = feed->shard,
+                .deleted = event->deleted,
+            },
+        .timeout_ns = timeout_ns,
+        .origin_time_ns = event->origin.time,
+        .origin_object_time_ns = event->origin.object_time,
+        .hops = event->origin.hops,
+        .labels = labels,
+        /* With every member named, the compiler does not clear the whole structure first. */
+        .traceparent = NULL,
+        .run_traceparent = NULL,
+        .timer = NULL,
+        .window_start_ns = 0,
+        .window_end_ns = 0,
+        .inputs = NULL,
+        .input_count = 0,
+        .arrived = 0,
+    };
+}
+
+json_t *lambda__record_read(const void *value, uint64_t size)
+{
+    json_t *record = size == 0 || value == NULL ? NULL : json_loadb((const char *)value, size, 0, NULL);
+    if (json_is_object(record))
+        return record;
+    json_decref(record);
+    return NULL;
+}
+
+struct lambda__label lambda__event_label(const struct lambda__event *event)
+{
+    struct lambda__label label;
+    struct lambda__timer_head head = {0};
+    json_auto_t *record = event->replays ? lambda__record_read(event->value, event->value_size) : NULL;
+    const char *key = json_string_value(json_object_get(record, "key"));
+    const char *timer = json_string_value(json_object_get(record, "timer"));
+    const unsigned long long version =
+        key == NULL ? event->version : (unsigned long long)json_integer_value(json_object_get(record, "version"));
+    size_t timer_size = timer == NULL ? 0 : strlen(timer);
+    if (event->timer && event->value != NULL && event->value_size >= sizeof(head)) {
+        memcpy(&head, event->value, sizeof(head));
+        timer = (const char *)event->value + sizeof(head);
+        timer_size = head.text_size <= event->value_size - sizeof(head) ? head.text_size : 0;
+    }
+    key = key == NULL ? lambda__event_key(event) : key;
+    if (timer_size > 0)
+        (void)snprintf(label.text, sizeof(label.text), "\"%.*s\"%s%.900s", (int)timer_size, timer,
+                       key[0] == '\0' ? "" : " of ", key);
+    else
+        (void)snprintf(label.text, sizeof(label.text), "%s version %llu", key, version);
+    return label;
+}
+
+void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ERROR_BYTES])
+{
+    (void)snprintf(error, LAMBDA__ERROR_BYTES, "the value of %s is corrupt on all replicas, so no handler can get it",
+                   lambda__event_label(event).text);
+}
+
+uint32_t lambda__replayed_place(const void *value, uint64_t size)
+{
+    json_auto_t *record = lambda__record_read(value, size);
+    const char *key = json_string_value(json_object_get(record, "key"));
+    return key == NULL ? MAP_SHARE_WHOLE : map_key_place(key, strlen(key));
+}
+
+bool lambda__watched(const struct lambda *lambda, const char *key, size_t size)
+{
+    for (size_t i = 0; i < lambda->wanted_count; i++)
+        if (lambda->wanted[i].pattern != NULL && pattern_match(lambda->wanted[i].pattern, key, size))
+            return true;
+    return false;
+}
+
+/* The origin decides, because later stages of a pipeline get old footage as new writes. */
+json_t *lambda__backfill_pins(const struct lambda__event *event)
+{
+    const struct run_origin *origin = &event->origin;
+    const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
+    const struct map_background *background = &event->lambda->background;
+    if (time <= background->to_ns && event->time >= background->from_ns)
+        return background->pins;
+    return time <= event->lambda->registered_ns ? event->lambda->pins : NULL;
+}
+
+uint64_t lambda__mix(uint64_t hash)
+{
+    hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    hash = (hash ^ (hash >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return hash ^ hash >> 31;
+}

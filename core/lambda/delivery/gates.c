@@ -1,0 +1,155 @@
+/* What stands between a line's next event and a worker, in this order:
+ *
+ * 1. Its feed and the results ahead of it must let it begin.
+ * 2. If an earlier leader may have committed a run of it, the feed looks for that commit.
+ * 3. A join, the throttle of a long chain, or a batch that is not full may make it wait. */
+#include <stdio.h>
+
+#include "core/lambda/commit/commit__.h"
+#include "core/lambda/delivery/join__.h"
+
+#define LEAD_MAX 256U /* the unfinished results of a line; a failover repeats the runs of at most so many */
+
+/* Calls to the outside should repeat as rarely as possible. A batch gets fuller while it waits, and its commit says
+ * that all earlier events are finished. A lambda that skips prefers a newer event to a queue of results. */
+static unsigned lead_of(const struct lambda *lambda)
+{
+    return lambda->options.limits.network != 0 || lambda->options.batch > 1 ? 1 : lambda->latest ? 2 : LEAD_MAX;
+}
+
+/* A run that reads its state from the store, as these do, would miss the changes of the results ahead. */
+static bool needs_stored_state(const struct lambda__event *event)
+{
+    return lambda__event_internal(event) || event->attempts > 0 || event->conflicts > 0 ||
+           (event->line->stateful > 0 && (event->lambda->absent || event->ahead->outbox.kind == LAMBDA__RAN_ELSEWHERE));
+}
+
+static bool may_run_ahead(const struct lambda__event *event)
+{
+    const struct lambda__line *line = event->line;
+    const struct lambda__event *ahead = event->ahead;
+    return line->results < lead_of(event->lambda) && !line->troubled && ahead->batch_end == 0 &&
+           ahead->outbox.covered == 0 && ahead->lambda == event->lambda && !needs_stored_state(event);
+}
+
+static bool may_begin(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    if (feed->state != LAMBDA__FEEDING || event->line->spoiled)
+        return false;
+    /* Such a feed is about to restart (lambda_feed_can_serve), unless its last batch delays the order "key". */
+    if ((feed->order != LAMBDA__BY_KEY || feed->next_order != LAMBDA__BY_KEY) && atomic_load(&feed->deferred.used) &&
+        (feed->slot->current == NULL || feed->slot->current->order != LAMBDA__BY_KEY))
+        return false;
+    return (event->line->results == 0 || may_run_ahead(event)) && !lambda__unsent_withholds(event);
+}
+
+/* --- Versions --- */
+
+/* The version in service that has the event's key; NULL: none that may have it, and the feed is about to be stopped. */
+static struct lambda *in_service(const struct lambda__event *event)
+{
+    const struct lambda__slot *slot = event->item.feed->slot;
+    struct lambda *lambda = slot->current;
+    if (slot->canary != NULL && lambda_active(slot->canary)) {
+        uint32_t place = event->replays ? lambda__replayed_place(event->value, event->value_size)
+                                        : map_key_place(event->text, event->key_size);
+        lambda = place < slot->share ? slot->canary : lambda;
+    }
+    return lambda != NULL && lambda_active(lambda) && lambda_continues(lambda, event->lambda) ? lambda : NULL;
+}
+
+bool lambda__event_stays(const struct lambda__event *event)
+{
+    if (lambda_active(event->lambda) || event->item.feed->guest != NULL)
+        return true;
+    const struct lambda *heir = in_service(event);
+    const struct version version = {.key = event->text,
+                                    .key_size = event->key_size,
+                                    .content_type = lambda__event_content_type(event),
+                                    .content_type_size = event->content_type_size,
+                                    .time = event->time,
+                                    .object_time = event->object_time,
+                                    .flags = event->deleted ? VERSION_TOMBSTONE : VERSION_OBJECT_TIME};
+    return heir != NULL && !lambda__event_internal(event) &&
+           !(lambda__watched(heir, event->text, event->key_size) && lambda__accepts(event->item.feed, heir, &version));
+}
+
+/* On this node, a version that was replaced finishes the events that its successor does not watch. Others unload it. */
+static void park_orphan(struct lambda__event *event)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
+                   "%s is parked: version %llu was replaced before a selected node ran it, and the new version does "
+                   "not watch the key",
+                   lambda__event_label(event).text, (unsigned long long)event->lambda->version);
+    lambda__say(slot, "%s", slot->last_failure);
+    lambda__condemn(event, slot->last_failure);
+}
+
+/* For an event whose version has gone out of service. To the next version, the event is new. */
+static void hand_on(struct lambda__event *event)
+{
+    struct lambda *former = event->lambda, *heir = lambda__event_stays(event) ? NULL : in_service(event);
+    struct delivery_actions *actions = lambda__delivery(event)->actions;
+    if (heir == NULL) {
+        if (former->absent && !event->lost && !event->superseded && lambda__event_stays(event))
+            park_orphan(event);
+        return;
+    }
+    event->lambda = lambda_ref(heir);
+    event->attempts = 0;
+    heir->trial.events++;
+    if (atomic_fetch_sub(&former->refs, 1) == 1) {
+        former->next_job = actions->unused;
+        actions->unused = former;
+    }
+}
+
+/* --- Waits --- */
+
+static bool held_back(struct lambda__event *event)
+{
+    const struct lambda *lambda = event->lambda;
+    uint64_t due = 0;
+    if (lambda__joins(lambda) && (due = lambda__join_due(event)) != 0)
+        lambda__event_wait(event, LAMBDA__FOR_JOIN, due);
+    else if (lambda__chain_long(event) && (due = lambda__chain_due(event)) != 0)
+        lambda__event_wait(event, LAMBDA__FOR_THROTTLE, due);
+    else if (lambda->options.batch > 1 && (due = lambda__batch_due(event)) != 0)
+        lambda__event_wait(event, LAMBDA__FOR_BATCH, due);
+    return due != 0;
+}
+
+/* A lambda with windows still runs without the value, because the event may be the one that opens a window. */
+static void park_lost(struct lambda__event *event)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    lambda__lost_error(event, slot->last_failure);
+    lambda__say(slot, "%s", slot->last_failure);
+    if (event->lambda->timed == 0)
+        lambda__condemn(event, slot->last_failure);
+}
+
+void lambda__gates_pass(struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    ASSERT(event->state == LAMBDA__QUEUED && event == event->line->runner);
+    if (event->park_reason == NULL && !lambda_active(event->lambda))
+        hand_on(event);
+    if (!may_begin(event))
+        return;
+    event->batch_end = 0;
+    if (feed->covered != 0 && lambda__event_number(event) <= feed->covered) {
+        lambda__event_finish(event);
+    } else if (lambda__event_inherited(event)) {
+        if (feed->fresh != 0 || feed->looking == 0) /* the first learns which of the others need to */
+            lambda__look_back(event);
+    } else if (event->superseded) {
+        lambda__event_finish(event);
+    } else if (event->park_reason != NULL || !held_back(event)) {
+        if (event->lost && event->park_reason == NULL)
+            park_lost(event);
+        lambda__ready_add(event);
+    }
+}

@@ -1,0 +1,124 @@
+/* The node's calls for a feed that involve more than the intake: its lambda's versions and timers. */
+#include "core/lambda/delivery/join__.h"
+#include "core/lambda/intake/intake__.h"
+#include "core/lambda/timers/timed__.h"
+
+enum sluice_status lambda_feed_start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
+                                     uint64_t from_revision, uint64_t tag, struct lambda_feed **out)
+{
+    ASSERT(lambda->host == self);
+    *out = lambda__feed_start(lambda, LAMBDA__FEED_LIVE, shard, epoch, from_revision, tag);
+    return *out != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+enum sluice_status lambda_feed_start_triggers(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
+                                              uint64_t feed, uint64_t tag, struct lambda_feed **out)
+{
+    ASSERT(lambda->host == self);
+    *out = lambda__feed_start(lambda, LAMBDA__FEED_TRIGGERS, shard, feed, 1, tag);
+    return *out != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
+                                                uint64_t epoch, uint64_t from_revision, uint64_t tag,
+                                                struct lambda_feed **out)
+{
+    ASSERT(lambda->host == self);
+    *out = lambda__feed_start(lambda, LAMBDA__FEED_BACKGROUND, shard, epoch, from_revision, tag);
+    return *out != NULL ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct lambda *canary, uint32_t share,
+                       struct lambda *upcoming)
+{
+    struct lambda *before = feed->serving, *canary_before = feed->canary, *upcoming_before = feed->upcoming;
+    ASSERT(lambda->slot == feed->slot && (canary == NULL || canary->slot == feed->slot));
+    feed->serving = lambda_ref(lambda);
+    feed->canary = canary == NULL ? NULL : lambda_ref(canary);
+    feed->share = share;
+    lambda__feed_resize(feed);
+    feed->upcoming = upcoming == NULL ? NULL : lambda_ref(upcoming);
+    lambda_unref(before);
+    lambda_unref(canary_before);
+    lambda_unref(upcoming_before);
+    lambda__schedule_follow(feed);
+}
+
+void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill *backfill)
+{
+    feed->backfill = *backfill;
+}
+
+bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *version)
+{
+    return lambda__feed_receiver(feed, version) != NULL;
+}
+
+/* The previous leader may have run an inherited event, whatever this node's clock says. */
+bool lambda_feed_postpones(const struct lambda_feed *feed, const struct version *version)
+{
+    if (version->time <= feed->inherited)
+        return false;
+    const bool canary = feed->canary != NULL && map_key_place(version->key, version->key_size) < feed->share;
+    const struct lambda *lambda = canary ? feed->canary : feed->serving;
+    return lambda__joins(lambda) &&
+           lambda__join_of(lambda, version->time, version->object_time).cut > clock_realtime_ns();
+}
+
+static bool offer_timer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
+{
+    struct lambda__fired fired;
+    if (!lambda__schedule_offer(feed, version, origin, &fired))
+        return lambda__feed_refuse(feed) != LAMBDA__NO_ROOM;
+    const struct lambda__offer offer = {.version = &fired.version, .origin = &fired.origin, .fired = fired.lambda};
+    return fired.lambda == NULL || lambda__feed_offer(feed, &offer) != LAMBDA__NO_ROOM;
+}
+
+static inline bool offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
+                         bool superseded)
+{
+    const bool internal = wire_key_internal(version->key, version->key_size);
+    if (internal && lambda__schedule_watches(feed, version))
+        return offer_timer(feed, version, origin);
+    const enum lambda__offered offered = lambda__feed_offer(
+        feed, &(struct lambda__offer){.version = version, .origin = origin, .superseded = superseded});
+    if ((version->flags & (VERSION_DELAYED | VERSION_TOMBSTONE)) == VERSION_LATE && offered == LAMBDA__ENTERED &&
+        !internal)
+        lambda__windows_count_late(lambda__feed_receiver(feed, version), version);
+    return offered != LAMBDA__NO_ROOM;
+}
+
+__attribute__((noinline)) static bool offer_bare(struct lambda_feed *feed, const struct version *version,
+                                                 const struct run_origin *origin, bool superseded)
+{
+    struct version bare = *version;
+    bare.value = NULL;
+    bare.value_size = 0;
+    bare.owner = NULL;
+    return offer(feed, &bare, origin, superseded);
+}
+
+bool lambda_feed_offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin)
+{
+    if ((version->flags & VERSION_LOST) != 0)
+        return offer_bare(feed, version, origin, false);
+    return offer(feed, version, origin, false);
+}
+
+bool lambda_feed_offer_superseded(struct lambda_feed *feed, const struct version *version,
+                                  const struct run_origin *origin)
+{
+    return offer_bare(feed, version, origin, true);
+}
+
+void lambda_host_alive(struct lambda_host *self)
+{
+    atomic_store(&self->alive_ns, clock_monotonic_ns());
+}
+
+void lambda_feed_stop(struct lambda_feed *feed)
+{
+    atomic_store(&feed->stopped, true);
+    lambda__schedule_follow(feed);
+    lambda__feed_end(feed);
+}

@@ -1,0 +1,127 @@
+/* The leader's side of a run on another node: whom it may ask, the request, and the response. */
+#include <stdio.h>
+
+#include "core/lambda/effects/effects__.h"
+#include "core/lambda/remote/nodes__.h"
+#include "core/lambda/run/parked__.h"
+#include "core/lambda/run/run__.h"
+#include "core/lambda/workers/workers__.h"
+
+void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes)
+{
+    struct lambda_host *host = feed->host;
+    nodes = feed->serving->routes != NULL && host->options.env.run != NULL ? nodes : 0;
+    if (nodes == feed->peers) /* only this thread changes it */
+        return;
+    pthread_mutex_lock(&host->lock);
+    const uint64_t lost = feed->peers & ~nodes;
+    feed->peers = nodes;
+    feed->slot->has_peers |= nodes != 0;
+    lambda__step(host, &(struct delivery_input){.fact = DELIVERY_PEERS, .nodes = lost});
+    lambda__unlock(host);
+}
+
+/* Returns the nodes that the lambda has gained or lost. */
+static uint64_t reach(struct lambda *lambda, const struct map *map, uint64_t reachable)
+{
+    if (lambda == NULL || !lambda->selects)
+        return 0;
+    uint64_t before = lambda->selected;
+    lambda->selected = reachable & map_loaders(map, lambda->options.selector);
+    lambda->slot->has_peers |= lambda->selected != 0;
+    return lambda->selected ^ before;
+}
+
+void lambda_host_reach(struct lambda_host *self, const struct map *map, uint64_t reachable)
+{
+    uint64_t changed = 0;
+    pthread_mutex_lock(&self->lock);
+    for (struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next) {
+        struct lambda *const versions[] = {slot->current, slot->upcoming, slot->canary, slot->canary_upcoming};
+        for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++)
+            changed |= reach(versions[i], map, reachable);
+    }
+    /* A version that was replaced may still have events away. */
+    for (struct lambda__event *event = self->delivery.away; event != NULL; event = event->next)
+        if (!lambda_active(event->lambda))
+            changed |= reach(event->lambda, map, reachable);
+    if (changed != 0)
+        lambda__step(self, &(struct delivery_input){.fact = DELIVERY_PEERS, .nodes = changed});
+    lambda__unlock(self);
+}
+
+void lambda__ask(struct lambda_host *host, struct lambda__run *run)
+{
+    const size_t terms_size = atomic_load(&host->delivery.level) >= RUN_LOAD_LEVEL ? sizeof(struct wire_run_terms) : 0;
+    struct lambda_errand errand = {.node = run->event->route.node,
+                                   .shard = run->feed->shard,
+                                   .request = lambda__request_make(run->event, run->batch, terms_size)};
+    bool asked = false;
+    lambda__batch_unref(run->batch);
+    run->outcome = errand.request != NULL ? OUTCOME_DONE : OUTCOME_NOWHERE;
+    run->asked.reports = terms_size > 0;
+    run->asked.ticket = run->ended_ns = 0;
+    pthread_mutex_lock(&host->lock);
+    lambda__step(host, &(struct delivery_input){.fact = DELIVERY_RAN, .run = run});
+    lambda__release(host);
+    /* The event may be anybody's from here on. */
+    errand.ticket = run->asked.ticket;
+    if (errand.request != NULL && errand.ticket != 0 && lambda__env_enter(host)) {
+        errand.timeout_ms = (uint32_t)(run->asked.timeout_ns / NS_PER_MS);
+        if (terms_size > 0)
+            run_terms_write(&run->asked.terms, errand.request->data, errand.request->size);
+        asked = host->options.env.run(host->options.env.arg, &errand);
+        lambda__env_leave(host);
+    }
+    buf_unref(errand.request);
+    if (errand.ticket != 0 && !asked)
+        lambda_host_ran(host, errand.ticket, SLUICE_UNAVAILABLE, NULL, 0);
+    pthread_mutex_lock(&host->lock);
+}
+
+/* Under the lock: adds what the leader knows to the effects. False: no memory. */
+static bool complete(struct sluice_context *context, const struct lambda__event *event)
+{
+    struct sluice_event view;
+    if (((event->replays || lambda__event_trace(event) != NULL) && !lambda__trace_begin(context, event, &view)) ||
+        !lambda__outbox_finish(event, &context->outbox))
+        return false;
+    context->outbox.kind = LAMBDA__RAN_ELSEWHERE;
+    lambda__outbox_locate(context->host, &context->outbox);
+    return true;
+}
+
+void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_status status, const void *body,
+                     size_t size)
+{
+    struct sluice_context context = {.host = self};
+    struct wire_run_report report = {0};
+    if ((ticket & LAMBDA__TICKET_REPORTS) != 0 && (status == SLUICE_OK || status == SLUICE_BUSY) &&
+        !run_report_take(body, &size, &report) && status == SLUICE_OK) {
+        status = SLUICE_INTERNAL;
+        size = 0;
+    }
+    char words[LAMBDA__ERROR_BYTES];
+    snprintf(words, sizeof(words), "%.*s", status != SLUICE_OK ? (int)size : 0, body == NULL ? "" : (const char *)body);
+    uint64_t used = 0;
+    for (uint64_t at = 0; status == SLUICE_OK && at < size; at += used) {
+        int result = lambda__effect_take(&context, (const uint8_t *)body + at, size - at, &used);
+        if (result != 0) /* what no node sends, or no memory */
+            status = result == SLUICE_LAMBDA_MEMORY ? SLUICE_TOO_LARGE : SLUICE_INTERNAL;
+    }
+    if (status == SLUICE_TOO_LARGE)
+        snprintf(words, sizeof(words), "its writes are too large to pass between nodes; the limit is %u MiB together",
+                 LAMBDA_RUN_BYTES_MAX >> 20);
+    else if (status != SLUICE_OK && words[0] == '\0')
+        snprintf(words, sizeof(words), "%s", sluice_status_text(status));
+    pthread_mutex_lock(&self->lock);
+    const struct lambda__event *event = delivery_away(&self->delivery, ticket);
+    if (event != NULL && status == SLUICE_OK && !complete(&context, event))
+        status = SLUICE_MEMORY;
+    const struct delivery_return returned = {
+        .ticket = ticket, .status = status, .outbox = &context.outbox, .report = report, .words = words};
+    lambda__step(self, &(struct delivery_input){.fact = DELIVERY_RETURNED, .returned = &returned});
+    lambda__unlock(self);
+    lambda__arena_free(&context.arena);
+    lambda__arena_free(&context.outbox.arena);
+}

@@ -1,0 +1,46 @@
+/* The response to a node that has asked for a run. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/lambda/effects/effects__.h"
+#include "core/lambda/remote/nodes__.h"
+
+static void respond(const struct lambda__guest *self, enum sluice_status status, const void *body, size_t size)
+{
+    if (!lambda__env_enter(self->feed.host))
+        return;
+    self->done(self->arg, status, body, size);
+    lambda__env_leave(self->feed.host);
+}
+
+void lambda__guest_respond(const struct lambda__guest *self)
+{
+    const size_t report_size = self->report.magic != 0 ? sizeof(self->report) : 0;
+    if (self->status == SLUICE_BUSY && report_size > 0) {
+        respond(self, SLUICE_BUSY, &self->report, report_size);
+        return;
+    }
+    if (self->status != SLUICE_OK) {
+        respond(self, self->status, self->error, strlen(self->error));
+        return;
+    }
+    const uint64_t size = lambda__effects_lay(&self->event->outbox, NULL) + report_size;
+    uint8_t *effects = size > WIRE_BODY_BYTES_MAX ? NULL : calloc(1, size + 1);
+    if (effects == NULL) {
+        respond(self, size > WIRE_BODY_BYTES_MAX ? SLUICE_TOO_LARGE : SLUICE_MEMORY, NULL, 0);
+        return;
+    }
+    (void)lambda__effects_lay(&self->event->outbox, effects);
+    memcpy(effects + size - report_size, &self->report, report_size);
+    respond(self, SLUICE_OK, effects, size);
+    free(effects);
+}
+
+void lambda__guest_free(struct lambda__guest *self)
+{
+    if (self != NULL) {
+        lambda__batch_unref(self->batch);
+        free(self->feed.stall);
+    }
+    free(self);
+}

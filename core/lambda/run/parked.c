@@ -1,0 +1,197 @@
+/* Events that a lambda failed at too often: noted in the store, and handled again when somebody asks for that.
+ *
+ * A note is an object, _sluice/parked/NAME/SHARD.EPOCH.REVISION.OPERATION. It goes through the event's outbox like an
+ * effect, and the cursor passes the event only when it is there. Whoever wants the event handled again writes the note
+ * once more with the content type of a request. That change is an event of its own, with a revision of its own: so what
+ * it writes has identities of its own, and everything that holds for events holds for it. */
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/lambda/effects/effects__.h"
+#include "core/lambda/resources/pinned__.h"
+#include "core/lambda/run/origin__.h"
+#include "core/lambda/run/parked__.h"
+#include "core/lambda/run/resumed__.h"
+#include "core/lambda/run/run__.h"
+#include "core/lambda/timers/timed__.h"
+#include "protocol/lambda/parked.h"
+#include "protocol/stored_type.h"
+
+#define NOTE_KEY_BYTES (sizeof(PARKED_PREFIX) + LAMBDA_NAME_BYTES_MAX + 80)
+
+enum sluice_status lambda__parked_pattern(const char *lambda, struct pattern **out)
+{
+    char prefix[NOTE_KEY_BYTES], error[128];
+    int size = snprintf(prefix, sizeof(prefix), PARKED_PREFIX "%s/", lambda);
+    return pattern_compile(SLUICE_PREFIX, prefix, (size_t)size, out, error, sizeof(error));
+}
+
+/* --- Words on an event, sent with its effects -----------------------------------------------------------------------
+ */
+
+static struct lambda__effect *word(struct lambda__outbox *outbox, enum lambda__purpose purpose, const char *key,
+                                   const char *value)
+{
+    struct lambda__effect *effect = lambda__arena_take(&outbox->arena, sizeof(*effect));
+    char *own_key = lambda__arena_text(&outbox->arena, key, strlen(key));
+    char *own_value = lambda__arena_text(&outbox->arena, value, strlen(value));
+    if (effect == NULL || own_key == NULL || own_value == NULL)
+        return NULL;
+    *effect = (struct lambda__effect){.purpose = purpose,
+                                      .remove = purpose != LAMBDA__PARK,
+                                      .key = own_key,
+                                      .key_size = strlen(key),
+                                      .content_type = purpose == LAMBDA__PARK ? PARKED_TYPE : "",
+                                      .content_type_size = purpose == LAMBDA__PARK ? strlen(PARKED_TYPE) : 0,
+                                      .value = own_value,
+                                      .value_size = strlen(value)};
+    return effect;
+}
+
+static void note_key(const struct lambda__event *event, char out[NOTE_KEY_BYTES])
+{
+    const struct lambda_feed *feed = event->item.feed;
+    if (event->replays && !lambda__event_resumed(event))
+        snprintf(out, NOTE_KEY_BYTES, "%s", lambda__event_key(event));
+    else
+        snprintf(out, NOTE_KEY_BYTES, PARKED_PREFIX "%s/%u.%llu.%llu.%u", event->lambda->first_name, feed->shard,
+                 (unsigned long long)feed->epoch, (unsigned long long)event->revision, event->operation);
+}
+
+/* `out` has no effects, and keeps its changes of state. */
+bool lambda__park(const struct lambda__event *event, const char *error, struct lambda__outbox *out)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    char words[LAMBDA__ERROR_BYTES], key[NOTE_KEY_BYTES];
+    out->kind = LAMBDA__PARKS;
+    if (event->lambda->placement == LAMBDA_ALL) {
+        lambda__print(feed->slot, "%s is skipped on this node", lambda__event_label(event).text);
+        return true;
+    }
+    snprintf(words, sizeof(words), "%s", error);
+    words[lambda__tidy(words, strlen(words), true)] = '\0';
+    json_t *note = event->replays ? lambda__record_read(event->value, event->value_size) : NULL;
+    if (note == NULL)
+        note = json_pack("{s:s, s:I, s:I, s:I, s:I}", "key", lambda__event_key(event), "version",
+                         (json_int_t)event->version, "shard", (json_int_t)feed->shard, "revision",
+                         (json_int_t)(feed->triggers ? 0 : event->revision), "time_ns", (json_int_t)event->time);
+    const struct sluice_trace *trace = lambda__event_trace(event);
+    char traceparent[SLUICE_TRACE_TEXT_BYTES];
+    if (trace != NULL) {
+        sluice_trace_text(trace, traceparent);
+        (void)json_object_set_new(note, "traceparent",
+                                  json_string(traceparent)); /* without memory the next one fails */
+    }
+    const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
+    if (labels[0] != '\0')
+        (void)json_object_set_new(note, "labels", json_string(labels));
+    if (atomic_load(&feed->delivery->level) >= RUN_LEVEL)
+        (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
+    bool noted = lambda__timer_park(event, note, out) && lambda__pins_park(event, note) &&
+                 lambda__resources_park(event, note) && json_object_set_new(note, "error", json_string(words)) == 0;
+    char *text = noted ? json_dumps(note, JSON_COMPACT) : NULL;
+    json_decref(note);
+    note_key(event, key);
+    out->first = out->last = text == NULL ? NULL : word(out, LAMBDA__PARK, key, text);
+    free(text);
+    return out->first != NULL && lambda__state_keys(event->lambda, out);
+}
+
+/* Apart, so that other events do not pay for its stack frame. */
+__attribute__((noinline)) static bool add_words(const struct lambda__event *event, struct lambda__outbox *outbox)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    char key[NOTE_KEY_BYTES];
+    if (event->lost) { /* the windows and timeouts that it has opened are committed with its note */
+        char error[LAMBDA__ERROR_BYTES];
+        lambda__lost_error(event, error);
+        return lambda__park(event, error, outbox);
+    }
+    /* With a generation, a note is a commit like any other. */
+    bool claims = feed->generation == 0 && event->time <= feed->inherited && (outbox->first != NULL || event->replays);
+    if ((!claims && !event->replays) || feed->guest != NULL) /* the node that has asked for the run adds them */
+        return true;
+    if (event->replays && !lambda__resumed_trim(event, outbox))
+        return false;
+    note_key(event, key);
+    if (event->replays && !lambda__event_resumed(event)) {
+        struct lambda__effect *settled = word(outbox, LAMBDA__SETTLED, key, "");
+        if (settled == NULL)
+            return false;
+        *(outbox->last != NULL ? &outbox->last->next : &outbox->first) = settled;
+        outbox->last = settled;
+    }
+    struct lambda__effect *claim = claims ? word(outbox, LAMBDA__CLAIM, key, "") : NULL;
+    if (claim != NULL) {
+        claim->next = outbox->first;
+        outbox->first = claim;
+    }
+    return !claims || claim != NULL;
+}
+
+bool lambda__outbox_finish(const struct lambda__event *event, struct lambda__outbox *outbox)
+{
+    return (outbox->states == NULL || lambda__state_keys(event->lambda, outbox)) &&
+           ((!event->lost && !event->replays && event->time > event->item.feed->inherited) || add_words(event, outbox));
+}
+
+/* --- Once more ------------------------------------------------------------------------------------------------------
+ */
+
+/* Retention may have dropped it; and where a volatile pool has begun again, the number may be another version's. */
+static bool fetch(struct sluice_context *context, const char *key, uint64_t version, uint64_t time,
+                  struct sluice_lambda_object *out)
+{
+    context->call.at = time;
+    int result = lambda__host_interface.get_version(context, key, version, out);
+    bool there = result == 0 || (result == SLUICE_LAMBDA_NOT_FOUND && out->deleted);
+    if (there && out->time_ns == time)
+        return true;
+    if (!there && context->error[0] != '\0') /* about a large value */
+        return false;
+    if (there || result == SLUICE_LAMBDA_NOT_FOUND || result == SLUICE_LAMBDA_GONE)
+        snprintf(context->error, sizeof(context->error),
+                 "version %llu of %s is no longer retained, so it cannot be replayed; skip it",
+                 (unsigned long long)version, key);
+    else
+        snprintf(context->error, sizeof(context->error), "version %llu of %s can't be read now; try again later",
+                 (unsigned long long)version, key);
+    return false;
+}
+
+bool lambda__replay_open(struct sluice_context *context, const struct lambda__event *event, struct sluice_event *out)
+{
+    json_t *note = lambda__record_read(event->value, event->value_size);
+    const char *key = json_string_value(json_object_get(note, "key"));
+    json_int_t version = json_integer_value(json_object_get(note, "version"));
+    json_int_t time = json_integer_value(json_object_get(note, "time_ns"));
+    struct sluice_lambda_object object;
+    bool good = false;
+    out->object.version = 0; /* or a read of a resumed event's version would find the record instead */
+    if (key == NULL || version <= 0 || time <= 0)
+        snprintf(context->error, sizeof(context->error), "this parked event names no version; skip it");
+    else if (!lambda__watched(event->lambda, key, strlen(key)))
+        snprintf(context->error, sizeof(context->error), "this version of the lambda does not watch %s", key);
+    else
+        good = fetch(context, key, (uint64_t)version, (uint64_t)time, &object);
+    const char *labels = json_string_value(json_object_get(note, "labels"));
+    if (good && labels != NULL && (out->labels = lambda__arena_text(&context->arena, labels, strlen(labels))) == NULL) {
+        snprintf(context->error, sizeof(context->error), "no memory for its labels");
+        good = false;
+    }
+    if (good)
+        out->object = object;
+    json_decref(note);
+    return good;
+}
+
+bool lambda__replay_trace(const struct lambda__event *event, struct sluice_trace *out)
+{
+    json_t *note = lambda__record_read(event->value, event->value_size);
+    const char *text = json_string_value(json_object_get(note, "traceparent"));
+    bool traced = text != NULL && sluice_trace_read(text, strlen(text), out);
+    json_decref(note);
+    return traced;
+}
