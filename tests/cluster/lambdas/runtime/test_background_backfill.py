@@ -93,6 +93,30 @@ def test_a_cancelled_backfill_leaves_the_live_events(cluster, tmp_path, mode):
     assert status(cluster, name)["backfill"]["cancelled"]
 
 
+@pytest.mark.parametrize("in_order", [True, False])
+def test_a_cancelled_backfill_leaves_the_events_that_were_waiting(cluster, tmp_path, in_order):
+    name = f"waiting-{in_order}".lower()
+    install(cluster, tmp_path, name, 1, stuck="waits")
+    for value in b"fine", b"old", b"fine", b"waits", b"fine":
+        put(cluster, f"{name}/a", value)
+    assert runs(cluster, 1, name, 3) == [1, 2, 3]
+    settings = {"from": "0", "in_order": in_order, "config": {"edition": 2, "stuck": "old"}}
+    assert cluster.http().call("PATCH", f"/v1/lambdas/{name}", json.dumps(settings), Content_Type="application/json").status == 200
+    assert runs(cluster, 2, name, 1) == [1]
+    cluster.cli("lambda", "cancel-backfill", name)
+    assert finish(cluster, name)["backfill"]["cancelled"]
+    put(cluster, f"{name}/a", b"new")
+    assert runs(cluster, 2, name, 4) == [1, 4, 5, 6]
+
+
+def test_a_backfill_that_replaces_an_unfinished_one_says_so(cluster, tmp_path):
+    put(cluster, "twice/a", b"old")
+    install(cluster, tmp_path, "twice", 1, "--from", "0", "--to", "now", "--no-wait", stuck="old")
+    wait_status(cluster, "twice", lambda now: now["failures"] > 0)
+    assert "replaces the unfinished backfill" in cluster.cli("lambda", "set", "twice", "--from", "now", "--to", "now").stderr
+    wait_status(cluster, "twice", lambda now: "replaced an unfinished one, which had reached twice/a" in now["last_error"])
+
+
 @pytest.mark.long
 def test_a_live_event_goes_before_the_waiting_events_of_a_backfill(cluster, tmp_path):
     for number in range(300):

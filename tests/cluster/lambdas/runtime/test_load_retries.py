@@ -71,3 +71,37 @@ def test_python_waits_for_a_load_that_outlasts_its_timeout():
         assert int(client.request("POST", "/v1/lambdas/greet/rollback")["version"]) == 3
         graph = client.request("PUT", "/v1/graphs/slow", json={"vertices": [{"name": "a", "prefix": "in/", "lambda": "greet"}], "edges": []})
         assert [stage["vertex"] for stage in graph["stages"]] == ["a"]
+
+
+HINDERED = """
+import os, time
+from sluice_lambda import on_prefix
+
+if os.environ.get("LOAD") == "broken":
+    import a_package_that_this_node_lacks
+time.sleep(300 if os.environ.get("LOAD") == "slow" else 0)
+
+@on_prefix("in/")
+def count(event, context):
+    number = int(context.state.get(event.key, b"0")) + 1
+    context.state.put(event.key, str(number))
+    context.put("out/" + event.key, str(number))
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("load", "state"), [("broken", "failed"), ("slow", "loading")])
+def test_other_nodes_run_the_events_of_a_leader_without_the_code(load, state):
+    with Cluster(nodes=3, sluiced_options=("--lambda-env", "LOAD")) as cluster:
+        install_lambda(cluster, "count", HINDERED, isolation="process", load_timeout_ms=120000)
+        cluster.nodes[2].kill()
+        cluster.nodes[2].env = {"LOAD": load}
+        cluster.nodes[2].start()
+        wait_for(lambda: all(node["reachable"] for node in cluster.status()["nodes"]) and lambda_status(cluster, "count")["state"] == state)
+        cluster.wait_for_preferred_leaders()
+        keys = [f"in/{number}" for number in range(16)]
+        for key in keys * 2:
+            assert cluster.http().put(key, b"").status in (200, 201)
+        wait_for(lambda: all(cluster.http().get(f"out/{key}").body == b"2" for key in keys), show=lambda: lambda_status(cluster, "count"))
+        led = next(key for key in keys if cluster.leader_of(key) == 2)
+        assert cluster.http().call("POST", f"/v1/call/{led}?result=out/", b"").body == b"3"
