@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Python handlers on large values, beside a released commit: what it costs that each handler has its own copy.
 
-A value passes through ten stages of one lambda in `sluice up`, on a volatile pool. The figure is the time from one
+A value passes through ten stages of one lambda in `sluice up`, on a volatile pool; a new event through one. The figure is the time from one
 stage's write to the next one's. The builds take turns; the table shows the medians of the rounds' p50, and of the ratios
 within each round."""
 
@@ -31,6 +31,7 @@ HANDLERS = {
     "Reads all of a get": "str(read(context.get('fixed')).sum())",
     "Reads one byte of a get": "str(read(context.get('fixed'))[0])",
     "Reads all of its event, and hands it on": "(read(event).sum(), event.value)[1]",
+    "Reads all of a new event": "str(read(event).sum())",
     "Hands its event on": "event.value",
     "Fills an output buffer": "numpy.invert(read(event), out=context.array(event.size))",
 }
@@ -43,10 +44,10 @@ def read(found):
 
 @on_prefix("chain/stage/")
 def handle(event, context):
-    if event.hops < 10:
-        context.put(f"chain/stage/{event.hops + 1}", %s)
+    if event.hops < %(stages)d:
+        context.put(f"chain/stage/{event.hops + 1}", %(line)s)
     else:
-        context.put("chain/took", str((event.time_ns - event.origin_time_ns) / 10e3))
+        context.put("chain/took", str((event.time_ns - event.origin_time_ns) / %(stages)d / 1e3))
 """
 
 
@@ -86,6 +87,7 @@ def main() -> None:
     parser.add_argument("--bytes", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=21)
     parser.add_argument("--seconds", type=float, default=0.3)
+    parser.add_argument("--only", default="", help="the handlers whose title has this text")
     given = parser.parse_args()
     if given.against is None:
         subprocess.run([ROOT / "scripts/released", "--optimized", given.release], env=os.environ | {"BUILD": str(BUILD)}, check=True)
@@ -96,8 +98,8 @@ def main() -> None:
         ports = [stack.enter_context(store(build, folder / str(number))) for number, build in enumerate(builds)]
         assert all(Http(port).put("early", frame).status < 300 for port in ports)
         for isolation in "inprocess", "process":
-            for what, line in HANDLERS.items():
-                (folder / "handle.py").write_text(SOURCE % line)
+            for what, line in [each for each in HANDLERS.items() if given.only in each[0]]:
+                (folder / "handle.py").write_text(SOURCE % {"line": line, "stages": 1 if "new event" in what else 10})
                 for port, build in zip(ports, builds, strict=True):
                     run_cli("lambda", "put", folder / "handle.py", "--isolation", isolation, url=f"http://127.0.0.1:{port}", build=build)
                     assert Http(port).put("fixed", frame).status < 300
