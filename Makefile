@@ -419,4 +419,4 @@ clean: ## remove what was built
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
 
--include $(shell find $(out) -path $(out)/released -prune -o -name '*.d' -print 2>/dev/null)
+-include $(shell find $(out) -path '$(out)/released*' -prune -o -type f -name '*.d' -print 2>/dev/null)
