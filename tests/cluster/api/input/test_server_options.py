@@ -19,7 +19,7 @@ ORIGIN = "http://localhost:5173"
 # A valid value for each kind of argument in --help, and for the options that need their own.
 SAMPLES = {"SIZE": "1G", "COUNT": "2", "DURATION": "10s", "LEVEL": "warn", "KEY=VALUE": "a=b", "NAME=SIZE": "cuda:0=1G",
            "NAME=VALUE,...": "threads=8", "ADDR": "shm:a", "ID=ADDR": "1=shm:a", "ADDRESS,…": "shm:a", "N": "2",
-           "HOST:PORT": "127.0.0.1:1", "lambda-env": "HOME"}
+           "HOST:PORT": "127.0.0.1:1", "lambda-env": "HOME", "commit-interval-ms": "100"}
 
 
 def run(command, *arguments, build=BUILD, **variables):
@@ -36,7 +36,7 @@ def options(command, build=BUILD):
 
 def sample(name, argument):
     if "-ms" in name:
-        return "2000"
+        return SAMPLES.get(name, "2000")
     return SAMPLES.get(name) or SAMPLES.get(argument) or argument.split("|")[0]
 
 
