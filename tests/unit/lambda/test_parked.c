@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/lambda/lambda__.h"
 #include "fake.h"
 
 #define NOTE "_sluice/parked/probe/1.1.1.0"
@@ -42,6 +43,22 @@ static void feed_start(struct bench *self, uint64_t from, uint64_t inherited)
 {
     cr_assert_eq(lambda_feed_start(self->host, self->lambda, 1, 1, from, 1, &self->feed), SLUICE_OK);
     lambda_feed_inherits(self->feed, inherited);
+}
+
+static unsigned feed_count(struct lambda_host *host)
+{
+    pthread_mutex_lock(&host->lock);
+    const unsigned count = host->delivery.feed_count;
+    pthread_mutex_unlock(&host->lock);
+    return count;
+}
+
+/* Until it is gone, a stopped feed tells its successor on the same node what it has finished. A dead leader cannot. */
+static void feed_die(struct bench *self)
+{
+    EVENTUALLY(feed_count(self->host) == 1, "the feed starts");
+    lambda_feed_stop(self->feed);
+    EVENTUALLY(feed_count(self->host) == 0, "the feed ends");
 }
 
 static void bench_open(struct bench *self)
@@ -240,7 +257,7 @@ Test(parked, what_a_former_leader_has_parked_is_not_handled_by_the_next_one_too)
     struct bench bench = {0};
     bench_open(&bench);
     park(&bench);
-    lambda_feed_stop(bench.feed);
+    feed_die(&bench);
     atomic_store(&bench.fixed, true);
     feed_start(&bench, 1, 20);
     cr_assert(fake_offer(bench.feed, "in/a", 1, 0, "milk"));
@@ -263,11 +280,11 @@ Test(parked, what_a_former_leader_has_claimed_can_still_be_parked)
 {
     struct bench bench = {.fixed = true};
     bench_open(&bench);
-    lambda_feed_stop(bench.feed);
+    feed_die(&bench);
     feed_start(&bench, 1, 20);
     cr_assert(fake_offer(bench.feed, "in/a", 1, 0, "milk"));
     EVENTUALLY(fake_write_count(bench.fake) == 2, "handled");
-    lambda_feed_stop(bench.feed);
+    feed_die(&bench);
     atomic_store(&bench.fixed, false);
     feed_start(&bench, 1, 20);
     cr_assert(fake_offer(bench.feed, "in/a", 1, 0, "milk"));
@@ -291,7 +308,7 @@ Test(parked, a_replay_that_is_begun_again_by_the_next_leader_counts_once)
         done(&bench, 7);
         EVENTUALLY(atomic_load(&bench.runs) == 6 + i, "run %u", i);
         EVENTUALLY(fake_note(bench.fake, NOTE).remove, "the note goes");
-        lambda_feed_stop(bench.feed);
+        feed_die(&bench);
         feed_start(&bench, 2, 100);
     }
     cr_assert_eq(fake_write_count(bench.fake), 2u);
