@@ -57,9 +57,9 @@ struct lambda__run {
     bool arrived;       /* as in struct sluice_event */
     bool reloads_state; /* from the store */
     /* The worker's. */
-    uint64_t started_ns, ended_ns;
-    bool called;  /* its handler */
-    bool crashed; /* its process */
+    uint64_t started_ns, ended_ns; /* the deadline counts from the first, which lambda__deadline_move shifts */
+    bool called;                   /* its handler */
+    bool crashed;                  /* its process */
     enum lambda__outcome outcome;
     enum sluice_status status;
     const char *error;

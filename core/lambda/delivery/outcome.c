@@ -242,16 +242,18 @@ void lambda__runs_watch(struct delivery *self)
         const uint64_t deadline = lambda__deadline_ns(lambda);
         if (lambda->isolated) /* a process is killed at its deadline by whoever waits for it */
             continue;
-        if (run->timing == LAMBDA__IN_TIME && self->now_ns > run->listed_ns + deadline) {
+        if (run->timing == LAMBDA__IN_TIME && self->now_ns > run->started_ns + deadline) {
             run->timing = LAMBDA__OVERDUE;
             lambda->overdue++;
             lambda__say(lambda->slot, "run on %s is past its deadline of %.3f s and has not returned",
                         lambda__event_label(run->event).text, (double)deadline / (double)NS_PER_S);
         }
-        const uint64_t next = run->listed_ns + (run->timing == LAMBDA__IN_TIME ? 1 : 2) * deadline + 1;
+        const uint64_t next = run->started_ns + (run->timing == LAMBDA__IN_TIME ? 1 : 2) * deadline + 1;
         if (self->now_ns >= next)
             abandon(self, run);
+        /* A load that ends before its timeout moves the deadline back again. */
         if (run->timing != LAMBDA__ABANDONED)
-            lambda__due(self, self->now_ns >= next ? self->now_ns + LAMBDA__TICK_NS : next);
+            lambda__due(self,
+                        self->now_ns >= next ? self->now_ns + LAMBDA__TICK_NS : MIN(next, self->now_ns + deadline));
     }
 }

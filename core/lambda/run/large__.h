@@ -15,7 +15,7 @@ struct lambda__large {
     char key[];
 };
 
-/* Under host->lock, where the keeper reads it. The difference wraps around if the deadline comes sooner. */
+/* Under host->lock, where the engine reads it. The difference wraps around if the deadline comes sooner. */
 static inline void lambda__deadline_move(struct sluice_context *context, uint64_t deadline_ns)
 {
     context->run->started_ns += deadline_ns - context->call.deadline_ns;
