@@ -169,6 +169,14 @@ static bool may_reorder(const struct lambda_feed *feed)
     return true;
 }
 
+static bool has_runs(const struct lambda_feed *feed)
+{
+    const struct lambda__event *event = feed->oldest;
+    while (event != NULL && event->state != LAMBDA__RUNNING && event->state != LAMBDA__AWAY)
+        event = event->newer;
+    return event != NULL;
+}
+
 static void reorder(struct lambda_feed *feed)
 {
     for (struct lambda__event *event = feed->newest; event != NULL; event = event->older) {
@@ -208,7 +216,7 @@ static void settle(struct lambda__line *line)
     if (feed->order != feed->next_order && !lambda__feed_stopping(feed)) {
         if (may_reorder(feed))
             reorder(feed);
-        else if (feed->oldest->state == LAMBDA__QUEUED) /* a result may be waiting for the cursor */
+        else if (feed->oldest->state == LAMBDA__QUEUED && !has_runs(feed)) /* a result may wait for the cursor */
             lambda__gates_pass(feed->oldest);
     } else if (remains && line->runner != NULL && line->runner->state == LAMBDA__QUEUED) {
         lambda__gates_pass(line->runner);

@@ -22,7 +22,7 @@ static struct {
     uint64_t revision;
     const char *orders[VERSIONS + 1]; /* of versions */
     uint64_t registered_ns;
-    atomic_ulong held; /* runs on this revision do not return */
+    atomic_ulong held, held_too; /* runs on these revisions do not return */
     pthread_mutex_t lock;
     unsigned keys[EVENTS]; /* by revision */
     unsigned runs[EVENTS], handled[EVENTS];
@@ -67,7 +67,7 @@ static int handle(const struct sluice_host *host, struct sluice_context *context
     pthread_mutex_unlock(&bed.lock);
     if (bed.slow)
         usleep(300);
-    while (atomic_load(&bed.held) == revision)
+    while (atomic_load(&bed.held) == revision || atomic_load(&bed.held_too) == revision)
         usleep(500);
     int result = fails ? 1 : host->put(context, event->object.key + 3, "x", 1, "text/plain");
     pthread_mutex_lock(&bed.lock);
@@ -334,6 +334,24 @@ Test(order, by_shard_holds_over_both_versions_while_one_is_on_trial)
 }
 
 /* Under load, from each order to each other one, while events fail. */
+Test(order, a_stricter_one_waits_for_the_run_of_a_later_event)
+{
+    open_bed("key", "shard");
+    atomic_store(&bed.held, 1);
+    atomic_store(&bed.held_too, 3);
+    offer(0, 0);
+    offer(0, 0);
+    offer(1, 0);
+    EVENTUALLY(is_running(1) && is_running(3), "both keys run");
+    change(2, 0);
+    atomic_store(&bed.held, 0);
+    EVENTUALLY(fake_write_count(bed.fake) >= 1, "the first event is finished");
+    usleep(50000);
+    cr_assert_not(is_over(2));
+    atomic_store(&bed.held_too, 0);
+    close_bed();
+}
+
 Test(order, changes_while_events_are_queued_at_work_and_waiting_for_their_next_try)
 {
     static const char *const orders[] = {"key", "shard", "free", "key", "free", "shard", "key"};
