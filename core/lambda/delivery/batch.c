@@ -20,13 +20,24 @@ static bool may_join(const struct lambda__event *event, const struct lambda *lam
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;
 }
 
+/* The feed's count includes events that are still in the intake, and those cannot join a batch yet. */
+static bool is_full(const struct lambda__event *event, uint32_t size)
+{
+    uint32_t count = 0;
+    if (atomic_load(&event->item.feed->queued_events) < size)
+        return false;
+    for (; event != NULL && count < size; event = event->newer)
+        count++;
+    return count == size;
+}
+
 uint64_t lambda__batch_due(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     const struct lambda_options *options = &event->lambda->options;
     uint64_t due = event->entered_ns + options->batch_ms * NS_PER_MS;
     if (options->batch_ms == 0 || event->attempts > 0 || !may_join(event, event->lambda) ||
-        atomic_load(&feed->queued_events) >= options->batch || atomic_load(&feed->refused))
+        is_full(event, options->batch) || atomic_load(&feed->refused))
         return 0;
     return due > feed->delivery->now_ns ? due : 0;
 }
