@@ -1,4 +1,4 @@
-"""The process behind video.Camera. usage: rtsp_server.py FILE.mp4 PORT PASSWORD"""
+"""The process behind video.Camera. usage: rtsp_server.py FILE.mp4 HOST PORT PASSWORD"""
 
 import mmap
 import sys
@@ -22,7 +22,7 @@ def require_password(server, factory, password):
     factory.add_role_from_structure(Gst.Structure.new_from_string("viewer, media.factory.access=true, media.factory.construct=true"))
 
 
-def serve(path, port, password):
+def serve(path, host, port, password):
     Gst.init(None)
     with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as data:
         start = data.rfind(b"moov")
@@ -30,7 +30,7 @@ def serve(path, port, password):
     factory = GstRtspServer.RTSPMediaFactory()
     factory.set_launch(f'( filesrc location="{path}" ! qtdemux ! {payloader} name=pay0 )')
     factory.set_protocols(GstRtsp.RTSPLowerTrans.TCP)
-    server = GstRtspServer.RTSPServer(address="127.0.0.1", service=port, backlog=64)
+    server = GstRtspServer.RTSPServer(address=host, service=port, backlog=64)
     if password:
         require_password(server, factory, password)
     server.get_mount_points().add_factory("/stream", factory)

@@ -63,14 +63,14 @@ def record(cluster, source, key, *options, **more):
 class Camera:
     """Plays a file to each client from its beginning, in real time. With a password, the user is `admin`; `url` has neither."""
 
-    def __init__(self, path, password=None):
-        self.path, self.password, self.child = path, password, None
+    def __init__(self, path, password=None, host="127.0.0.1"):
+        self.path, self.password, self.host, self.child = path, password, host, None
         (self.port,) = free_ports(1)
-        self.url = f"rtsp://127.0.0.1:{self.port}/stream"
+        self.url = f"rtsp://{host}:{self.port}/stream"
 
     def start(self):
         server = pathlib.Path(__file__).with_name("rtsp_server.py")
-        self.child = subprocess.Popen(["/usr/bin/python3", server, self.path, str(self.port), self.password or ""], stdout=subprocess.PIPE)
+        self.child = subprocess.Popen(["/usr/bin/python3", server, self.path, self.host, str(self.port), self.password or ""], stdout=subprocess.PIPE)
         assert self.child.stdout.readline() == b"ready\n", "the RTSP server did not start"
         return self
 
