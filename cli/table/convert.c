@@ -215,6 +215,13 @@ static void append_digits(struct bytes *out, uint64_t positive)
     append_json(out, (struct json_text){digits + start, sizeof(digits) - start});
 }
 
+/* A file's only row gets no label, because the next such file can begin with it by chance. */
+static bool may_be_cut(const struct conversion *self)
+{
+    return self->table.row_end == ROW_IN_CELL && self->labels_last_line && self->rows > 0 &&
+           self->last_line != LAST_LINE_COMPLETE;
+}
+
 static bool emit_record(struct conversion *self, uint64_t time_ns)
 {
     struct bytes *out = &self->record;
@@ -223,7 +230,10 @@ static bool emit_record(struct conversion *self, uint64_t time_ns)
     append_quoted(out, (const char *)self->key.data, self->key.size);
     append_text(out, ",\"object_time\":\"");
     append_digits(out, time_ns);
-    append_text(out, "ns\",\"value\":");
+    append_text(out, "ns\",");
+    if (may_be_cut(self))
+        cli_must_status(bytes_printf(out, "\"labels\":{\"" LAST_LINE_LABEL "\":\"%08x\"},", self->checksum));
+    append_text(out, "\"value\":");
     self->value_start = out->size;
     if (self->value == NULL)
         append_object(self);
@@ -318,8 +328,8 @@ static bool may_still_grow(const struct conversion *self, uint64_t time_ns)
     return (modified_ns != 0 ? MIN(modified_ns, row_ns) : row_ns) + DATE_DAY_NS > self->dates.now_ns;
 }
 
-/* A pipe has ended, so its last row counts. If it was a copy of a growing file, the next import completes that row,
- * unless its time or key was cut. */
+/* A pipe has ended, so its last row counts. If it was a copy of a growing file, the next import completes that row.
+ * A cut time or key would reach the readers of another key or time until then. */
 static bool convert_last_line(struct conversion *self, uint64_t time_ns)
 {
     const struct table *table = &self->table;
@@ -343,6 +353,8 @@ static bool convert_row(void *arg)
     struct conversion *self = arg;
     const struct table *table = &self->table;
     uint64_t time_ns = 0;
+    if (self->labels_last_line)
+        self->checksum = last_line_checksum(self->checksum, table);
     if (conversion__is_partial(self) && !is_decoration(self))
         return leave_out_last_line(self);
     const char *why = table->defect != NULL ? table->defect : conversion__read_key(self);

@@ -21,6 +21,7 @@ struct conversion {
     bool has_zone;                  /* see event_time_set_zone */
     enum repeated_hour repeated_hour;
     bool skip_invalid;
+    bool labels_last_line; /* if it may be cut in its time or key; see cut_row.h */
     /* Takes one line of JSON. */
     bool (*emit)(void *arg, struct json_text record, uint64_t time_ns);
     void *arg;
@@ -36,6 +37,7 @@ struct conversion {
     } missing[MISSING_VALUES_MAX];
     size_t missing_count;
     uint64_t previous_ns;
+    uint32_t checksum; /* of the rows so far, if the last line may get a label */
     bool warned_of_short_row, warned_of_year;
     struct repeated_hours repeated;
     struct {
@@ -66,6 +68,8 @@ bool conversion__survey_order(struct conversion *self);
 /* These two return NULL, or what is wrong with the current row. The time needs the key. */
 const char *conversion__read_key(struct conversion *self);
 const char *conversion__read_time(struct conversion *self, uint64_t *out);
+/* The current row's time, or both if it is in a repeated hour. False: it has none. */
+bool conversion__instants(struct conversion *self, uint64_t out[2]);
 /* Do the current row's time columns have the form of a time? */
 bool conversion__has_time(struct conversion *self);
 /* The time that the current row, at `time_ns`, would have without the evidence of the other rows; 0: no other. */

@@ -7,6 +7,7 @@
 #include "cli/common/http.h"
 #include "cli/table/command.h"
 #include "cli/table/convert.h"
+#include "cli/table/cut_row.h"
 #include "cli/table/input.h"
 #include "cli/table/keys.h"
 #include "cli/table/layout_options.h"
@@ -298,9 +299,15 @@ static int run(struct import *self)
     self->may_overlap = self->keys.asks_store;
     self->overlap = (struct overlap){.conversion = &self->conversion, .spool = &self->spool, .replaces = self->replace};
     self->keys.asks_store &= !self->store_removed && !self->replace;
+    self->conversion.labels_last_line = !self->dry_run && last_line_can_move(&self->conversion.table);
+    const struct date_pattern unread = self->conversion.pattern;
     if (!conversion_run(&self->conversion) || !overlap_flush(&self->overlap))
         return self->overlap.code != CLI_OK ? self->overlap.code : CLI_ERROR;
-    code = send_all(self);
+    self->conversion.pattern = unread;
+    code = cut_rows_remove(&self->conversion, (const uint64_t *)(const void *)self->overlap.resumed.data,
+                           self->overlap.resumed.size / sizeof(uint64_t), self->backfill);
+    if (code == CLI_OK)
+        code = send_all(self);
     const char *overtaken = code == CLI_OK && self->stored > 0 ? import_keys_overtaken(&self->keys) : NULL;
     if (overtaken != NULL)
         cli_complain(&self->common,

@@ -4,6 +4,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/crc.h"
+
 #define WRITE_BUFFER_BYTES 4096
 
 static size_t count_decimals(const char *cell, size_t size)
@@ -87,6 +89,18 @@ bool last_line_ends_in_time_or_key(const struct table *table)
         if ((table->columns[i]->roles & (ROLE_TIME | ROLE_KEY)) != 0)
             return true;
     return false;
+}
+
+uint32_t last_line_checksum(uint32_t checksum, const struct table *table)
+{
+    for (size_t i = 0; i < table->row_size; i++)
+        checksum = crc32c_extend(checksum, table->row[i]->cell, strlen(table->row[i]->cell) + 1);
+    return checksum;
+}
+
+bool last_line_can_move(const struct table *table)
+{
+    return table->format == TABLE_CSV && (table->columns[table->column_count - 1]->roles & (ROLE_TIME | ROLE_KEY)) != 0;
 }
 
 enum last_line_state last_line_judge(const struct last_line *self, const struct table *table)

@@ -5,6 +5,7 @@
 #include "cli/table/table.h"
 
 #define LAST_LINE_SAMPLES 20
+#define LAST_LINE_LABEL   "sluice/last-line" /* see cut_row.h */
 
 enum last_line_state {
     LAST_LINE_UNKNOWN,
@@ -28,7 +29,11 @@ struct last_line {
 /* These take the table's current row. */
 void last_line_learn(struct last_line *self, const struct table *table);
 enum last_line_state last_line_judge(const struct last_line *self, const struct table *table);
-/* Does it end in or before a column of the time or the key? If it is cut there, no later import can find it again. */
+/* Does it end in or before a column of the time or the key? If it is cut there, it is stored in another place. */
 bool last_line_ends_in_time_or_key(const struct table *table);
+/* Continues the checksum of the earlier rows. It is stored in labels, and so is frozen. */
+uint32_t last_line_checksum(uint32_t checksum, const struct table *table);
+/* Is the last column one of the time or the key? */
+bool last_line_can_move(const struct table *table);
 
 #endif

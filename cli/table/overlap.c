@@ -255,6 +255,20 @@ static bool complete_cut_row(struct overlap *self, struct ties ties)
     return true;
 }
 
+/* A row with a cut time or key is the first one that is not stored. Other rows of its time can hide that. */
+static void note_resumed(struct overlap *self, size_t imported)
+{
+    size_t first = imported;
+    for (size_t i = imported;
+         !self->replaces && i-- > 0 && row_at(self, i)->time_ns == row_at(self, imported - 1)->time_ns;)
+        first = row_at(self, i)->compared && !row_at(self, i)->matched ? i : first;
+    if (first < imported)
+        cli_must_status(bytes_append(&self->resumed, &row_at(self, first)->line, sizeof(uint64_t)));
+    if (imported < self->count && (imported > 0 || self->follows_imported))
+        cli_must_status(bytes_append(&self->resumed, &row_at(self, imported)->line, sizeof(uint64_t)));
+    self->follows_imported = imported == self->count;
+}
+
 /* --- Rows with debatable cells --- */
 
 /* Matches the rows from `first` on with a page that begins at their time. Returns the first row beyond the page. */
@@ -297,12 +311,9 @@ static bool compare_key(struct overlap *self, size_t first, size_t end, bool all
     return true;
 }
 
-static bool compare_values(struct overlap *self)
+static bool compare_values(struct overlap *self, size_t imported)
 {
-    size_t imported = 0;
     bool all = false, any = false;
-    if (!count_imported(self, &imported))
-        return false;
     if (imported > 0) {
         const struct overlap_row *last = row_at(self, imported - 1);
         const uint64_t kept = self->kept;
@@ -331,7 +342,12 @@ bool overlap_flush(struct overlap *self)
     for (size_t i = 0; i < self->count; i++)
         self->sorted[i] = row_at(self, i);
     qsort_r((void *)self->sorted, self->count, sizeof(struct overlap_row *), compare_rows, self);
-    bool good = check_other_times(self) && (self->replaces || compare_values(self));
+    const bool can_move = last_line_can_move(&self->conversion->table);
+    size_t imported = 0;
+    bool good = check_other_times(self) && ((self->replaces && !can_move) || count_imported(self, &imported)) &&
+                (self->replaces || compare_values(self, imported));
+    if (good && can_move)
+        note_resumed(self, imported);
     for (size_t i = 0; good && i < self->count; i++) {
         record.size = 0;
         append_record(self, row_at(self, i), &record);
@@ -376,4 +392,5 @@ void overlap_deinit(struct overlap *self)
     bytes_free(&self->text);
     bytes_free(&self->rows);
     bytes_free(&self->completions);
+    bytes_free(&self->resumed);
 }

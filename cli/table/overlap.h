@@ -16,6 +16,8 @@ struct overlap {
     uint64_t kept, kept_line; /* the rows that keep their stored values, and one of them */
     struct bytes completions; /* records that must supersede a half-written row */
     uint64_t completed_line;
+    struct bytes resumed;  /* the numbers of the lines in which an earlier import may have ended; see cut_row.h */
+    bool follows_imported; /* the previous batch's last row is stored */
 
     /* The current batch. */
     struct bytes rows, text;

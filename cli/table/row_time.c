@@ -132,6 +132,13 @@ const char *conversion__read_time(struct conversion *self, uint64_t *out)
     return why == NULL ? NULL : conversion__problem(self, "the time", text, why);
 }
 
+bool conversion__instants(struct conversion *self, uint64_t out[2])
+{
+    struct date date;
+    return read_date(self, conversion__time_text(self), &date) == NULL && find_instants(self, &date, out) == NULL &&
+           out[0] != 0 && out[1] <= INT64_MAX;
+}
+
 bool conversion__has_time(struct conversion *self)
 {
     const struct date_pattern unread = self->pattern;

@@ -125,6 +125,65 @@ def test_a_row_that_was_stored_half_written_is_completed(cluster, log, options):
     assert rows == [{"value": -1013.25} if options else {"door": "open", "v": -1013.25}] * (len(cuts) + 2)
 
 
+def sensors(cluster, log, content, *options):
+    """Imports rows that end with their sensor. Returns standard error, and the values by sensor."""
+    said = cluster.cli("import", "-", "--key", log.key + "/{k}", "--time-column", "t", *options, input="t,v,k\n" + content).stderr
+    keys = [each["key"] for each in cluster.http().call("GET", f"/v1/objects?prefix={log.key}/").json["objects"]]
+    return said, {key.split("/")[1]: Log(cluster, key).values() for key in keys}
+
+
+@pytest.mark.parametrize("options", [(), ("--replace",)], ids=["plain", "replace"])
+def test_a_row_that_was_stored_under_a_cut_key_is_moved(cluster, log, options):
+    content = f"{START},1,north\n{START + 1},2,s123"
+    assert sensors(cluster, log, content[:-2], *options)[1] == {"north": [1], "s1": [2]}
+    said, values = sensors(cluster, log, content[:-1], *options)
+    assert values == {"north": [1], "s12": [2]} and "/s1 while its time or key was half written" in said
+    for _ in range(2):
+        assert sensors(cluster, log, content + f"\n{START + 2},3,north\n", *options)[1] == {"north": [1, 3], "s123": [2]}
+
+
+@pytest.mark.parametrize("value", [1, 2], ids=["equal", "other"])
+def test_the_sensor_of_a_cut_key_keeps_its_own_readings(cluster, log, value):
+    content = f"{START},1,s1\n{START},7,s2\n{START},{value},s12\n"
+    sensors(cluster, log, content[:-2])
+    assert sensors(cluster, log, content)[1] == {"s1": [1], "s2": [7], "s12": [value]}
+
+
+def test_a_cut_key_is_found_among_rows_of_its_time(cluster, log):
+    content = "".join(f"{START},{v},s12\n" for v in (1, 2, 3))
+    assert sensors(cluster, log, content[:content.index("2,s12") + 4])[1] == {"s12": [1], "s1": [2]}
+    assert sensors(cluster, log, content)[1] == {"s12": [1, 2, 3]}
+
+
+def test_a_complete_last_key_stays_whatever_follows_it(cluster, log):
+    first, content = f"{START},0,s12\n", f"{START},0,s12\n{START + 1},0,s1"
+    sensors(cluster, log, content)
+    assert sensors(cluster, log, f"{content}\n{START + 1},0,s12\n")[1] == {"s1": [0], "s12": [0, 0]}
+    sensors(cluster, log, f"{START},5,s2\n{START + 2},0,s1")
+    assert sensors(cluster, log, f"{first}{START + 2},0,s12\n")[1] == {"s1": [0, 0], "s2": [5], "s12": [0, 0, 0]}
+
+
+def test_files_of_one_row_never_correct_each_other(cluster, log):
+    sensors(cluster, log, f"{START},0,s1")
+    assert sensors(cluster, log, f"{START},0,s12")[1] == {"s1": [0], "s12": [0]}
+
+
+@pytest.mark.parametrize(("times", "options"), [
+    (["2024-03-01 06:00:15.25", "2024-03-01 06:10:30.75"], ("--time-zone", "Europe/Berlin")),
+    ([f"{START}.125", f"{START + 60}.375"], ()),
+    (["Dec 31 23:59:58", "Jan 01 00:00:15"], ("--time-format", "%b %d %H:%M:%S", "--time-start", "2023-12-31", "--time-zone", "UTC")),
+], ids=["date", "number", "format"])
+def test_a_file_that_is_cut_anywhere_in_its_last_time_ends_up_whole(cluster, log, times, options):
+    content, moved = f"v,t\n1,{times[0]}\n2,{times[1]}\n", 0
+    log.load(content, *options)
+    for cut in range(2, len(times[1]) + 1):
+        other = Log(cluster, f"{log.key}_{cut}")
+        other.load(content[:-cut], *options, status=None)
+        moved += "half written; that reading" in other.load(content, *options).stderr
+        assert cluster.cli("export", other.key).stdout.replace(other.key, log.key) == cluster.cli("export", log.key).stdout, cut
+    assert moved > 0
+
+
 def test_a_half_written_row_is_completed_among_rows_of_its_time(log):
     content = "t,v\n" + "".join(f"{START},{v}\n" for v in (3, 215, 40))
     log.load(content[:content.index("215") + 2])
