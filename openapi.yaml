@@ -1035,7 +1035,7 @@ paths:
         - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
         - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
-        - {name: whole_site, in: query, description: "Include what `sluice backup` does: holds, quotas and, with `lambdas`, open windows and waiting events. Implies `notes`, `site` and, with `lambdas`, `pipelines`.", schema: {type: boolean, default: false}}
+        - {name: whole_site, in: query, description: "Include what `sluice backup` does: holds, quotas, inputs, expectations and, with `lambdas`, open windows and waiting events. Implies `notes`, `site` and, with `lambdas`, `pipelines`.", schema: {type: boolean, default: false}}
         - {name: tokens, in: query, description: "Include the hashes and grants of stored tokens. Needs `whole_site` and the admin role.", schema: {type: boolean, default: false}}
         - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/design/formats.md.", schema: {type: boolean, default: false}}
         - {name: format, in: query, description: "The latest block format that the reader takes. With 9 and `site`, from cluster level 7, records say how their event times relate to missing versions, and a gap in a shared pool does not replace the pool around it. See docs/design/formats.md.", schema: {type: integer, minimum: 9, maximum: 65535}}

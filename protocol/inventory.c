@@ -6,11 +6,10 @@
 
 const char *inventory_name(enum inventory_list list)
 {
-    static const char *const names[INVENTORY_LISTS] = {[INVENTORY_TOKENS] = "tokens",
-                                                       [INVENTORY_MIRRORS] = "mirrors",
-                                                       [INVENTORY_HOLDS] = "holds",
-                                                       [INVENTORY_QUOTAS] = "quotas",
-                                                       [INVENTORY_LAMBDAS] = "lambdas"};
+    static const char *const names[INVENTORY_LISTS] = {
+        [INVENTORY_TOKENS] = "tokens",  [INVENTORY_MIRRORS] = "mirrors",           [INVENTORY_HOLDS] = "holds",
+        [INVENTORY_QUOTAS] = "quotas",  [INVENTORY_EXPECTATIONS] = "expectations", [INVENTORY_INPUTS] = "inputs",
+        [INVENTORY_LAMBDAS] = "lambdas"};
     return names[list];
 }
 
@@ -69,11 +68,30 @@ static json_t *waiting_of(const json_t *lambdas)
     return json_incref(waiting);
 }
 
+/* A restored store finds the other sensors by their keys. */
+static json_t *inputs_of(const json_t *items)
+{
+    json_auto_t *inputs = json_array();
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        const char *name = "", *kind = "", *state = "";
+        json_int_t every_ms = 0;
+        if (json_unpack(json_array_get(items, i), "{s:s, s:s, s:s, s:I}", "name", &name, "kind", &kind, "state", &state,
+                        "every_ms", &every_ms) == 0 &&
+            (strcmp(kind, "sensor") == 0) == (strcmp(state, "dismissed") == 0) &&
+            json_array_append_new(inputs,
+                                  json_pack("{s:s, s:s, s:I}", "name", name, "kind", kind, "every_ms", every_ms)) != 0)
+            return NULL;
+    }
+    return json_incref(inputs);
+}
+
 bool inventory_add(json_t *inventory, enum inventory_list list, struct inventory_wanted wanted, json_t *items)
 {
     const char *name = inventory_name(list);
     if (list == INVENTORY_LAMBDAS)
         return json_object_set_new(inventory, "waiting", waiting_of(items)) == 0;
+    if (list == INVENTORY_INPUTS)
+        return json_object_set_new(inventory, name, inputs_of(items)) == 0;
     if (list == INVENTORY_TOKENS && !wanted.tokens)
         return json_object_set_new(inventory, name, json_integer((json_int_t)json_array_size(items))) == 0;
     if (list == INVENTORY_MIRRORS && !wanted.mirrors)

@@ -1,7 +1,8 @@
 /* A backup's inventory of its site: the member "site" in the content of the BEGIN document. A member of it is missing
  * if it could not be read.
  *
- * - holds, quotas: as the API lists them
+ * - holds, quotas, expectations: as the API lists them
+ * - inputs: "name", "kind" and "every_ms" of the sensors that are dismissed, and of the other inputs that are not
  * - mirrors: "name"; on request, all of its status
  * - tokens: their number; on request, the "id" of each and its "record", which has the hash
  * - waiting: "name" and "queued" of each lambda that had unfinished events or was disabled
@@ -28,6 +29,8 @@ enum inventory_list {
     INVENTORY_MIRRORS,
     INVENTORY_HOLDS,
     INVENTORY_QUOTAS,
+    INVENTORY_EXPECTATIONS,
+    INVENTORY_INPUTS,
     INVENTORY_LAMBDAS,
     INVENTORY_LISTS
 };

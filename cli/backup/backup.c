@@ -514,7 +514,9 @@ static int make(struct backup *self, const char *since)
     if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
         code = CLI_ERROR;
     if (code == CLI_OK && self->site_incomplete) {
-        cli_complain(&self->common, "the backup is written, but lacks its list of quotas or holds; make another");
+        cli_complain(
+            &self->common,
+            "the backup is written, but lacks its list of quotas or holds, or of inputs or expectations; make another");
         code = CLI_ERROR;
     }
     bytes_free(&partial);

@@ -21,6 +21,7 @@ enum {
     OPTION_NO_HOLDS,
     OPTION_NO_TOKENS,
     OPTION_NO_MIRRORS,
+    OPTION_NO_INPUTS,
     OPTION_CONVENTIONS
 };
 
@@ -61,6 +62,7 @@ static const struct argp_option restore_options[] = {
     {"no-holds", OPTION_NO_HOLDS, NULL, 0, "Leave out holds, and the versions that only they keep", 0},
     {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the tokens of a backup that has them", 0},
     {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors of a backup that has them", 0},
+    {"no-inputs", OPTION_NO_INPUTS, NULL, 0, "Leave out inputs and expectations, so that no silence is reported", 0},
     {"conventions", OPTION_CONVENTIONS, "level-6|level-5", 0,
      "The conventions of Python lambdas, for a backup from before 0.7.0 (default: inferred from the backup)", 0},
     {0},
@@ -90,6 +92,9 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_NO_MIRRORS:
         self->site.no_mirrors = true;
+        return 0;
+    case OPTION_NO_INPUTS:
+        self->site.no_inputs = true;
         return 0;
     case OPTION_CONVENTIONS:
         if (strcmp(arg, "level-5") != 0 && strcmp(arg, "level-6") != 0)
@@ -482,11 +487,12 @@ static int conclude(struct restore *self, bool deferred, bool lacks_history)
 {
     const int code = finish_lambdas(self, deferred);
     const int pools = restore_pools_compare(&self->chain, self->begins, &self->site);
+    const int inputs = restore_inputs(&self->site, restore_last(self->begins), !self->no_lambdas);
     if (self->notes.incomplete || self->notes.unreadable > 0)
         restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
     list_lambdas_omitted(self);
     restore_site_print_omitted(&self->site);
-    return code != CLI_OK ? code : lacks_history ? CLI_ERROR : pools;
+    return code != CLI_OK ? code : lacks_history || inputs != CLI_OK ? CLI_ERROR : pools;
 }
 
 static int finish_only_lambdas(struct restore *self)
@@ -580,17 +586,18 @@ int cli_restore(int argc, char **argv)
         .parser = parse_restore,
         .children = cli_common_child,
         .args_doc = "FOLDER|FILE...|-",
-        .doc = "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
-               "keep their version numbers and timestamps. Pools, quotas, holds and lambdas are restored too, and "
-               "tokens and paused mirrors if the backup has them. It ends with a list of what it left out.\v"
-               "From a folder, the latest backup is restored together with those that it continues. Files are checked "
-               "before the first write; standard input is checked block by block. A store that has data is refused, "
-               "unless it holds an earlier part of the same restore: after an interruption, run the same command "
-               "again. The token needs the admin role. --timeout applies to each block (default: 60 "
-               "seconds).\n" CLI_TIME_DOC "Examples:\n"
-               "  sluice restore /backups/farm\n"
-               "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
-               "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
+        .doc =
+            "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
+            "keep their version numbers and timestamps. Pools, quotas, holds, lambdas and inputs are restored too, and "
+            "tokens and paused mirrors if the backup has them. It ends with a list of what it left out.\v"
+            "From a folder, the latest backup is restored together with those that it continues. Files are checked "
+            "before the first write; standard input is checked block by block. A store that has data is refused, "
+            "unless it holds an earlier part of the same restore: after an interruption, run the same command "
+            "again. The token needs the admin role. --timeout applies to each block (default: 60 "
+            "seconds).\n" CLI_TIME_DOC "Examples:\n"
+            "  sluice restore /backups/farm\n"
+            "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
+            "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
     struct restore self = {.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "restored"}};
     cli_parse(&argp, argc, argv, &self);
     if (self.at_text[0] != '\0' && !clock_parse(self.at_text, strlen(self.at_text), &self.at)) {

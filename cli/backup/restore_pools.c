@@ -227,7 +227,7 @@ static bool follows_replicas(struct restore_site *site, const json_t *existing, 
     for (size_t i = 0; prefix[0] != '\0' && i < json_array_size(begins); i++)
         follows = follows || same_member(existing, backup_pool(json_array_get(begins, i), prefix), "replicas");
     const struct restore_call call = {
-        .method = "PATCH", .route = prefix[0] == '\0' ? "/v1/pools/%2F" : "/v1/pools/", .name = prefix, .body = patch};
+        .method = "PATCH", .route = "/v1/pools/", .name = prefix, .is_prefix = true, .body = patch};
     return follows && restore_site_call(site, call) == 200;
 }
 

@@ -13,7 +13,7 @@ long restore_site_call(const struct restore_site *self, struct restore_call call
     struct http_answer answer = {0};
     struct bytes path = {0};
     char *body = call.body != NULL ? cli_must(json_dumps(call.body, JSON_COMPACT)) : NULL;
-    cli_key_path(&path, call.route, call.name);
+    (call.is_prefix ? cli_prefix_path : cli_key_path)(&path, call.route, call.name);
     struct http_request request = {.method = call.method,
                                    .path = cli_text(&path),
                                    .what = call.name,
@@ -53,7 +53,7 @@ void restore_site_print_omitted(const struct restore_site *self)
     cli_must_status(bytes_printf(
         &text, "  as always: the settings, labels, certificates and token files of nodes and gateways; tickets,\n"
                "    reservations, unfinished uploads and idempotency keys; the causes of versions; the counters,\n"
-               "    logs and rollback versions of lambdas; inputs and expectations\n"));
+               "    logs and rollback versions of lambdas\n"));
     (void)fflush(stdout);
     cli_print_text(stderr, (const char *)text.data, text.size);
     bytes_free(&text);

@@ -1,5 +1,5 @@
-/* Holds, quotas, tokens and mirrors in a restore, and the list of what it leaves out. `begins` is an array of the
- * backups' BEGIN documents, oldest first. The functions return exit codes. */
+/* Holds, quotas, tokens, mirrors and inputs in a restore, and the list of what it leaves out. `begins` is an array of
+ * the backups' BEGIN documents, oldest first. The functions return exit codes. */
 #ifndef CLI_RESTORE_SITE_H
 #define CLI_RESTORE_SITE_H
 
@@ -9,7 +9,7 @@
 struct restore_site {
     const struct cli_common *common;
     uint64_t at; /* 0: the latest backup */
-    bool no_holds, no_tokens, no_mirrors;
+    bool no_holds, no_tokens, no_mirrors, no_inputs;
 
     json_int_t level;     /* of the cluster */
     json_t *holds;        /* by name: true, or why it is left out */
@@ -32,6 +32,7 @@ void restore_site_free(struct restore_site *self);
  * other than `quiet` are reported. */
 struct restore_call {
     const char *method, *route, *name;
+    bool is_prefix; /* the name, which may then be the root */
     const json_t *body;
     long quiet[2];
     json_t **out;
@@ -45,6 +46,9 @@ int restore_holds_check(struct restore_site *self, const json_t *begins);
 /* restore_access.c. They add the number of restored items to `*count`. */
 int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count);
 int restore_mirrors(struct restore_site *self, const json_t *begin, size_t *count);
+/* restore_inputs.c. Call it last: no version can be restored after a notice. Without `notices`, it leaves out the
+ * expectations that write them. */
+int restore_inputs(struct restore_site *self, const json_t *begin, bool notices);
 
 static inline const char *restore_plural(size_t count)
 {

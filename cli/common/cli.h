@@ -111,6 +111,8 @@ void cli_encode(struct bytes *out, const char *text, bool slashes);
 void cli_query(struct bytes *url, const char *name, const char *value);
 /* The path of an object, without the one leading slash that keys may have. */
 void cli_key_path(struct bytes *out, const char *prefix, const char *key);
+/* The same for a prefix, which may be the root. That is %2F. */
+void cli_prefix_path(struct bytes *out, const char *route, const char *prefix);
 /* The bytes as a C string, borrowed. */
 const char *cli_text(struct bytes *bytes);
 

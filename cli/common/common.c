@@ -343,6 +343,13 @@ void cli_key_path(struct bytes *out, const char *prefix, const char *key)
     cli_encode(out, key[0] == '/' ? key + 1 : key, false);
 }
 
+void cli_prefix_path(struct bytes *out, const char *route, const char *prefix)
+{
+    cli_key_path(out, route, prefix);
+    if (prefix[prefix[0] == '/'] == '\0')
+        cli_encode(out, "/", true);
+}
+
 const char *cli_text(struct bytes *bytes)
 {
     cli_must_status(bytes_reserve(bytes, 1));

@@ -32,7 +32,8 @@ bool http_check_path(const char *path, char error[CURL_ERROR_SIZE])
 
 bool http_check_names_root(const char *path)
 {
-    return starts_with(path, "/v1/pools/%2F") || starts_with(path, "/v1/quotas/%2F");
+    return starts_with(path, "/v1/pools/%2F") || starts_with(path, "/v1/quotas/%2F") ||
+           starts_with(path, "/v1/expectations/%2F");
 }
 
 enum http_client_sender http_check_sender(const struct http_request *request, const struct http_answer *answer)

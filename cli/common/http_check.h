@@ -6,7 +6,7 @@
 
 /* Refuses a key such as a/../b. The gateway would too, but a proxy may first turn it into another key or route. */
 bool http_check_path(const char *path, char error[CURL_ERROR_SIZE]);
-/* Whether the path names the root pool or its quota, whose %2F a proxy may remove. */
+/* Whether the path names the root's pool, quota or expectation, whose %2F a proxy may remove. */
 bool http_check_names_root(const char *path);
 /* Needs the status and the headers of the response. */
 enum http_client_sender http_check_sender(const struct http_request *request, const struct http_answer *answer);

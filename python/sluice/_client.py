@@ -431,6 +431,34 @@ class Client:
     def delete_quota(self, prefix: str) -> None:
         self.request("DELETE", _http.path("quotas", prefix.strip("/") or "/"))
 
+    def put_expectation(self, prefix: str, *, every: str | timedelta | None = None, notify: str | None = None) -> dict[str, Any]:
+        """Says how often each key at or below the prefix is written, and where notices of silence go. It replaces both."""
+        members = {"every": None if every is None else _duration_text(every, "every"), "notify": notify}
+        return dict(self.request("PUT", _expectation_path(prefix), json={name: value for name, value in members.items() if value is not None}))
+
+    def get_expectation(self, prefix: str) -> dict[str, Any]:
+        return dict(self.request("GET", _expectation_path(prefix)))
+
+    def list_expectations(self) -> builtins.list[dict[str, Any]]:
+        return list(self.request("GET", "/v1/expectations")["expectations"])
+
+    def delete_expectation(self, prefix: str) -> None:
+        self.request("DELETE", _expectation_path(prefix))
+
+    def heartbeat(self, name: str, every: str | timedelta, *, kind: Literal["job", "backup", "bridge", "camera"] = "job",
+                  error: str | None = None) -> dict[str, Any]:
+        """Says that an input works, and when its next heartbeat is due. With `error`, it says why it does not work."""
+        members = {"every": _duration_text(every, "every"), "kind": kind} | ({} if error is None else {"error": error})
+        return dict(self.request("PUT", _http.path("inputs", name), json=members))
+
+    def list_inputs(self, prefix: str = "", *, state: Literal["ok", "silent", "dismissed"] | None = None) -> builtins.list[dict[str, Any]]:
+        """The cameras, bridges, backups, jobs and sensors whose names start with the prefix."""
+        return list(self.request("GET", "/v1/inputs", query={"prefix": prefix, "state": state})["inputs"])
+
+    def dismiss_input(self, name: str) -> dict[str, Any]:
+        """Stops reporting an input until it delivers again."""
+        return dict(self.request("DELETE", _http.path("inputs", name)))
+
     def put_lambda(self, path: str | os.PathLike[str] | None = None, *, source: str | bytes | None = None,
                    progress: Progress | None = None, **manifest: Any) -> dict[str, Any]:
         """Uploads a file, or `source` with a `name`, and returns its status. `start` and `end` stand for the manifest's `from` and `to`."""
@@ -525,10 +553,18 @@ def _token_path(token_id: str) -> str:
     return _http.path("tokens", token_id.removeprefix("sluice_").partition("_")[0])
 
 
+def _expectation_path(prefix: str) -> str:
+    return _http.path("expectations", prefix.strip("/") or "/")
+
+
+def _duration_text(duration: str | timedelta, name: str) -> str:
+    return duration if isinstance(duration, str) else f"{_time.duration_ns(duration, name) // 10**6}ms"
+
+
 def _expiry(expires_in: str | timedelta | None, expires_at: Time | None) -> dict[str, str]:
     members = {}
     if expires_in is not None:
-        members["expires_in"] = expires_in if isinstance(expires_in, str) else f"{_time.duration_ns(expires_in, 'expires_in') // 10**6}ms"
+        members["expires_in"] = _duration_text(expires_in, "expires_in")
     if expires_at is not None:
         members["expires_at"] = _time.to_text(_time.time_ns(expires_at, "commit"))
     return members

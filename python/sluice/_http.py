@@ -292,7 +292,7 @@ class Transport:
         body = memoryview(request.body or b"")
         if request.body is not None:
             headers["Content-Length"] = str(len(body))
-        if request.path in ("/v1/pools/%2F", "/v1/quotas/%2F"):  # a proxy may remove the %2F
+        if request.path in ("/v1/pools/%2F", "/v1/quotas/%2F", "/v1/expectations/%2F"):  # a proxy may remove the %2F
             headers["Sluice-Root"] = "true"
         url, proxy = self._gateways[index], self._proxies[index]
         target = url.path.rstrip("/") + request.target
