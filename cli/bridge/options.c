@@ -72,6 +72,11 @@ const struct argp_option bridge_option_table[] = {
     {0},
 };
 
+bool bridge_option_repeats(const char *name)
+{
+    return strcmp(name, "subscribe") == 0 || strcmp(name, "time-field") == 0;
+}
+
 static bool starts_with(const char *text, const char *start)
 {
     return strncmp(text, start, strlen(start)) == 0;

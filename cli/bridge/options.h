@@ -30,6 +30,8 @@ struct bridge_options {
 };
 
 extern const struct argp_option bridge_option_table[];
+/* Does each use of the option with this name add a value? */
+bool bridge_option_repeats(const char *name);
 
 /* A mistake ends the process as a usage error. */
 void bridge_options_parse(int argc, char **argv, struct bridge_options *out);

@@ -69,14 +69,12 @@ static void add_field(struct fields *self, const char *option, enum field_form f
     replace_all(field->name, '-', '_');
 }
 
-static void add_option(struct fields *self, const char *option, const char *argument, const char *help)
+static void add_option(struct fields *self, const char *option, const char *argument)
 {
     if (argument == NULL)
         add_field(self, option, FIELD_SWITCH);
-    else if (strcmp(argument, "FILE") == 0)
-        add_field(self, option, FIELD_FILE);
     else
-        add_field(self, option, strstr(help, "can be repeated") != NULL ? FIELD_LIST : FIELD_TEXT);
+        add_field(self, option, strcmp(argument, "FILE") == 0 ? FIELD_FILE : FIELD_TEXT);
 }
 
 /* `omitted` has each name between spaces. */
@@ -88,7 +86,7 @@ static void add_options(struct fields *self, const struct argp_option *table, co
             continue;
         (void)snprintf(word, sizeof(word), " %s ", row->name);
         if (strstr(omitted, word) == NULL)
-            add_option(self, row->name, row->arg, row->doc);
+            add_option(self, row->name, row->arg);
     }
 }
 
@@ -152,7 +150,7 @@ static void list_camera_fields(struct fields *out)
     add_field(out, camera_option_table[0].name, FIELD_OWN);
     add_field(out, "password", FIELD_OWN);
     for (const struct option_row *row = camera_option_table; row->help != NULL; row++)
-        add_option(out, row->name, row->argument, row->help);
+        add_option(out, row->name, row->argument);
 }
 
 static int finish_camera(struct site *site, const struct site_entry *entry, const json_t *own, json_t *service)
@@ -193,6 +191,9 @@ static void parse_camera(int argc, char **argv)
 static void list_mqtt_fields(struct fields *out)
 {
     add_options(out, bridge_option_table, "");
+    for (size_t i = 0; i < out->count; i++)
+        if (bridge_option_repeats(out->items[i].option))
+            out->items[i].form = FIELD_LIST;
     add_field(out, "password", FIELD_OWN);
 }
 
@@ -380,6 +381,7 @@ static int take(json_t *taken, const struct site_entry *entry, const char *field
     return CLI_OK;
 }
 
+/* `sluice run` has checked the options before it applies the file, which then needs only their private files. */
 static int read_entry(struct site *site, const struct site_entry *entry, const struct kind *kind, json_t *taken)
 {
     struct fields fields = {0};
@@ -388,7 +390,8 @@ static int read_entry(struct site *site, const struct site_entry *entry, const s
         cli_must(json_pack("{s:s, s:s, s:[]}", "kind", kind->section.kind, "name", entry->name, "options"));
     kind->list_fields(&fields);
     if (read_fields(site, entry, &fields, own, json_object_get(service, "options")) != CLI_OK ||
-        kind->finish(site, entry, own, service) != CLI_OK || check_options(site, entry, kind, service) != CLI_OK)
+        kind->finish(site, entry, own, service) != CLI_OK ||
+        (!site->supervised && check_options(site, entry, kind, service) != CLI_OK))
         return CLI_ERROR;
     int errors = take(taken, entry, "state", "key", service_text(service, "input"));
     errors += take(taken, entry, "pictures", "key", option_of(service, "pictures"));
