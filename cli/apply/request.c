@@ -24,8 +24,11 @@ static int call(const struct site *self, struct http_request *request, const jso
 
 static void write_path(const char *collection, const char *name, struct bytes *out)
 {
-    cli_must_status(bytes_printf(out, "/v1/%s/%s", collection, name[0] == '\0' ? "%2F" : ""));
-    cli_encode(out, name, !source_is_among(collection, "lambdas, graphs, mirrors"));
+    cli_must_status(bytes_printf(out, "/v1/%s/", collection));
+    if (source_is_among(collection, "lambdas, graphs, mirrors"))
+        cli_encode(out, name, false);
+    else
+        cli_prefix_path(out, "", name);
 }
 
 int site_request(const struct site *self, const char *method, const char *collection, const char *name,
@@ -60,13 +63,18 @@ static bool is_previewed(const struct site_entry *entry)
     return entry->preview != NULL && !entry->failed;
 }
 
-/* A lambda's wait_for needs the lateness of a pool, which may be in an entry that has failed. */
-static bool follows_from_failure(const struct site *self, const char *detail)
+/* A pool that has failed is missing from the preview, so the store would refuse the joins that need its lateness. */
+static void leave_out_joins(struct site *self)
 {
-    for (size_t i = 0; detail != NULL && strncmp(detail, "wait_for", strlen("wait_for")) == 0 && i < self->count; i++)
-        if (self->entries[i].section == &site_pools && self->entries[i].failed)
-            return true;
-    return false;
+    bool lacks_pool = false;
+    for (struct site_entry *entry = self->entries; entry < self->entries + self->count; entry++) {
+        lacks_pool |= entry->section == &site_pools && entry->failed;
+        if (lacks_pool && entry->section == &site_lambdas)
+            (void)json_object_del(entry->preview, "wait_for");
+        for (void *at = json_object_iter(entry->preview); lacks_pool && entry->section == &site_graphs && at != NULL;
+             at = json_object_iter_next(entry->preview, at))
+            (void)json_object_del(json_object_iter_value(at), "wait_for");
+    }
 }
 
 /* The store stops at its first refusal, for which this sets `refused`. */
@@ -94,8 +102,7 @@ static int preview_once(struct site *self, size_t count, bool *refused)
             continue;
         if (*refused && index++ == json_integer_value(position)) {
             site_focus(self, entry, "");
-            if (!follows_from_failure(self, site_text(response, "detail")))
-                cli_complain(&self->common, "%s", site_text(response, "detail"));
+            cli_complain(&self->common, "%s", site_text(response, "detail"));
             entry->failed = self->failed = true;
         }
         json_t *policy =
@@ -110,6 +117,7 @@ int site_preview(struct site *self, size_t count)
 {
     for (size_t refusals = 0; refusals < DOCUMENT_MESSAGES_MAX; refusals++) {
         bool refused = false;
+        leave_out_joins(self);
         const int code = preview_once(self, count, &refused);
         if (code != CLI_OK || !refused)
             return code;
