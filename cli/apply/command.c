@@ -25,6 +25,18 @@ static void read_variables(struct site *self, const char *path)
         exit(CLI_ERROR);
 }
 
+error_t apply_parse_file(int key, const char *arg, const struct argp_state *state, const char **path)
+{
+    if (key == ARGP_KEY_NO_ARGS)
+        argp_error(state, "expected a FILE, such as site.yaml");
+    if (key != ARGP_KEY_ARG)
+        return ARGP_ERR_UNKNOWN;
+    if (*path != NULL)
+        argp_error(state, "expected one FILE; got another: %s", arg);
+    *path = arg;
+    return 0;
+}
+
 static error_t parse(int key, char *arg, struct argp_state *state)
 {
     struct site *self = state->input;
@@ -50,16 +62,8 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     case OPTION_VARS:
         read_variables(self, arg);
         return 0;
-    case ARGP_KEY_ARG:
-        if (self->path != NULL)
-            argp_error(state, "expected one FILE; got another: %s", arg);
-        self->path = arg;
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "expected a FILE, such as site.yaml");
-        return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return apply_parse_file(key, arg, state, &self->path);
     }
 }
 

@@ -16,14 +16,13 @@ static void set_every(json_t *object, uint64_t ms)
 static int read_every(struct site_entry *entry)
 {
     const char *text = site_text(entry->fields, "every");
-    uint64_t ns = 0;
-    if (text == NULL || !duration_parse(text, DURATION_NEEDS_UNIT, &ns) || ns / NS_PER_MS < INPUT_EVERY_MS_MIN ||
-        ns / NS_PER_MS > INPUT_EVERY_MS_MAX)
+    const uint64_t ms = text != NULL ? input_every_parse(text) : 0;
+    if (ms == 0)
         return site_error(entry->fields, "every", "every must be " INPUT_EVERY_EXPECTED);
     if (entry->name[0] == '\0')
         return site_error(entry->fields, "every",
                           "every would make all keys sensors; give it for a prefix other than /");
-    set_every(entry->wanted, ns / NS_PER_MS);
+    set_every(entry->wanted, ms);
     return CLI_OK;
 }
 

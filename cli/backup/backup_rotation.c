@@ -34,11 +34,6 @@ static const struct backup_link *start_of(const struct backup_link *links, size_
     return start;
 }
 
-static void ignore(const char *message)
-{
-    (void)message;
-}
-
 bool backup_rotation_needs_full(const struct backup_rotation *self, const char *folder)
 {
     const uint64_t period_ns = self->period_ns != 0 ? self->period_ns : DEFAULT_PERIOD_NS, now = clock_realtime_ns();
@@ -46,7 +41,7 @@ bool backup_rotation_needs_full(const struct backup_rotation *self, const char *
     struct backup_link *links = NULL;
     size_t count = 0;
     bool needed = backup_is_absent(folder);
-    if (!needed && read_links(&(struct cli_common){.divert = ignore}, folder, &links, &count)) {
+    if (!needed && read_links(&(struct cli_common){.divert = cli_ignore}, folder, &links, &count)) {
         const struct backup_link *start = start_of(links, count, count - 1);
         needed = start == NULL || (now > start->at && now - start->at >= period_ns - early_ns);
     }

@@ -62,6 +62,8 @@ struct cli_common {
     void (*divert)(const char *message);
 };
 extern const struct argp_child cli_common_child[];
+/* For cli_common.divert. */
+void cli_ignore(const char *message);
 /* Checks the value of --clock. */
 const char *cli_clock(const struct argp_state *state, const char *text);
 /* The same for a read at one instant, which can also use the source clock. */

@@ -32,6 +32,11 @@ void cli_must_status(enum sluice_status status)
         cli_must(NULL);
 }
 
+void cli_ignore(const char *message)
+{
+    (void)message;
+}
+
 void cli_complain(const struct cli_common *common, const char *format, ...)
 {
     struct bytes text = {0};

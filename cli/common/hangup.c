@@ -33,6 +33,17 @@ void hangup_init(void)
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
 }
 
+sigset_t hangup_supervisor_signals(void)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGCHLD);
+    return signals;
+}
+
 void hangup_note(void)
 {
     recent_until_ns = attached ? clock_monotonic_ns() + RECENT_NS : 0;

@@ -1,7 +1,6 @@
 #include "cli/inputs/common.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "cli/common/http.h"
 #include "core/base/clock.h"
@@ -9,11 +8,10 @@
 
 const char *inputs_parse_every(const struct argp_state *state, const char *text, char out[DURATION_TEXT_BYTES])
 {
-    uint64_t ns = 0;
-    if (!duration_parse(text, DURATION_NEEDS_UNIT, &ns) || ns / NS_PER_MS < INPUT_EVERY_MS_MIN ||
-        ns / NS_PER_MS > INPUT_EVERY_MS_MAX)
+    const uint64_t ms = input_every_parse(text);
+    if (ms == 0)
         argp_error(state, "--every must be " INPUT_EVERY_EXPECTED "; got: %s", text);
-    duration_format(ns, out);
+    duration_format(ms * NS_PER_MS, out);
     return out;
 }
 
@@ -28,9 +26,7 @@ static int call(const struct cli_common *common, const char *route, const char *
                 const char *done)
 {
     struct bytes path = {0};
-    cli_key_path(&path, route, name);
-    if (name[0] == '\0' || strcmp(name, "/") == 0)
-        cli_must_status(bytes_printf(&path, "%%2F"));
+    cli_prefix_path(&path, route, name);
     struct http_request request = {
         .method = body != NULL ? "PUT" : "DELETE", .path = cli_text(&path), .what = name, .repeatable = true};
     if (body != NULL)

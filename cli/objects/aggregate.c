@@ -222,11 +222,6 @@ static uint64_t time_of(const json_t *object, const char *name)
     return strtoull(cli_member(object, name, scratch), NULL, 10);
 }
 
-static void ignore(const char *message)
-{
-    (void)message;
-}
-
 /* Was the first key's oldest reading committed within its steps, but taken before them? An import can cross the border
  * of two steps. */
 static bool looks_imported(const struct aggregate *self)
@@ -237,7 +232,7 @@ static bool looks_imported(const struct aggregate *self)
     struct cli_common quiet = self->common;
     struct bytes path = {0};
     json_auto_t *page = NULL;
-    quiet.divert = ignore;
+    quiet.divert = cli_ignore;
     cli_key_path(&path, "/v1/history/", key != NULL ? key : "");
     cli_query(&path, "clock", "object");
     cli_query(&path, "limit", "1");

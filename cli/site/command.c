@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/apply/command.h"
 #include "cli/common/hangup.h"
 #include "cli/site/loader.h"
 #include "cli/site/service.h"
@@ -35,18 +36,10 @@ static error_t parse(int key, char *arg, struct argp_state *state) // NOLINT(rea
     case OPTION_CHECK:
         self->check_only = true;
         return 0;
-    case ARGP_KEY_ARG:
-        if (self->path != NULL)
-            argp_error(state, "expected one FILE; got another: %s", arg);
-        if (strcmp(arg, "-") == 0)
-            argp_error(state, "expected a FILE; standard input cannot be reloaded");
-        self->path = arg;
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "expected a FILE, such as site.yaml");
-        return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        if (key == ARGP_KEY_ARG && strcmp(arg, "-") == 0)
+            argp_error(state, "expected a FILE; standard input cannot be reloaded");
+        return apply_parse_file(key, arg, state, &self->path);
     }
 }
 
@@ -120,12 +113,7 @@ static int supervise(const struct run_options *options, const sigset_t *signals)
 
 static int run(struct run_options *options)
 {
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGINT);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGHUP);
-    sigaddset(&signals, SIGCHLD);
+    const sigset_t signals = hangup_supervisor_signals();
     hangup_init();
     (void)sigprocmask(SIG_BLOCK, &signals, NULL);
     (void)signal(SIGPIPE, SIG_IGN);

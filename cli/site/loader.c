@@ -51,25 +51,18 @@ static int read_file(const struct loader *self)
     return outline != NULL && json_dumpfd(outline, self->result_fd, JSON_COMPACT) == 0 ? CLI_OK : CLI_ERROR;
 }
 
-static void ignore(const char *message)
-{
-    (void)message;
-}
-
 /* CLI_NOT_FOUND: a pool is missing. */
 static int probe_pools(const struct loader *self)
 {
     struct cli_common common = self->options->common;
     const json_t *names = json_object_get(self->outline, "pools");
     json_t *found = NULL;
-    common.divert = self->waiting ? ignore : NULL;
+    common.divert = self->waiting ? cli_ignore : NULL;
     int code = http_get_json(&common, "/v1/pools", NULL, &found);
-    common.divert = ignore;
+    common.divert = cli_ignore;
     for (size_t i = 0; code == CLI_OK && i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
         struct bytes path = {0};
-        cli_must_status(bytes_printf(&path, "/v1/pools/%s", *name == '\0' ? "%2F" : ""));
-        cli_encode(&path, name, true);
+        cli_prefix_path(&path, "/v1/pools/", json_string_value(json_array_get(names, i)));
         json_decrefp(&found);
         code = http_get_json(&common, cli_text(&path), NULL, &found);
         bytes_free(&path);
@@ -96,7 +89,7 @@ static void retry_in(struct loader *self, uint64_t pause_ns)
 
 static void begin(struct loader *self, enum loader_step step)
 {
-    self->pid = child_fork_captured(log_is_json(), &self->output_fd);
+    self->pid = child_fork_captured(log_is_json() || step == LOADER_READ, &self->output_fd);
     if (self->pid == 0)
         _exit(step == LOADER_READ ? read_file(self) : step == LOADER_PROBE ? probe_pools(self) : apply_file(self));
     self->step = step;
@@ -175,7 +168,10 @@ void loader_tend(struct loader *self, uint64_t now_ns)
         const int code = self->pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : CLI_UNAVAILABLE;
         const enum loader_step step = self->step;
         self->step = LOADER_IDLE;
-        child_log_output(&self->output_fd, SITE_LOG, code != CLI_OK);
+        if (step == LOADER_READ && code == CLI_OK && !self->options->no_apply)
+            (void)close(self->output_fd); /* applying the file repeats its warnings */
+        else
+            child_log_output(&self->output_fd, SITE_LOG, code != CLI_OK);
         (step == LOADER_READ ? after_read : step == LOADER_PROBE ? after_probe : after_apply)(self, code);
     }
     if (self->step == LOADER_APPLY && self->start_at_ns != 0 && now_ns >= self->start_at_ns)

@@ -53,11 +53,7 @@ void up_greet(const struct up *self)
 /* The signals are read from descriptors, so no thread may be interrupted by them. */
 static void block_signals(void)
 {
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGINT);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGCHLD);
+    const sigset_t signals = hangup_supervisor_signals();
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     hangup_init();
     signal(SIGPIPE, SIG_IGN);

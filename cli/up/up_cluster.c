@@ -473,12 +473,7 @@ static void stop(struct cluster *self, size_t from, size_t to)
 int up_cluster(struct up *up)
 {
     struct cluster self = {.up = up, .code = CLI_OK};
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGINT);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGHUP);
-    sigaddset(&signals, SIGCHLD);
+    const sigset_t signals = hangup_supervisor_signals();
     self.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     if (self.signal_fd < 0) {
         cli_complain(&up->common, "cannot wait for signals: %s", strerror(errno));

@@ -149,7 +149,7 @@ static void on_last_heartbeat(void *arg, const struct sluice_answer *answer)
                     on_heartbeat_stored);
 }
 
-/* Even a volatile write makes a node sync its clock's ceiling, and its retention for a minute afterward. */
+/* Even a volatile write makes a node sync its clock's ceiling. */
 static bool keep_heartbeat(struct inputs_request *self)
 {
     const uint64_t now_ns = sluice_now_ns(self->caller.client);

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "client/admin/mirror.h"
+#include "protocol/hex.h"
 #include "protocol/map/map.h"
 
 #define JSON_TYPE "application/json"
@@ -136,9 +137,7 @@ const char *inputs_key(const char *prefix, const char *name, char out[INPUTS_KEY
 {
     uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
     (void)SHA256((const uint8_t *)name, strlen(name), digest);
-    char *end = stpcpy(out, prefix);
-    for (size_t i = 0; i < sizeof(digest); i++)
-        end += snprintf(end, 3, "%02x", digest[i]);
+    hex_write(digest, sizeof(digest), stpcpy(out, prefix));
     return out;
 }
 

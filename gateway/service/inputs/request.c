@@ -3,9 +3,7 @@
 #include <string.h>
 
 #include "api/sluice_reservation.h"
-#include "core/base/clock.h"
 #include "gateway/service/inputs/request__.h"
-#include "protocol/duration.h"
 
 struct inputs_request *inputs_request__create(struct service_call *call)
 {
@@ -65,12 +63,11 @@ bool inputs_request__read_interval(struct inputs_request *self)
 {
     const json_t *every = json_object_get(self->call->arguments, "every");
     const char *text = json_string_value(every);
-    uint64_t every_ns = 0;
     if (text == NULL)
         return true;
-    if (strlen(text) == json_string_length(every) && duration_parse(text, DURATION_NEEDS_UNIT, &every_ns))
-        self->every_ms = every_ns / NS_PER_MS;
-    if (self->every_ms >= INPUT_EVERY_MS_MIN && self->every_ms <= INPUT_EVERY_MS_MAX)
+    if (strlen(text) == json_string_length(every))
+        self->every_ms = input_every_parse(text);
+    if (self->every_ms != 0)
         return true;
     inputs_request__refuse(self, SLUICE_INVALID, "every must be " INPUT_EVERY_EXPECTED);
     return false;

@@ -85,6 +85,13 @@ def test_a_reload_touches_only_what_changed_and_a_faulty_file_nothing(cluster, t
             await_frames(http, "cams/added")
 
 
+@pytest.mark.parametrize("options", [(), ("--no-apply",)], ids=["applied", "not applied"])
+def test_a_warning_about_the_file_is_logged_once(cluster, tmp_path, footage, options):
+    with supervise(cluster, tmp_path, f"cameras: {{cams/once: {{source: {footage}}}}}", *options):
+        wait_for(lambda: "services=1" in (tmp_path / "log").read_text(), what="the site does not start")
+    assert (tmp_path / "log").read_text().count("without loop") == 1
+
+
 def test_passwords_reach_the_devices_but_no_process_list_log_or_backup(cluster, tmp_path, footage):
     (tmp_path / "users").write_text("scale:0x10e3\n")
     assert os.system(f"mosquitto_passwd -U {tmp_path}/users") == 0
