@@ -4,7 +4,6 @@
 
 #include <stdint.h>
 
-#include "core/base/clock.h"
 #include "protocol/duration.h"
 
 #define INPUT_EVERY_MS_MIN     UINT64_C(1000)
@@ -17,7 +16,7 @@
 static inline uint64_t input_every_parse(const char *text)
 {
     uint64_t ns = 0;
-    const uint64_t ms = duration_parse(text, DURATION_NEEDS_UNIT, &ns) ? ns / NS_PER_MS : 0;
+    const uint64_t ms = duration_parse(text, DURATION_NEEDS_UNIT, &ns) ? ns / 1000000 : 0;
     return ms >= INPUT_EVERY_MS_MIN && ms <= INPUT_EVERY_MS_MAX ? ms : 0;
 }
 
