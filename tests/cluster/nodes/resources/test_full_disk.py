@@ -91,12 +91,16 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
     with small_cluster(disk, tmp_path_factory) as cluster:
         client, node = cluster.http(), cluster.nodes[1]
         written = fill(client, ["kept", "gone"], **TABLES)
-        node.kill(signal.SIGTERM)  # so that no flush is under way while the disk fills
-        before = store_bytes(disk)
-        with open(disk / "other", "wb") as other:  # another program takes the reserve
-            os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - 2 * MIB)
-        node.start()
-        cluster.wait_for(lambda: client.get(written[0]["key"]).status == 200, 30, "the node does not start")
+        # A start may delete segments of the WAL that the last stop has flushed, and so make room.
+        while not (disk / "other").exists() or shutil.disk_usage(disk).free >= 3 * MIB:
+            node.kill(signal.SIGTERM)  # so that no flush is under way while the disk fills
+            before = store_bytes(disk)
+            with open(disk / "other", "ab") as other:  # another program takes the reserve
+                os.posix_fallocate(other.fileno(), other.tell(), shutil.disk_usage(disk).free - 2 * MIB)
+            starts = node.log.read_text().count("now leads")
+            node.start()
+            cluster.wait_for(lambda starts=starts: node.log.read_text().count("now leads") > starts, 30, "the node does not start")
+        assert client.get(written[0]["key"]).status == 200
         remove(client, "gone")
         cluster.wait_for(lambda: "until there is space to compact" in node.log.read_text(), 30, "the node does not say why nothing is freed")
         assert node.running()
