@@ -25,12 +25,14 @@
 #define NODE_MEMBERS_MAX   63 /* nodes of a cluster */
 #define NODE_ADDRESSES_MAX 4
 
-#define NODE_REACH_WORDS 64u
+#define NODE_REACH_WORDS         64u
+#define NODE_REACH_LOADING_LEVEL 7u
 
 /* Whom a node is connected to; sent to its peers. Frozen layout, little-endian. */
 struct node__reach {
     uint64_t nodes;                     /* a mask */
-    uint64_t rebuilding;                /* 1: see participant_rebuilding */
+    uint32_t rebuilding;                /* 1: see participant_rebuilding */
+    uint32_t loading;                   /* 1: see lambdas__loading; 0 below NODE_REACH_LOADING_LEVEL */
     uint64_t clients[NODE_REACH_WORDS]; /* one bit for each client, chosen by its random ID */
 };
 _Static_assert(sizeof(struct node__reach) == 528, "frozen layout");
@@ -295,6 +297,8 @@ void lambdas__role(void *arg, uint32_t group, uint64_t epoch, bool leading);
 void lambdas__left(void *arg, uint32_t group, uint64_t epoch);
 /* A node can be reached, or can't any more. */
 void lambdas__peers_changed(struct node *self);
+/* Since its start, the node has yet to load a lambda whose events no other node could run for it. */
+bool lambdas__loading(struct node *self, uint64_t now);
 /* spread.c: now and then, since nothing signals that a node has fallen silent. */
 void spread__look(struct node *node);
 void lambdas__request(struct node *self, struct fabric_link *link, const struct wire_header *header, const void *body);

@@ -14,9 +14,10 @@
 /* Longer than DNS caches usually keep a name. A client that can never reach this node delays it by this much. */
 #define REACH_WAIT_NS (60 * NS_PER_S)
 
-static struct node__reach own_reach(const struct node *self, uint64_t now)
+static struct node__reach own_reach(struct node *self, uint64_t now)
 {
     struct node__reach reach = {.rebuilding = participant_rebuilding(self->participant)};
+    reach.loading = lambdas__loading(self, now) && node__map(self)->level >= NODE_REACH_LOADING_LEVEL;
     for (size_t i = 0; i < self->member_count; i++)
         if (self->members[i].link != NULL && self->members[i].known && now < self->members[i].heard_ns + SILENT_NS)
             reach.nodes |= UINT64_C(1) << self->members[i].id;
@@ -64,8 +65,9 @@ static const char *unreached(const struct node *self)
     return NULL;
 }
 
-/* As a mask. Only nodes that have recently started or connected count. */
-static uint64_t nodes_lacking_clients(const struct node *self, uint64_t now)
+/* A mask of the nodes that lack clients, if they have recently started or connected, and of the peers that lack lambdas
+ * which this node has. */
+static uint64_t last_choices(const struct node *self, uint64_t now)
 {
     const bool starting = !self->reached && now < self->started_ns + REACH_WAIT_NS;
     uint64_t nodes = 0;
@@ -73,7 +75,8 @@ static uint64_t nodes_lacking_clients(const struct node *self, uint64_t now)
         const struct node__member *member = &self->members[i];
         if (member->link == NULL || !member->reach_heard)
             continue;
-        if (now < member->linked_ns + REACH_WAIT_NS && lacks_clients(&member->reach, &self->reach))
+        if ((now < member->linked_ns + REACH_WAIT_NS && lacks_clients(&member->reach, &self->reach)) ||
+            member->reach.loading > self->reach.loading)
             nodes |= UINT64_C(1) << member->id;
         if (starting && lacks_clients(&self->reach, &member->reach))
             nodes |= UINT64_C(1) << self->options.id;
@@ -92,7 +95,7 @@ bool ready__message(struct node *self, struct node__member *member, const void *
         return false;
     memcpy(&member->reach, body, sizeof(member->reach));
     member->reach_heard = true;
-    host_set_unreached(self->host, nodes_lacking_clients(self, self->round_ns));
+    host_set_unreached(self->host, last_choices(self, self->round_ns));
     return true;
 }
 
@@ -105,7 +108,7 @@ void ready__look(struct node *self)
     tell_peers(self, &reach);
     spread__look(self);
     orphans_collect(self->host);
-    host_set_unreached(self->host, nodes_lacking_clients(self, now));
+    host_set_unreached(self->host, last_choices(self, now));
     const char *why = participant_unready(self->participant, node_ready(self));
     if (why == NULL && !self->reached) {
         why = unreached(self);

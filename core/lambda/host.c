@@ -31,6 +31,16 @@ void lambda_host_each(struct lambda_host *self, void (*each)(void *arg, struct l
     pthread_mutex_unlock(&self->lock);
 }
 
+bool lambda_host_loading(struct lambda_host *self)
+{
+    bool loading = false;
+    pthread_mutex_lock(&self->lock);
+    for (const struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next)
+        loading |= slot->current == NULL && slot->upcoming != NULL && !slot->upcoming->may_stand_in;
+    pthread_mutex_unlock(&self->lock);
+    return loading;
+}
+
 bool lambda_canary(const struct lambda *self, struct lambda **canary, uint32_t *share)
 {
     const struct lambda__slot *slot = self->slot;

@@ -282,6 +282,8 @@ void lambda_host_rise(struct lambda_host *self);
  * the call. */
 enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct map *map) SLUICE_MUST_CHECK;
 
+/* Would events of a shard that is led here wait for a lambda to load? Any thread. */
+bool lambda_host_loading(struct lambda_host *self);
 /* Calls back for each active lambda under a lock of the host: the callback may call lambda_ref (to keep it), name,
  * version and match, and lambda_feed_start. Any thread. */
 void lambda_host_each(struct lambda_host *self, void (*each)(void *arg, struct lambda *lambda), void *arg);

@@ -174,6 +174,7 @@ struct node__lambdas {
     pthread_mutex_t host_lock;                 /* for answers of other nodes, which may come late */
     bool host_open;
     bool refilling; /* a feed waits for the disk to read deferred events */
+    bool loaded;    /* see lambdas__loading */
     bool closed;    /* no feeds, checks or tails any more */
     atomic_bool room, changed;
     atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */

@@ -11,6 +11,8 @@
 #include "core/shard/sync_times.h"
 #include "node/lambda/lambda_env.h"
 
+#define LOADING_MAX_NS (600 * NS_PER_S)
+
 enum sluice_status lambdas__create(struct node *self, char *error, size_t error_size)
 {
     struct node__lambdas *lambdas = calloc(1, sizeof(*lambdas));
@@ -100,6 +102,15 @@ void lambdas__peers_changed(struct node *node)
 {
     if (node->lambdas != NULL)
         atomic_store(&node->lambdas->changed, true);
+}
+
+bool lambdas__loading(struct node *node, uint64_t now)
+{
+    struct node__lambdas *self = node->lambdas;
+    if (self == NULL || self->closed || self->loaded || node__map(node) == NULL)
+        return false;
+    self->loaded = now > node->started_ns + LOADING_MAX_NS || !lambda_host_loading(self->host);
+    return !self->loaded;
 }
 
 void lambdas__round(struct node *node)

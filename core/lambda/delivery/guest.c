@@ -47,8 +47,8 @@ void lambda__guest_enter(struct lambda__guest *self)
     const struct lambda *lambda = event->lambda;
     self->feed.slot->has_peers = true;
     self->status = SLUICE_BUSY;
-    self->late_ns = delivery->now_ns + (lambda__sends_events(lambda) ? LAMBDA__ERRAND_WAIT_NS
-                                                                     : WAIT_DEADLINES * lambda__deadline_ns(lambda));
+    self->late_ns =
+        delivery->now_ns + (self->carried ? LAMBDA__ERRAND_WAIT_NS : WAIT_DEADLINES * lambda__deadline_ns(lambda));
     self->until_ns = self->late_ns;
     if (delivery->closing || (self->terms.caller == 0 ? is_busy(delivery, lambda) : !accept_terms(self))) {
         event->next = delivery->actions->finished;
@@ -94,11 +94,11 @@ void lambda__guest_end(struct lambda__run *run)
 {
     struct lambda__guest *self = run->feed->guest;
     const enum lambda__outcome outcome = run->outcome;
-    self->status = outcome == OUTCOME_DONE                                                   ? SLUICE_OK
-                   : outcome == OUTCOME_FAILED                                               ? SLUICE_UNPROCESSABLE
-                   : outcome == OUTCOME_NOWHERE || outcome == OUTCOME_BEHIND                 ? SLUICE_UNAVAILABLE
-                   : outcome == OUTCOME_CONFLICT && lambda__sends_events(run->event->lambda) ? SLUICE_CONFLICT
-                                                                                             : SLUICE_BUSY;
+    self->status = outcome == OUTCOME_DONE                                   ? SLUICE_OK
+                   : outcome == OUTCOME_FAILED                               ? SLUICE_UNPROCESSABLE
+                   : outcome == OUTCOME_NOWHERE || outcome == OUTCOME_BEHIND ? SLUICE_UNAVAILABLE
+                   : outcome == OUTCOME_CONFLICT && self->carried            ? SLUICE_CONFLICT
+                                                                             : SLUICE_BUSY;
     leave(self);
     if (outcome == OUTCOME_DONE) {
         self->event->outbox = *run->outbox;
@@ -115,7 +115,7 @@ void lambda__guest_abandon(struct lambda__guest *self, const char *error)
     struct delivery_note *note = lambda__note(self->feed.slot, DELIVERY_NOTE_GUEST, strlen(error));
     report_leave(self);
     DL_DELETE(self->feed.delivery->guests, self);
-    self->status = lambda__sends_events(self->event->lambda) ? SLUICE_GONE : SLUICE_UNPROCESSABLE;
+    self->status = self->carried ? SLUICE_GONE : SLUICE_UNPROCESSABLE;
     (void)snprintf(self->error, sizeof(self->error), "%s", error);
     if (note != NULL)
         note->guest = self;

@@ -10,7 +10,8 @@
 /* Do its requests carry their events, so that any run can be another node's? */
 static inline bool lambda__sends_events(const struct lambda *lambda)
 {
-    return lambda->selects || lambda->placement == LAMBDA_AUTO;
+    return lambda->selects || lambda->placement == LAMBDA_AUTO ||
+           (lambda->absent && atomic_load(&lambda->slot->delivery->level) >= RUN_LOAD_LEVEL);
 }
 
 /* away.c */
@@ -37,6 +38,7 @@ struct lambda__guest {
     uint64_t until_ns, late_ns;  /* it has to begin by then if all slots are taken, and in any case */
     struct wire_run_report report;
     enum sluice_status status; /* of its response, which `error`, `report` or the event's outbox completes */
+    bool carried;              /* its request had the events themselves */
     bool answered;             /* before its run had returned */
     char error[LAMBDA__ERROR_BYTES];
     struct lambda_feed feed;

@@ -46,8 +46,8 @@ static uint64_t destinations(const struct lambda__event *event)
     if (!lambda->absent && (event->route.stays || event->line->stateful > 0)) /* only this node knows pending state */
         return 0;
     /* The request to a replica names one stored event, and has no room for its history. */
-    const bool plain = (event->attempts + event->conflicts == 0 || lambda->absent) && !lambda__event_internal(event) &&
-                       lambda->options.batch <= 1;
+    const bool plain =
+        event->attempts + event->conflicts == 0 && !lambda__event_internal(event) && lambda->options.batch <= 1;
     return plain || lambda__sends_events(lambda) ? lambda__route_peers(event) : 0;
 }
 

@@ -96,6 +96,7 @@ static struct lambda__event *unpack(struct lambda__guest *self, struct lambda *l
 {
     struct lambda__event *events[LAMBDA_BATCH_MAX];
     uint32_t count = 0;
+    self->carried = true;
     while (count < errand->head.count &&
            (events[count] = event_of(self, lambda, &errand->events[count], request)) != NULL)
         count++;

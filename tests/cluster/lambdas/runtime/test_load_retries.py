@@ -1,6 +1,7 @@
 """Lambdas that fail to load, or load slowly."""
 
 import json
+import time
 
 import pytest
 import sluice
@@ -105,3 +106,46 @@ def test_other_nodes_run_the_events_of_a_leader_without_the_code(load, state):
         wait_for(lambda: all(cluster.http().get(f"out/{key}").body == b"2" for key in keys), show=lambda: lambda_status(cluster, "count"))
         led = next(key for key in keys if cluster.leader_of(key) == 2)
         assert cluster.http().call("POST", f"/v1/call/{led}?result=out/", b"").body == b"3"
+
+
+@pytest.mark.deep
+def test_other_replicas_run_the_batches_of_a_spread_lambda_that_the_leader_lacks():
+    source = HINDERED[:HINDERED.index("@on_prefix")] + """
+@on_prefix("in/", batch=True)
+def copy(events, context):
+    for event in events:
+        context.put("out/" + event.key, "ran")
+"""
+    with Cluster(nodes=3, sluiced_options=("--lambda-env", "LOAD")) as cluster:
+        install_lambda(cluster, "copy", source, isolation="process", placement="spread", batch=4)
+        cluster.nodes[2].kill()
+        cluster.nodes[2].env = {"LOAD": "broken"}
+        cluster.nodes[2].start()
+        wait_for(lambda: lambda_status(cluster, "copy")["state"] == "failed")
+        cluster.wait_for_preferred_leaders()
+        keys = [f"in/{number}" for number in range(16)]
+        for key in keys:
+            assert cluster.http().put(key, b"").status == 201
+        assert 2 in {cluster.leader_of(key) for key in keys}
+        wait_for(lambda: all(cluster.http().get(f"out/{key}").body == b"ran" for key in keys), show=lambda: lambda_status(cluster, "copy"))
+
+
+@pytest.mark.deep
+def test_leadership_returns_to_a_node_once_it_has_loaded_a_lambda_that_runs_only_on_leaders(tmp_path):
+    gate = tmp_path / "gate"
+    source = HINDERED.replace('time.sleep(300 if os.environ.get("LOAD") == "slow" else 0)', f"while os.path.exists('{gate}'): time.sleep(0.1)")
+    with Cluster(nodes=3) as cluster:
+        install_lambda(cluster, "count", source, isolation="inprocess", placement="leader")
+        wait_for(lambda: lambda_status(cluster, "count")["state"] == "active")
+        cluster.wait_for_preferred_leaders()
+        key = next(key for key in (f"in/{number}" for number in range(64)) if cluster.leader_of(key) == 2)
+        gate.touch()
+        cluster.nodes[2].kill()
+        wait_for(lambda: cluster.leader_of(key) in (1, 3))
+        cluster.nodes[2].start()
+        for count in range(2, 9):  # leadership otherwise returns after 3 s
+            time.sleep(1)
+            assert cluster.http().call("POST", f"/v1/call/{key}?result=out/", b"").body == str(count).encode()
+        assert cluster.leader_of(key) != 2
+        gate.unlink()
+        cluster.wait_for_preferred_leaders()
