@@ -5,6 +5,7 @@
 
 #include "core/lambda/load/load__.h"
 #include "core/lambda/run/run__.h"
+#include "core/lambda/services/wake__.h"
 #include "core/lambda/workers/workers__.h"
 
 /* Feeds begin without a canary that takes long to load: true once, for each that was waited for in vain. */
@@ -28,9 +29,7 @@ static void keeper_sleep(struct lambda_host *self, uint64_t now, uint64_t until)
 {
     int result;
     if (until == UINT64_MAX) {
-        do
-            result = sem_wait(&self->keeper_wake);
-        while (result != 0 && errno == EINTR);
+        lambda__wait_wake(&self->keeper_wake);
     } else if (until > now) {
         struct timespec at;
         clock_gettime(CLOCK_MONOTONIC, &at);
