@@ -4236,7 +4236,7 @@ components:
               oldest_ns: {description: "The commit timestamp of the oldest unfinished event, or 0 while the node still reads it. Absent if there is none.", type: string}
               skipped_from: {description: The first revision that retention removed before the lambda reached it., type: integer}
               skipped_to: {description: The last such revision., type: integer}
-              backfill: {description: This shard's part of the lambda's `backfill`., type: object, properties: {done: {type: integer}, total: {type: integer}, gap: {type: string}}}
+              backfill: {description: This shard's part of the lambda's `backfill`., type: object, properties: {done: {type: integer}, total: {type: integer}, gap: {type: string}, started_ns: {description: Identifies a backfill with `to`., type: string}}}
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}, {$ref: "#/components/schemas/LambdaVersion"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
         warning: {description: "Only if a node's kernel cannot provide the whole sandbox, or in the response to an upload that takes the lambda out of its sandbox.", type: string}
@@ -4252,6 +4252,7 @@ components:
             total: {description: "Log entries between `from` and `to` or the upload, in the shards that responded.", type: integer}
             finished: {type: boolean}
             gap: {description: "Why some of that history is missing, if any is.", type: [string, "null"]}
+            waits_for: {description: "Only until it starts: the earlier backfills, with the same fields. The first is running.", type: array, items: {type: object}}
             pins: {$ref: "#/components/schemas/PinnedVersions"}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}

@@ -10,6 +10,10 @@
 void sluice__lambda_crashed(struct sluice_client *client, const struct sluice_call *call, const char *name,
                             uint64_t version, const char *words, sluice_done done, void *arg);
 
+/* Starts each background backfill whose predecessor has finished. */
+void sluice__lambda_next_backfills(struct sluice_client *client, const struct sluice_call *call, sluice_done done,
+                                   void *arg);
+
 /* The files that lambdas may still load by the newest map, in service, as a canary or after a rollback. The answer's
  * JSON is [[NAME, VERSION], …]. */
 void sluice__lambda_files(struct sluice_client *client, const struct sluice_call *call, sluice_done done, void *arg);

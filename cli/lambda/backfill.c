@@ -12,13 +12,15 @@
 
 static void show_progress(const char *name, const json_t *backfill, unsigned poll)
 {
+    const json_t *running = json_array_get(json_object_get(backfill, "waits_for"), 0);
+    backfill = running != NULL ? running : backfill;
     json_int_t done = json_integer_value(json_object_get(backfill, "done"));
     json_int_t total = json_integer_value(json_object_get(backfill, "total"));
     bool terminal = isatty(STDERR_FILENO) != 0;
     /* The cursor stays at the start of the line, so that whatever is printed next replaces it. */
     if (total > 0 && (terminal || poll % POLLS_PER_LOG == 0))
-        (void)fprintf(stderr, "%s: backfill %lld%%, %lld of %lld log entries%s", name, 100 * done / total, done, total,
-                      terminal ? "\033[K\r" : "\n");
+        (void)fprintf(stderr, "%s: %sbackfill %lld%%, %lld of %lld log entries%s", name,
+                      running != NULL ? "earlier " : "", 100 * done / total, done, total, terminal ? "\033[K\r" : "\n");
 }
 
 /* Once for each stall. */
@@ -85,10 +87,14 @@ void cli_lambda_tell_replaced(const struct cli_common *common, const json_t *bef
     const char *from = json_string_value(json_object_get(backfill, "from"));
     const json_int_t queued = json_integer_value(json_object_get(before, "queued"));
     const bool beside = json_object_get(manifest, "to") != NULL;
-    if (from != NULL && !json_is_true(json_object_get(backfill, "finished")) &&
-        (!beside || json_object_get(backfill, "to") != NULL))
+    const bool unfinished = from != NULL && !json_is_true(json_object_get(backfill, "finished"));
+    if (unfinished && !beside)
         cli_complain(common, "this replaces the unfinished backfill from %s; repeat what the new one does not cover",
                      from);
+    else if (unfinished && json_object_get(backfill, "to") != NULL)
+        cli_complain(
+            common, "the backfill from %s is unfinished; the new one follows it, or replaces it if it covers its range",
+            from);
     else if (queued > 0 && !beside)
         cli_complain(common, "%lld events were waiting; those before the start of this backfill are skipped", queued);
 }

@@ -145,14 +145,14 @@ static int lambda_disable(int argc, char **argv)
 
 static int lambda_cancel_backfill(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = cli_lambda_parse,
-        .children = cli_common_child,
-        .args_doc = "NAME",
-        .doc = "Ends a lambda's backfill. Its results so far stay, and new events continue. Events "
-               "that were waiting when it began still run.\v"
-               "Example:\n"
-               "  sluice lambda cancel-backfill shapes\n" CLI_EXIT_DOC};
+    static const struct argp argp = {.parser = cli_lambda_parse,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc = "Ends a lambda's backfill, and those that wait for it. Its results so far "
+                                            "stay, and new events continue. Events "
+                                            "that were waiting when it began still run.\v"
+                                            "Example:\n"
+                                            "  sluice lambda cancel-backfill shapes\n" CLI_EXIT_DOC};
     return act(&argp, argc, argv, "cancel-backfill", "backfill cancelled");
 }
 

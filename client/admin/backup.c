@@ -36,7 +36,7 @@ static json_t *time_json(uint64_t time)
 /* A restore records these backfills as cancelled, so that a site file that names one does not start it again. */
 static bool add_backfills(json_t *version, const struct map *map, const struct map_lambda *lambda)
 {
-    const struct map_background *range = &lambda->background;
+    const struct map_background *range = map_background_last(&lambda->background);
     return map->level < MAP_LEVEL_BACKGROUND || (lambda->from_ns == 0 && range->started_ns == 0) ||
            json_object_set_new(version, "backfilled",
                                json_pack("{s:o, s:o, s:o, s:o}", "from", time_json(lambda->from_ns), "range_from",

@@ -228,8 +228,8 @@ static bool pay(struct tally *self, const char *lambda, const char *key, json_in
 
 bool call_backfill_covers(const struct map_lambda *lambda, uint64_t time)
 {
-    const struct map_background *backfill = &lambda->background;
-    return backfill->started_ns != 0 && !backfill->cancelled && backfill->from_ns <= time && time <= backfill->to_ns;
+    const struct map_background *backfill = map_background_at(&lambda->background, time, time);
+    return backfill != NULL && !backfill->cancelled;
 }
 
 static bool covers(const struct map_lambda *lambda, uint64_t time)

@@ -40,7 +40,8 @@ static const json_t *cursors_of(const struct call *self, const struct call_input
 /* A lambda's oldest event says nothing about the shards where it is stopped, or about a background backfill. */
 static bool has_hidden_events(const struct call *self, const struct call_input *input)
 {
-    return json_array_size(cursors_of(self, input, "stopped_at")) > 0 || input->lambda->background.to_ns > self->time;
+    return json_array_size(cursors_of(self, input, "stopped_at")) > 0 ||
+           map_background_at(&input->lambda->background, self->time + 1, UINT64_MAX) != NULL;
 }
 
 static bool lags(const struct call *self, const struct call_input *input)
@@ -87,8 +88,10 @@ static bool must_wait(struct call *self, const struct call_input *input, const s
         blame(trail, REASON_UNKNOWN, input, NULL);
     if (write != NULL) {
         const json_t *stop = cursor_of(cursors_of(self, input, "stopped_at"), write->shard);
-        const bool backfills = call_backfill_covers(input->lambda, write->time_ns) &&
-                               !has_passed(cursor_of(cursors_of(self, input, "backfill_at"), write->shard), write);
+        const bool backfills =
+            call_backfill_covers(input->lambda, write->time_ns) &&
+            (map_background_at(input->lambda->background.next, write->time_ns, write->time_ns) != NULL ||
+             !has_passed(cursor_of(cursors_of(self, input, "backfill_at"), write->shard), write));
         if (stop != NULL &&
             (backfills || (write->time_ns > map_lambda_after(input->lambda) && !has_passed(stop, write))))
             blame(trail, input->lambda->enabled ? REASON_UNLOADED : REASON_DISABLED, input, write);

@@ -265,12 +265,11 @@ static bool find_source(const struct map *map, uint64_t feed, struct source *out
     char backfill[MAP_LAMBDA_NAME_BYTES_MAX + 1];
     for (size_t i = 0; i < map->lambda_count; i++) {
         const struct map_lambda *lambda = out->lambda = &map->lambdas[i];
-        map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, backfill);
+        map_lambda_cursor(lambda, NULL, backfill);
         if (find_shard(map, map_lambda_first_name(lambda), feed, out) ||
             (lambda->from_ns != 0 && find_shard(map, backfill, feed, out)))
             return true;
-        map_cursor_name(map_lambda_first_name(lambda), lambda->background.from_ns, lambda->background.started_ns,
-                        backfill);
+        map_lambda_cursor(lambda, &lambda->background, backfill);
         if (lambda->background.started_ns != 0 && find_shard(map, backfill, feed, out))
             return true;
     }

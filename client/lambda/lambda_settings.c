@@ -26,7 +26,7 @@ static json_t *current_settings(const struct lambda_job *self)
     const struct map_lambda *lambda = lambda_job__replaced(self);
     if (lambda == NULL)
         return NULL;
-    const struct map_background *background = &lambda->background;
+    const struct map_background *background = map_background_last(&lambda->background);
     const uint64_t from = self->to_ns != 0 ? background->from_ns : lambda->from_ns;
     const bool lowered = background->to_ns == background->started_ns && self->to_ns > background->to_ns;
     const uint64_t to = lowered ? self->to_ns : background->to_ns;

@@ -69,17 +69,63 @@ void change__backfill_restore(struct edit *edit, struct map_lambda *lambda)
     }
 }
 
-void change__backfill_inherit(struct map_lambda *fresh, const struct map_lambda *former)
+/* Would starting `added` in its place lose any of its events? */
+static bool outlasts(const struct map_background *self, const struct map_background *added)
+{
+    return self->started_ns != 0 && !self->cancelled && (self->from_ns < added->from_ns || self->to_ns > added->to_ns);
+}
+
+/* Puts the former version's backfills ahead of the new one in `list`. */
+static enum sluice_status queue_behind(struct edit *edit, struct map_background *list, const struct map_lambda *former)
+{
+    struct map_background added = *list;
+    unsigned count = 1;
+    bool good = true;
+    *list = (struct map_background){0};
+    for (const struct map_background *each = &former->background; each != NULL && good; each = each->next)
+        if (outlasts(each, &added)) {
+            good = map_background_append(list, each);
+            count++;
+        }
+    good = good && map_background_append(list, &added);
+    map_background_clear(&added);
+    if (count > MAP_BACKFILLS_MAX)
+        change__refuse(edit, SLUICE_CONFLICT, "%s has %u unfinished backfills, which is the limit; wait or cancel them",
+                       former->name, MAP_BACKFILLS_MAX);
+    return good ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+enum sluice_status change__backfill_inherit(struct edit *edit, struct map_lambda *fresh,
+                                            const struct map_lambda *former)
 {
     fresh->from_ns = former->from_ns;
     fresh->from_cancelled = former->from_cancelled;
     fresh->former = former->former;
     json_decref(fresh->pins);
     fresh->pins = json_incref(former->pins);
-    if (fresh->background.started_ns == 0) {
-        fresh->background = former->background;
-        json_incref(fresh->background.pins);
+    if (fresh->background.started_ns == 0)
+        return map_background_copy(&fresh->background, &former->background) ? SLUICE_OK : SLUICE_MEMORY;
+    return edit->next->level >= MAP_LEVEL_BACKFILL_QUEUE ? queue_behind(edit, &fresh->background, former) : SLUICE_OK;
+}
+
+/* The last one stays, because the status and site files refer to it. */
+static void drop_ended(struct map_background *list, uint64_t finished)
+{
+    while (list->next != NULL && (list->cancelled || list->started_ns == finished))
+        map_background_pop(list);
+}
+
+enum sluice_status change__backfill_next(struct edit *edit)
+{
+    const json_t *finished = json_object_get(edit->document, "finished");
+    for (size_t i = 0; i < edit->next->lambda_count; i++) {
+        struct map_lambda *lambda = &edit->next->lambdas[i];
+        uint64_t started_ns = 0;
+        (void)change__number(json_object_get(finished, lambda->name), &started_ns);
+        for (; lambda != NULL; lambda = lambda->canary)
+            drop_ended(&lambda->background, started_ns);
     }
+    return SLUICE_OK;
 }
 
 enum sluice_status change__backfill_cancel(struct edit *edit)
@@ -95,6 +141,9 @@ enum sluice_status change__backfill_cancel(struct edit *edit)
             each->former.narrowed = each->former.registered_ns != 0;
             each->background.cancelled = each->background.started_ns != 0 && !backfill_is_narrowed(each, true);
             each->from_cancelled = each->from_ns != 0 && !backfill_is_narrowed(each, false);
+            for (struct map_background *next = each->background.next; next != NULL; next = next->next)
+                next->cancelled = true;
+            drop_ended(&each->background, 0);
         }
     }
     return SLUICE_OK;

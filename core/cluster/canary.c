@@ -71,9 +71,8 @@ static enum sluice_status put(struct edit *edit, struct map_lambda *lambda)
     *canary = fresh;
     canary->share = share;
     canary->identity = lambda->identity;
-    change__backfill_inherit(canary, lambda);
     lambda->canary = canary;
-    return SLUICE_OK;
+    return change__backfill_inherit(edit, canary, lambda);
 
 refused:
     map_lambda_clear(&fresh);

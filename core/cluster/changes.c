@@ -165,6 +165,8 @@ static enum sluice_status dispatch(struct edit *edit)
         return change__lambda_delete(edit);
     if (strcmp(name, "lambda_cancel_backfill") == 0 && edit->next->level >= MAP_LEVEL_BACKGROUND)
         return change__backfill_cancel(edit);
+    if (strcmp(name, "lambda_next_backfill") == 0 && edit->next->level >= MAP_LEVEL_BACKFILL_QUEUE)
+        return change__backfill_next(edit);
     if (strcmp(name, "lambda_enable") == 0)
         return change__lambda_enable(edit);
     if (strncmp(name, "lambda_canary_", 14) == 0)

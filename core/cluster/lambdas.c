@@ -260,13 +260,15 @@ enum sluice_status change__lambda_put(struct edit *edit)
         } else {
             if (runs_everywhere(lambda) == runs_everywhere(&fresh) && fresh.from_ns == 0) {
                 fresh.registered_ns = lambda->registered_ns; /* its cursors go on */
-                change__backfill_inherit(&fresh, lambda);
+                status = change__backfill_inherit(edit, &fresh, lambda);
             } else {
                 change__backfill_split(edit, &fresh, lambda);
             }
-            map_lambda_clear(lambda);
-            *lambda = fresh;
-            return SLUICE_OK;
+            if (status == SLUICE_OK && edit->change->outcome == SLUICE_OK) {
+                map_lambda_clear(lambda);
+                *lambda = fresh;
+                return SLUICE_OK;
+            }
         }
     }
     map_lambda_clear(&fresh);

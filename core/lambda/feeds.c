@@ -7,7 +7,7 @@ enum sluice_status lambda_feed_start(struct lambda_host *self, struct lambda *la
                                      uint64_t from_revision, uint64_t tag, struct lambda_feed **out)
 {
     ASSERT(lambda->host == self);
-    *out = lambda__feed_start(lambda, LAMBDA__FEED_LIVE, shard, epoch, from_revision, tag);
+    *out = lambda__feed_start(lambda, NULL, false, shard, epoch, from_revision, tag);
     return *out != NULL ? SLUICE_OK : SLUICE_MEMORY;
 }
 
@@ -15,16 +15,17 @@ enum sluice_status lambda_feed_start_triggers(struct lambda_host *self, struct l
                                               uint64_t feed, uint64_t tag, struct lambda_feed **out)
 {
     ASSERT(lambda->host == self);
-    *out = lambda__feed_start(lambda, LAMBDA__FEED_TRIGGERS, shard, feed, 1, tag);
+    *out = lambda__feed_start(lambda, NULL, true, shard, feed, 1, tag);
     return *out != NULL ? SLUICE_OK : SLUICE_MEMORY;
 }
 
-enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
-                                                uint64_t epoch, uint64_t from_revision, uint64_t tag,
+enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint64_t started_ns,
+                                                uint32_t shard, uint64_t epoch, uint64_t from_revision, uint64_t tag,
                                                 struct lambda_feed **out)
 {
     ASSERT(lambda->host == self);
-    *out = lambda__feed_start(lambda, LAMBDA__FEED_BACKGROUND, shard, epoch, from_revision, tag);
+    *out = lambda__feed_start(lambda, map_background_find(&lambda->background, started_ns), false, shard, epoch,
+                              from_revision, tag);
     return *out != NULL ? SLUICE_OK : SLUICE_MEMORY;
 }
 

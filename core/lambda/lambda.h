@@ -364,11 +364,11 @@ bool lambda_feed_accepts(const struct lambda_feed *feed, const struct version *v
 bool lambda_feed_postpones(const struct lambda_feed *feed, const struct version *version);
 /* May a newer event of its key supersede an event with this origin? */
 bool lambda_feed_skips(const struct lambda_feed *feed, const struct run_origin *origin);
-/* The background backfill that the map had for this version when it was loaded. */
+/* The background backfills that the map had for this version when it was loaded. Some may have finished since. */
 const struct map_background *lambda_background(const struct lambda *self);
-/* Like lambda_feed_start, for that backfill. Its events run only when no live event of the lambda is ready. */
-enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint32_t shard,
-                                                uint64_t epoch, uint64_t from_revision, uint64_t tag,
+/* Like lambda_feed_start, for one of those. Its events run only when no live event of the lambda is ready. */
+enum sluice_status lambda_feed_start_background(struct lambda_host *self, struct lambda *lambda, uint64_t started_ns,
+                                                uint32_t shard, uint64_t epoch, uint64_t from_revision, uint64_t tag,
                                                 struct lambda_feed **out) SLUICE_MUST_CHECK;
 /* As map_cursor_name gives it. */
 const char *lambda_cursor_name(const struct lambda *self);

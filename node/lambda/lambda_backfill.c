@@ -116,14 +116,17 @@ enum sluice_status lambda_backfill__narrow(struct node__feed *feed, const struct
 
 uint64_t lambda_backfill__wanted(const struct node *node, const struct lambda *lambda)
 {
-    const uint64_t started_ns = lambda_background(lambda)->started_ns;
-    const struct map_lambda *entry = started_ns == 0 ? NULL : map_lambda_find(node__map(node), lambda_name(lambda));
-    return entry != NULL && entry->background.started_ns == started_ns && !entry->background.cancelled ? started_ns : 0;
+    const struct map_background *known = lambda_background(lambda);
+    const struct map_lambda *entry =
+        known->started_ns == 0 ? NULL : map_lambda_find(node__map(node), lambda_name(lambda));
+    const uint64_t started_ns = entry == NULL || entry->background.cancelled ? 0 : entry->background.started_ns;
+    return map_background_find(known, started_ns) != NULL ? started_ns : 0;
 }
 
 void lambda_backfill__adopt(struct node__feed *feed)
 {
-    const struct map_background *background = lambda_background(feed->lambda);
+    const struct map_background *background = map_background_find(
+        lambda_background(feed->lambda), lambda_backfill__wanted(feed->lambdas->node, feed->lambda));
     feed->background.started_ns = background->started_ns;
     feed->background.to_ns = background->to_ns;
     memcpy(feed->background.beside, feed->cursor, sizeof(feed->cursor));

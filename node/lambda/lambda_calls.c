@@ -33,10 +33,11 @@ void lambda_calls__offering(const struct node__feed *feed, const struct version 
 }
 
 /* Of the shards that this node leads. NULL: no memory. */
-static json_t *stored_cursors(const struct node__lambdas *self, const char *name, uint64_t from_ns, uint64_t started_ns)
+static json_t *stored_cursors(const struct node__lambdas *self, const struct map_lambda *lambda,
+                              const struct map_background *backfill)
 {
     char cursor[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-    map_cursor_name(name, from_ns, started_ns, cursor);
+    map_lambda_cursor(lambda, backfill, cursor);
     json_auto_t *list = json_array();
     for (size_t i = 0; i < self->led_count; i++) {
         const uint32_t shard = self->led[i].group;
@@ -61,14 +62,11 @@ char *lambda_calls__add_cursors(const struct node__lambdas *self, const char *na
     const bool delegates = json_array_size(json_object_get(entry, "cursors")) > 0 &&
                            json_integer_value(json_object_get(entry, "stalled")) == 0;
     if ((strcmp(state, "disabled") == 0 || (strcmp(state, "failed") == 0 && !delegates)) &&
-        json_object_set_new(
-            entry, "stopped_at",
-            stored_cursors(self, map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns)) != 0)
+        json_object_set_new(entry, "stopped_at", stored_cursors(self, lambda, NULL)) != 0)
         return NULL;
     const struct map_background *backfill = &lambda->background;
-    if (backfill->started_ns != 0 && json_object_set_new(entry, "backfill_at",
-                                                         stored_cursors(self, map_lambda_first_name(lambda),
-                                                                        backfill->from_ns, backfill->started_ns)) != 0)
+    if (backfill->started_ns != 0 &&
+        json_object_set_new(entry, "backfill_at", stored_cursors(self, lambda, backfill)) != 0)
         return NULL;
     return json_dumps(status, JSON_COMPACT);
 }

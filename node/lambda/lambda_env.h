@@ -181,7 +181,17 @@ struct node__lambdas {
     struct json_t *wheel_users; /* lambda_wheels.c */
     struct large_collector *collector;
     struct call_journal calls;
+    struct node__next_backfills { /* next_backfills.c */
+        bool leads_map, queued;
+        atomic_bool asking;
+        uint64_t due_ns;
+        struct inner_call call;
+    } next_backfills;
 };
+
+/* next_backfills.c: after the map has changed, and in each round. */
+void next_backfills__follow(struct node__next_backfills *self, const struct map *map);
+void next_backfills__round(struct node__next_backfills *self, struct inner *inner);
 
 struct lambda_env lambda_env__make(struct node__lambdas *self);
 /* What is left until the call's deadline, as a timeout of libsluice. */

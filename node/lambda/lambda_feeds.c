@@ -245,8 +245,11 @@ static enum sluice_status sink_start(struct node__lambdas *self, struct node__fe
     if (feed->triggers) /* times never repeat */
         return lambda_feed_start_triggers(self->host, feed->lambda, feed->group, host_time(self->node->host), tag,
                                           &feed->sink);
-    enum sluice_status status = (feed->background.started_ns != 0 ? lambda_feed_start_background : lambda_feed_start)(
-        self->host, feed->lambda, feed->group, feed->epoch, from, tag, &feed->sink);
+    const uint64_t backfill = feed->background.started_ns;
+    enum sluice_status status =
+        backfill != 0 ? lambda_feed_start_background(self->host, feed->lambda, backfill, feed->group, feed->epoch, from,
+                                                     tag, &feed->sink)
+                      : lambda_feed_start(self->host, feed->lambda, feed->group, feed->epoch, from, tag, &feed->sink);
     if (status != SLUICE_OK || feed->everywhere)
         return status;
     lambda_feed_inherits(feed->sink, host_time(self->node->host));
@@ -471,6 +474,8 @@ void lambdas__role(void *arg, uint32_t group, uint64_t epoch, bool leading)
 {
     struct node *node = arg;
     struct node__lambdas *self = node->lambdas;
+    if (self != NULL && group == MAP_GROUP)
+        self->next_backfills.leads_map = leading;
     if (self == NULL || group == MAP_GROUP)
         return; /* the map group holds no objects */
     if (leading) {

@@ -129,6 +129,7 @@ void lambdas__round(struct node *node)
     if (call_journal_has_intake(&self->calls))
         call_journal_drain(&self->calls, host_time(node->host));
     spread__round(self);
+    next_backfills__round(&self->next_backfills, self->inner);
     codecs__round(self->codecs);
 }
 
@@ -155,6 +156,7 @@ void lambdas__map_changed(struct node *node)
     if (self->closed)
         return;
     replicas__follow(self);
+    next_backfills__follow(&self->next_backfills, node__map(node));
     shared_enable(node__map(node)->lambda_count > 0);
     enum sluice_status status = lambda_host_apply_map(self->host, node__map(node));
     if (status != SLUICE_OK)

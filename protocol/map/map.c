@@ -26,7 +26,7 @@ void map_lambda_clear(struct map_lambda *self)
     free(self->signed_by);
     json_decref(self->permissions);
     json_decref(self->pins);
-    json_decref(self->background.pins);
+    map_background_clear(&self->background);
     if (self->canary != NULL)
         map_lambda_clear(self->canary);
     free(self->canary);

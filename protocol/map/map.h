@@ -154,8 +154,20 @@ struct map_background {
     uint64_t from_ns, to_ns; /* commit timestamps, both included */
     uint64_t started_ns;     /* identifies it */
     bool cancelled;
-    struct json_t *pins; /* see lambda_pins.h; NULL: none */
+    struct json_t *pins;         /* see lambda_pins.h; NULL: none */
+    struct map_background *next; /* owned; it starts when this one has finished */
 };
+#define MAP_LEVEL_BACKFILL_QUEUE 7u
+#define MAP_BACKFILLS_MAX        64u /* in a list */
+/* These treat `self` as the head of a list. Append takes one item, copy a whole list. False: no memory. */
+bool map_background_append(struct map_background *self, const struct map_background *item) SLUICE_MUST_CHECK;
+bool map_background_copy(struct map_background *self, const struct map_background *list) SLUICE_MUST_CHECK;
+void map_background_pop(struct map_background *self);
+void map_background_clear(struct map_background *self);
+const struct map_background *map_background_last(const struct map_background *self);
+const struct map_background *map_background_find(const struct map_background *self, uint64_t started_ns);
+/* The last one whose range holds an event with this origin and timestamp, or NULL. */
+const struct map_background *map_background_at(const struct map_background *self, uint64_t origin_ns, uint64_t time);
 
 #define MAP_LAMBDA_NAME_BYTES_MAX 48u
 #define MAP_SHARE_WHOLE           1000000u /* shares are millionths of all keys */
@@ -324,6 +336,9 @@ enum sluice_status map_option_admit(const struct map *self, const char *name, ch
  * agree. */
 void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_ns,
                      char out[MAP_LAMBDA_NAME_BYTES_MAX + 1]);
+/* That name for one of its background backfills, or with NULL for its live events. */
+void map_lambda_cursor(const struct map_lambda *self, const struct map_background *backfill,
+                       char out[MAP_LAMBDA_NAME_BYTES_MAX + 1]);
 /* Versions after this time are the lambda's events. */
 static inline uint64_t map_lambda_after(const struct map_lambda *self)
 {

@@ -228,6 +228,14 @@ static json_t *format_background(const struct map_background *self)
     return NULL;
 }
 
+static json_t *format_backgrounds(const struct map_background *self)
+{
+    json_auto_t *list = json_array();
+    while (self != NULL && json_array_append_new(list, format_background(self)) == 0)
+        self = self->next;
+    return self == NULL ? json_incref(list) : NULL;
+}
+
 static json_t *format_lambda(const struct map_lambda *lambda)
 {
     json_t *item = json_pack("{s:s, s:o, s:s, s:s, s:s, s:s, s:b, s:o, s:o, s:o, s:s*, s:s*, s:s*, s:s*, s:s*, s:s*}",
@@ -250,6 +258,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "from", number_text(lambda->from_ns));
     if (good && lambda->background.started_ns != 0)
         good = set(item, "background", format_background(&lambda->background));
+    if (good && lambda->background.next != NULL)
+        good = set(item, "next_backfills", format_backgrounds(lambda->background.next));
     if (good && lambda->from_cancelled)
         good = set(item, "from_cancelled", json_true());
     if (good && lambda->former.registered_ns != 0)

@@ -145,6 +145,20 @@ static enum sluice_status read_background(const struct map__reading *reading, co
     return status;
 }
 
+static enum sluice_status read_backgrounds(const struct map__reading *reading, const json_t *item,
+                                           struct map_background *out)
+{
+    const json_t *next = json_object_get(item, "next_backfills");
+    if (json_array_size(next) >= MAP_BACKFILLS_MAX)
+        return map__refuse(reading, "cluster map: a lambda has more than %u backfills", MAP_BACKFILLS_MAX);
+    enum sluice_status status = read_background(reading, json_object_get(item, "background"), out);
+    for (size_t i = 0; i < json_array_size(next) && status == SLUICE_OK; i++) {
+        out = out->next = calloc(1, sizeof(*out));
+        status = out == NULL ? SLUICE_MEMORY : read_background(reading, json_array_get(next, i), out);
+    }
+    return status;
+}
+
 static enum sluice_status read_canary(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
 {
     uint64_t share = 0;
@@ -212,7 +226,7 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     if (status == SLUICE_OK && json_object_get(item, "from") != NULL)
         status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
     if (status == SLUICE_OK && json_object_get(item, "background") != NULL)
-        status = read_background(reading, json_object_get(item, "background"), &lambda->background);
+        status = read_backgrounds(reading, item, &lambda->background);
     const json_t *former = json_object_get(item, "former");
     if (status == SLUICE_OK && former != NULL)
         status = map__number_of(reading, former, "a backfill", "from_ns", 0, UINT64_MAX, &lambda->former.from_ns);

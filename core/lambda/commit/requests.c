@@ -18,13 +18,16 @@ static uint64_t commit_number(const struct lambda__event *event)
     return event->batch_end != 0 ? event->batch_end : lambda__event_number(event);
 }
 
-/* The live feed replays what a background backfill has parked. */
-static bool is_backfilled(const struct lambda__event *event)
+/* The end of the event's background backfill, or 0. The live feed replays what such a backfill has parked. */
+static uint64_t backfilled_to(const struct lambda__event *event)
 {
-    const struct map_background *range = &event->lambda->background;
-    return event->item.feed->background != 0 ||
-           (event->replays && !lambda__event_resumed(event) && event->origin.time >= range->from_ns &&
-            event->origin.time <= range->to_ns);
+    if (event->item.feed->background != 0)
+        return event->item.feed->backfill_to;
+    const struct map_background *range =
+        event->replays && !lambda__event_resumed(event)
+            ? map_background_at(&event->lambda->background, event->origin.time, event->origin.time)
+            : NULL;
+    return range != NULL ? range->to_ns : 0;
 }
 
 static uint64_t stamp_of(const struct lambda__event *event)
@@ -43,9 +46,10 @@ static void set_origin(struct lambda__event *event)
     const struct lambda_feed *feed = event->item.feed;
     struct run_origin *origin = &event->outbox.origin;
     *origin = event->origin;
-    if (is_backfilled(event)) {
+    const uint64_t backfill_to = backfilled_to(event);
+    if (backfill_to != 0) {
         origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
-        event->outbox.backfill_to = event->lambda->background.to_ns;
+        event->outbox.backfill_to = backfill_to;
     } else if (event->time <= feed->backfill_to) { /* a backfill in order replaces all results */
         origin->cycle_hops &= ~RUN_ORIGIN_BACKGROUND;
     }

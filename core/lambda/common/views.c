@@ -105,8 +105,8 @@ json_t *lambda__backfill_pins(const struct lambda__event *event)
 {
     const struct run_origin *origin = &event->origin;
     const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
-    const struct map_background *background = &event->lambda->background;
-    if (time <= background->to_ns && event->time >= background->from_ns)
+    const struct map_background *background = map_background_at(&event->lambda->background, time, event->time);
+    if (background != NULL)
         return background->pins;
     return time <= event->lambda->registered_ns ? event->lambda->pins : NULL;
 }

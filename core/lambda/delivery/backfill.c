@@ -4,7 +4,7 @@
 #include "core/lambda/commit/commit__.h"
 #include "protocol/lambda/backfill.h"
 
-/* The feed that runs the lambda's newest backfill in the shard of this live feed, or NULL. */
+/* The feed that runs the lambda's backfill in the shard of this live feed, or NULL. */
 static struct lambda_feed *backfilling(struct lambda_feed *live)
 {
     const struct lambda *lambda = live->slot->upcoming != NULL ? live->slot->upcoming : live->slot->current;
@@ -12,7 +12,7 @@ static struct lambda_feed *backfilling(struct lambda_feed *live)
         return live;
     struct lambda_feed *feed = live->slot->feeds;
     while (feed != NULL && (feed->shard != live->shard || lambda__feed_stopping(feed) ||
-                            feed->background != lambda->background.started_ns))
+                            map_background_find(&lambda->background, feed->background) == NULL))
         feed = feed->next;
     return feed;
 }
@@ -82,7 +82,9 @@ void lambda__backfill_show(struct lambda_feed *feed, json_t *entry)
     const char *gap = backfill->gap;
     if (gap == NULL && behind != 0 && behind < backfill->end)
         gap = "retention dropped versions before the backfill reached them";
-    json_object_set_new(entry, "backfill",
-                        json_pack("{s:I, s:I, s:s*}", "done", (json_int_t)(next - backfill->first), "total",
-                                  (json_int_t)(backfill->end - backfill->first), "gap", gap));
+    json_object_set_new(
+        entry, "backfill",
+        json_pack("{s:I, s:I, s:s*, s:o*}", "done", (json_int_t)(next - backfill->first), "total",
+                  (json_int_t)(backfill->end - backfill->first), "gap", gap, "started_ns",
+                  feed->background != 0 ? json_sprintf("%llu", (unsigned long long)feed->background) : NULL));
 }

@@ -1,5 +1,4 @@
 /* A feed's life in the engine: it starts, takes events, follows its lambda's versions, and stops. */
-#include <stdio.h>
 #include <sys/param.h>
 #include <utlist.h>
 
@@ -144,27 +143,13 @@ void lambda__feed_drained(struct lambda_feed *feed)
     lambda__cursor_due(feed, feed->delivery->now_ns);
 }
 
-static void tell_if_replaced(struct lambda_feed *feed)
-{
-    struct lambda__slot *slot = feed->slot;
-    const struct lambda *newest = slot->upcoming != NULL ? slot->upcoming : slot->current;
-    if (feed->oldest == NULL || newest == NULL || newest->background.started_ns == feed->background)
-        return;
-    (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
-                   "a new backfill has replaced an unfinished one, which had reached %s in shard %u",
-                   lambda__event_label(feed->oldest).text, feed->shard);
-    lambda__say(slot, "%s", slot->last_failure);
-}
-
 /* Its lines drop their events as their workers and requests return. */
 void lambda__feed_stop(struct lambda_feed *feed)
 {
     become(feed, LAMBDA__STOPPING);
     lambda__lines_touch(feed);
-    if (feed->background != 0) {
-        tell_if_replaced(feed);
+    if (feed->background != 0)
         lambda__backfill_release(feed->slot, feed->shard);
-    }
     if (feed->oldest == NULL)
         lambda__feed_drained(feed);
 }

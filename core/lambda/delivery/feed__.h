@@ -158,8 +158,8 @@ static inline bool lambda__accepts(const struct lambda_feed *feed, const struct 
 /* Does it belong to a background backfill? A node that runs it for another goes by its timestamp. */
 static inline bool lambda__in_background(const struct lambda__event *event)
 {
-    return event->time <= event->lambda->background.to_ns &&
-           (event->item.feed->background != 0 || event->item.feed->guest != NULL);
+    return (event->item.feed->background != 0 || event->item.feed->guest != NULL) &&
+           map_background_at(&event->lambda->background, event->time, UINT64_MAX) != NULL;
 }
 
 static inline uint64_t lambda__map_stamp(const struct lambda_feed *feed)

@@ -13,10 +13,9 @@ static inline void lambda__intake_push(struct delivery *delivery, struct lambda_
 }
 
 /* offer.c */
-enum lambda__feed_kind { LAMBDA__FEED_LIVE, LAMBDA__FEED_TRIGGERS, LAMBDA__FEED_BACKGROUND };
-/* As lambda_feed_start. NULL: no memory. */
-struct lambda_feed *lambda__feed_start(struct lambda *lambda, enum lambda__feed_kind kind, uint32_t shard,
-                                       uint64_t epoch, uint64_t from_revision, uint64_t tag);
+/* As lambda_feed_start, or for a `backfill` of the lambda. NULL: no memory. */
+struct lambda_feed *lambda__feed_start(struct lambda *lambda, const struct map_background *backfill, bool triggers,
+                                       uint32_t shard, uint64_t epoch, uint64_t from_revision, uint64_t tag);
 /* After `serving` has changed. */
 void lambda__feed_resize(struct lambda_feed *feed);
 void lambda__feed_end(struct lambda_feed *feed);

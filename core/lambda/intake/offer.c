@@ -30,8 +30,8 @@ static uint64_t parked_client(const char *lambda, uint32_t shard, uint64_t epoch
     return author_feed(name, shard, epoch);
 }
 
-struct lambda_feed *lambda__feed_start(struct lambda *lambda, enum lambda__feed_kind kind, uint32_t shard,
-                                       uint64_t epoch, uint64_t from_revision, uint64_t tag)
+struct lambda_feed *lambda__feed_start(struct lambda *lambda, const struct map_background *backfill, bool triggers,
+                                       uint32_t shard, uint64_t epoch, uint64_t from_revision, uint64_t tag)
 {
     struct lambda_feed *feed = calloc(1, sizeof(*feed));
     if (feed == NULL)
@@ -48,17 +48,17 @@ struct lambda_feed *lambda__feed_start(struct lambda *lambda, enum lambda__feed_
     feed->shard = shard;
     feed->epoch = epoch;
     feed->tag = tag;
-    feed->triggers = kind == LAMBDA__FEED_TRIGGERS;
+    feed->triggers = triggers;
     feed->forgetful = feed->triggers || lambda->placement == LAMBDA_ALL;
     feed->queued_bytes_max = queue_bytes_max(lambda, lambda->latest);
     memcpy(feed->name, lambda->cursor, sizeof(feed->name));
     feed->backfill_to = lambda->from_ns != 0 ? lambda->registered_ns : 0;
-    if (kind == LAMBDA__FEED_BACKGROUND) {
-        feed->background = lambda->background.started_ns;
-        feed->backfill_to = lambda->background.to_ns;
-        map_cursor_name(lambda->first_name, lambda->background.from_ns, feed->background, feed->name);
+    if (backfill != NULL) {
+        feed->background = backfill->started_ns;
+        feed->backfill_to = backfill->to_ns;
+        map_cursor_name(lambda->first_name, backfill->from_ns, feed->background, feed->name);
     }
-    feed->beside_split = kind == LAMBDA__FEED_LIVE && backfill_is_split(&lambda->background, lambda->registered_ns);
+    feed->beside_split = backfill == NULL && !triggers && backfill_is_split(&lambda->background, lambda->registered_ns);
     feed->client = author_feed(feed->name, shard, epoch);
     feed->parked_client = parked_client(lambda->first_name, shard, epoch);
     feed->durable = feed->passed = from_revision > 0 ? from_revision - 1 : 0;

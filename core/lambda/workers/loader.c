@@ -85,8 +85,6 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->identity = entry->identity;
     self->from_ns = entry->from_ns;
     self->pins = json_incref(entry->pins);
-    self->background = entry->background;
-    json_incref(self->background.pins);
     (void)snprintf(self->first_name, sizeof(self->first_name), "%s", map_lambda_first_name(entry));
     map_cursor_name(self->first_name, entry->from_ns, self->registered_ns, self->cursor);
     self->latest = strcmp(map_lambda_order(entry), "latest") == 0;
@@ -95,7 +93,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
         self->options.deterministic = 0;
     self->config = strdup(entry->config == NULL ? "{}" : entry->config);
     self->wanted = calloc(entry->watch_count + 1, sizeof(*self->wanted));
-    if (self->config == NULL || self->wanted == NULL ||
+    if (self->config == NULL || self->wanted == NULL || !map_background_copy(&self->background, &entry->background) ||
         lambda__parked_pattern(self->first_name, &self->replays) != SLUICE_OK ||
         lambda__resumed_pattern(self->first_name, &self->resumed) != SLUICE_OK)
         goto fail;
@@ -139,7 +137,7 @@ void lambda__free(struct lambda *self)
     pattern_destroy(self->timers);
     json_decref(self->permissions);
     json_decref(self->pins);
-    json_decref(self->background.pins);
+    map_background_clear(&self->background);
     free(self->config);
     free(self->path);
     free(self);

@@ -21,7 +21,7 @@ static bool may_be_unfinished(const struct replica *replica, const struct map_la
     /* Nodes do not report a backlog of recent events. */
     if (started_ns > clock__before(replica->host, replica->host->options.retain_kept_ns))
         return true;
-    map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, name);
+    map_lambda_cursor(lambda, NULL, name);
     for (const struct host__reader *feed = replica->feeds; feed != NULL; feed = feed->feed_next)
         if (feed->feed.lambda != NULL && strcmp(feed->feed.lambda, name) == 0)
             return backlog__needed(feed) <= started_ns;
@@ -66,18 +66,18 @@ uint64_t backfills__cutoff(struct backfills *self, const struct replica *replica
     bool reading = false;
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *lambda = &map->lambdas[i];
-        const struct map_background *background = &lambda->background;
-        const bool in_order = lambda->pins != NULL && may_be_unfinished(replica, lambda, lambda->registered_ns);
-        const bool beside = background->pins != NULL && !background->cancelled &&
-                            may_be_unfinished(replica, lambda, background->started_ns);
-        if (!in_order && !beside)
-            continue;
-        if (!reading && !versions_step_begin(replica->versions, self->fetch))
-            return 0;
-        reading = true;
-        const uint64_t first = cutoff_of(replica->versions, in_order ? lambda->pins : NULL);
-        const uint64_t second = cutoff_of(replica->versions, beside ? background->pins : NULL);
-        cutoff = MIN(cutoff, MIN(first, second));
+        const struct map_background in_order = {.started_ns = lambda->registered_ns,
+                                                .pins = lambda->pins,
+                                                .next = (struct map_background *)&lambda->background};
+        for (const struct map_background *each = &in_order; each != NULL; each = each->next) {
+            if (each->pins == NULL || each->cancelled || !may_be_unfinished(replica, lambda, each->started_ns))
+                continue;
+            if (!reading && !versions_step_begin(replica->versions, self->fetch))
+                return 0;
+            reading = true;
+            const uint64_t allowed = cutoff_of(replica->versions, each->pins);
+            cutoff = MIN(cutoff, allowed);
+        }
     }
     if (reading && !versions_step_end(replica->versions, &self->fetch))
         return 0;

@@ -51,6 +51,27 @@ static void add(struct backlog_set *self, struct backlog backlog)
     ASSERT(at < self->count && (self->items[at].lambda == backlog.lambda || self->items[at].lambda == 0));
 }
 
+/* Of a list of backfills, or `after` if that is earlier. */
+static uint64_t earliest_event(const struct map_background *each, uint64_t after)
+{
+    for (; each != NULL && each->started_ns != 0; each = each->next)
+        after = each->cancelled ? after : MIN(after, each->from_ns - 1);
+    return after;
+}
+
+/* Backfills that wait their turn need no report, because every node has the map. */
+static void add_queued(struct backlog_set *set, const struct map *map)
+{
+    char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    for (size_t i = 0; i < map->lambda_count; i++) {
+        const uint64_t origin = earliest_event(map->lambdas[i].background.next, UINT64_MAX);
+        if (origin == UINT64_MAX)
+            continue;
+        map_lambda_cursor(&map->lambdas[i], NULL, name);
+        add(set, (struct backlog){author_feed(name, 0, 0), origin});
+    }
+}
+
 /* Forgets old reports, and returns the set for new ones. */
 static struct backlog_set *advance(struct host *host)
 {
@@ -61,6 +82,12 @@ static struct backlog_set *advance(struct host *host)
     if (self->age_ns >= period_ns(host)) {
         self->age_ns = 0;
         self->sets[++self->period % 2].count = 0;
+        self->map_epoch = 0;
+    }
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    if (map != NULL && map->epoch != self->map_epoch) {
+        self->map_epoch = map->epoch;
+        add_queued(&self->sets[self->period % 2], map);
     }
     return &self->sets[self->period % 2];
 }
@@ -141,13 +168,6 @@ static bool is_unknown(struct host *host, const struct map *map, const struct ma
     return false;
 }
 
-static uint64_t earliest_event(const struct map_lambda *entry)
-{
-    const struct map_background *background = &entry->background;
-    const uint64_t after = map_lambda_after(entry);
-    return background->started_ns == 0 || background->cancelled ? after : MIN(after, background->from_ns - 1);
-}
-
 /* In place of lambda_of, for the parked events that need resources from this shard. */
 static uint64_t parked_in(const struct host__reader *feed, uint32_t shard)
 {
@@ -180,10 +200,11 @@ static void survey_if_due(struct host *host, uint64_t now)
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-        map_cursor_name(map_lambda_first_name(entry), entry->from_ns, entry->registered_ns, name);
+        map_lambda_cursor(entry, NULL, name);
         /* Each shard waits for a disabled lambda by itself. */
         if (entry->enabled && is_unknown(host, map, entry, name))
-            add(&unknown, (struct backlog){author_feed(name, 0, 0), earliest_event(entry)});
+            add(&unknown,
+                (struct backlog){author_feed(name, 0, 0), earliest_event(&entry->background, map_lambda_after(entry))});
     }
     for (uint32_t i = 0; i < unknown.count; i++)
         for (uint32_t k = 0; k < self->unknown.count; k++)
@@ -205,7 +226,7 @@ static bool may_read(const struct host__reader *feed)
     for (size_t i = 0; i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-        map_cursor_name(map_lambda_first_name(entry), entry->from_ns, entry->registered_ns, name);
+        map_lambda_cursor(entry, NULL, name);
         if (strcmp(name, feed->feed.lambda) == 0)
             return permissions_reach_pool(entry, map->pools[shard->pool].prefix);
     }

@@ -26,6 +26,7 @@ struct backlog_set {
 
 /* The reports of the current period and of the one before it. All zero at first. */
 struct backlogs {
+    uint64_t map_epoch; /* whose waiting backfills are in the newer set; 0: none */
     struct backlog_set sets[2];
     struct backlog_set unknown;       /* the lambdas whose backlog the last survey could not determine */
     uint64_t period, age_ns, aged_ns; /* the age of the period, as of a monotonic time */

@@ -235,7 +235,7 @@ bool missed__awaits_feed(const struct replica *self)
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-        map_cursor_name(map_lambda_first_name(entry), entry->from_ns, entry->registered_ns, name);
+        map_lambda_cursor(entry, NULL, name);
         if (is_fed(self, name))
             continue;
         if (missed__has_events(self, map, entry))
@@ -263,7 +263,7 @@ bool missed__prepare(struct replica *self, uint64_t time)
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *entry = &map->lambdas[i];
         char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-        map_cursor_name(map_lambda_first_name(entry), entry->from_ns, entry->registered_ns, name);
+        map_lambda_cursor(entry, NULL, name);
         if (!missed__has_events(self, map, entry) || map_lambda_after(entry) >= time || is_fed(self, name))
             continue;
         struct subscriber lambda = {.name = name,

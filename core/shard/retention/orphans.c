@@ -67,12 +67,11 @@ static void mark_existing(const struct map *map, struct candidate *candidates, s
     qsort(candidates, count, sizeof(*candidates), by_id);
     for (size_t i = 0; i < map->lambda_count; i++) {
         const struct map_lambda *lambda = &map->lambdas[i];
-        map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, cursor);
+        map_lambda_cursor(lambda, NULL, cursor);
         mark_feeds(map, cursor, candidates, count);
         if (lambda->background.started_ns == 0 || lambda->background.cancelled)
             continue;
-        map_cursor_name(map_lambda_first_name(lambda), lambda->background.from_ns, lambda->background.started_ns,
-                        cursor);
+        map_lambda_cursor(lambda, &lambda->background, cursor);
         mark_feeds(map, cursor, candidates, count);
     }
 }

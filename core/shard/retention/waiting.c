@@ -34,6 +34,7 @@ struct inquiry {
     json_t *response;
     json_t *found;
     const struct map_lambda *lambda;
+    const struct map_background *backfill; /* whose events are asked for; NULL: the live ones */
     struct pattern **patterns; /* by watch, first the lambda's and then its canary's; NULL where it is no pattern */
     size_t pattern_count;
     struct run_checkpoint checkpoint; /* of the request */
@@ -150,22 +151,21 @@ static void tell_cursors(struct inquiry *self)
     const struct replica *replica = self->replica;
     for (size_t i = 0; i < self->map->lambda_count; i++) {
         const struct map_lambda *lambda = &self->map->lambdas[i];
-        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1], beside[sizeof(name)];
-        map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, name);
-        map_cursor_name(map_lambda_first_name(lambda), lambda->background.from_ns, lambda->background.started_ns,
-                        beside);
+        char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+        map_lambda_cursor(lambda, NULL, name);
         const bool watches = select_lambda(self, lambda);
-        const bool backfill = watches && lambda->background.started_ns != 0 && !lambda->background.cancelled &&
-                              cursor_of(replica, beside) <= versions_applied(replica->versions, NULL);
         set(self, self->response, name,
             json_pack("{s:I, s:o, s:b}", "cursor",
                       (json_int_t)(watches ? finished_upto(replica, name) : cursor_of(replica, name)), "checkpoint",
                       checkpoint_json(replica, name), "watches", watches));
-        if (!backfill)
-            continue;
-        set(self, self->response, beside,
-            json_pack("{s:I, s:o}", "cursor", (json_int_t)cursor_of(replica, beside), "checkpoint",
-                      checkpoint_json(replica, beside)));
+        for (const struct map_background *each = &lambda->background; watches && each != NULL && each->started_ns != 0;
+             each = each->next) {
+            map_lambda_cursor(lambda, each, name);
+            if (!each->cancelled && cursor_of(replica, name) <= versions_applied(replica->versions, NULL))
+                set(self, self->response, name,
+                    json_pack("{s:I, s:o}", "cursor", (json_int_t)cursor_of(replica, name), "checkpoint",
+                              checkpoint_json(replica, name)));
+        }
     }
 }
 
@@ -276,7 +276,7 @@ static uint64_t backfill_end(struct inquiry *self, uint64_t origin)
 static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda, const struct wire_command *command,
                           const struct version *version)
 {
-    const struct map_background *background = asked(self, "background") != 0 ? &self->lambda->background : NULL;
+    const struct map_background *background = self->backfill;
     const uint64_t in_order_to = self->lambda->from_ns != 0 ? self->lambda->registered_ns : 0;
     const struct event_rule rule = {.options = &lambda->options,
                                     .latest = strcmp(map_lambda_order(self->lambda), "latest") == 0,
@@ -288,8 +288,9 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
     const struct run_origin origin = run_origin_of(command, &place);
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
     json_t *pins = origin.time <= lambda->registered_ns ? lambda->pins : NULL;
-    if (origin.time <= lambda->background.to_ns && version->time >= lambda->background.from_ns)
-        pins = lambda->background.pins;
+    const struct map_background *pinning = map_background_at(&lambda->background, origin.time, version->time);
+    if (pinning != NULL)
+        pins = pinning->pins;
     json_t *event = json_pack("{s:s%, s:I, s:I, s:I, s:I, s:b, s:O*}", "key", version->key, (size_t)version->key_size,
                               "version", (json_int_t)version->version, "shard", (json_int_t)place.shard, "revision",
                               (json_int_t)version->revision, "time_ns", (json_int_t)version->time, "skips",
@@ -436,6 +437,19 @@ static void tell_outbox(struct inquiry *self)
         self->status = SLUICE_AGAIN;
 }
 
+/* An earlier release does not name the backfill. One that has left the map has no events to tell. */
+static void tell_events(struct inquiry *self)
+{
+    const struct map_background *list = &self->lambda->background;
+    if (asked(self, "background") == 0) {
+        tell_log(self, map_lambda_after(self->lambda), find_events);
+        return;
+    }
+    self->backfill = asked(self, "backfill") != 0 ? map_background_find(list, asked(self, "backfill")) : list;
+    if (self->backfill != NULL)
+        tell_log(self, self->backfill->from_ns - 1, find_events);
+}
+
 static void tell(struct inquiry *self, const char *ask, const char *lambda)
 {
     if (strcmp(ask, "ledger") == 0)
@@ -449,9 +463,7 @@ static void tell(struct inquiry *self, const char *ask, const char *lambda)
     else if (strcmp(ask, "events") != 0)
         self->status = SLUICE_INVALID;
     else if (select_lambda(self, map_lambda_find(self->map, lambda)))
-        tell_log(self,
-                 asked(self, "background") != 0 ? self->lambda->background.from_ns - 1 : map_lambda_after(self->lambda),
-                 find_events);
+        tell_events(self);
 }
 
 void waiting__serve(struct replica *replica, void *link, const struct wire_header *header, const uint8_t *body)

@@ -59,7 +59,8 @@ struct archive_waiting {
     uint64_t feed, covered;
     const char *checkpoint_hex; /* in `shards` */
     bool ordered, deterministic;
-    bool background; /* a backfill's feeds follow the live ones, and get what those leave of the limits */
+    /* A backfill's `started_ns`, or 0. Its feeds follow the live ones, and get what those leave of the limits. */
+    uint64_t background;
     uint64_t backfill_to;
     json_t *keys;   /* by key: its waiting events */
     size_t count;   /* of those */
@@ -324,16 +325,14 @@ static void begin_feed(struct archive_writer *writer)
     struct archive_waiting *self = writer->waiting;
     const struct map_lambda *lambda = map_lambda_find(sluice__map(writer->client), lambda_name(writer));
     char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-    const bool background = self->background;
-    if (lambda == NULL || (background && lambda->background.started_ns == 0))
+    const struct map_background *background =
+        lambda == NULL ? NULL : map_background_find(&lambda->background, self->background);
+    if (lambda == NULL || (self->background != 0 && background == NULL))
         return;
-    self->backfill_to = MIN(lambda->background.to_ns, writer->plan.at);
-    if (background)
-        map_cursor_name(map_lambda_first_name(lambda), lambda->background.from_ns, lambda->background.started_ns, name);
-    else
-        map_cursor_name(map_lambda_first_name(lambda), lambda->from_ns, lambda->registered_ns, name);
+    self->backfill_to = background != NULL ? MIN(background->to_ns, writer->plan.at) : 0;
+    map_lambda_cursor(lambda, background, name);
     const json_t *cursor = json_object_get(json_object_get(shard_facts(self), "cursors"), name);
-    if (background && cursor == NULL)
+    if (background != NULL && cursor == NULL)
         return;
     self->feed = author_feed(name, self->shard, number_of(shard_facts(self), "epoch"));
     self->from = number_of(cursor, "cursor") + 1;
@@ -557,14 +556,15 @@ static void on_response(void *arg, const struct sluice_answer *answer)
 static void ask(struct archive_writer *writer, const char *what, uint32_t shard, uint64_t from)
 {
     struct archive_waiting *self = writer->waiting;
-    const uint64_t to = self->background && self->from != 0 ? self->backfill_to : writer->plan.at;
+    const uint64_t to = self->background != 0 && self->from != 0 ? self->backfill_to : writer->plan.at;
     writer->asking = true;
     sluice__waiting_ask(writer->client, &writer->call, shard,
-                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:s*, s:i, s:I, s:i, s:I}", "ask", what, "lambda",
+                        json_pack("{s:s, s:s*, s:I, s:I, s:I, s:s*, s:i, s:I, s:i, s:I, s:I}", "ask", what, "lambda",
                                   lambda_name(writer), "from", (json_int_t)from, "to", (json_int_t)to, "epoch",
                                   (json_int_t)number_of(shard_facts(self), "epoch"), "checkpoint", self->checkpoint_hex,
                                   "waits", self->stalls >= EAGER_REQUESTS, "after", (json_int_t)self->after, "placed",
-                                  self->placed, "background", (json_int_t)(self->background ? writer->plan.at : 0)),
+                                  self->placed, "background", (json_int_t)(self->background != 0 ? writer->plan.at : 0),
+                                  "backfill", (json_int_t)self->background),
                         on_response, writer);
 }
 
@@ -591,13 +591,24 @@ static bool next_shard(struct archive_waiting *self, const struct map *map)
     return next != NULL;
 }
 
+/* The `started_ns` of the current lambda's next backfill, or 0. */
+static uint64_t next_backfill(struct archive_writer *writer)
+{
+    const char *name = lambda_name(writer);
+    const struct map_lambda *lambda = name != NULL ? map_lambda_find(sluice__map(writer->client), name) : NULL;
+    const struct map_background *each = lambda != NULL ? &lambda->background : NULL;
+    while (each != NULL && each->started_ns <= writer->waiting->background)
+        each = each->next;
+    return each != NULL ? each->started_ns : 0;
+}
+
 void archive__find_waiting(struct archive_writer *writer)
 {
     static const char *const asks[] = {"ledger", "cursors", "marks", "events"};
     struct archive_waiting *self = writer->waiting;
     while (self->step != STEP_PARKED && self->from == 0 && json_object_size(self->unsent) == 0) {
         end_feed(writer);
-        if (self->step == STEP_EVENTS && self->shard == 0 && !self->background)
+        if (self->step == STEP_EVENTS && self->shard == 0 && self->background == 0)
             allot_time(writer);
         if (next_shard(self, sluice__map(writer->client))) {
             if (self->step == STEP_EVENTS)
@@ -606,8 +617,8 @@ void archive__find_waiting(struct archive_writer *writer)
                 self->from = MAX(number_of(shard_facts(self), "next"), 1);
             limit_search(writer);
         } else if (self->step == STEP_EVENTS) {
-            self->lambda += self->background;
-            self->background = !self->background;
+            self->background = next_backfill(writer);
+            self->lambda += self->background == 0;
             self->step = lambda_name(writer) != NULL ? STEP_EVENTS : STEP_PARKED;
         } else if (++self->step == STEP_MARKS) {
             archive__pin(writer);

@@ -109,12 +109,65 @@ def test_a_cancelled_backfill_leaves_the_events_that_were_waiting(cluster, tmp_p
     assert runs(cluster, 2, name, 4) == [1, 4, 5, 6]
 
 
-def test_a_backfill_that_replaces_an_unfinished_one_says_so(cluster, tmp_path):
-    put(cluster, "twice/a", b"old")
-    install(cluster, tmp_path, "twice", 1, "--from", "0", "--to", "now", "--no-wait", stuck="old")
-    wait_status(cluster, "twice", lambda now: now["failures"] > 0)
-    assert "replaces the unfinished backfill" in cluster.cli("lambda", "set", "twice", "--from", "now", "--to", "now").stderr
-    wait_status(cluster, "twice", lambda now: "replaced an unfinished one, which had reached twice/a" in now["last_error"])
+def start_range(cluster, name, start, end, **more):
+    return cluster.http().call("PATCH", f"/v1/lambdas/{name}", json.dumps({"from": start, "to": end, **more}), Content_Type="application/json")
+
+
+def start_stuck_range(cluster, folder, name):
+    """Writes six versions, and backfills the last two, of which the second stands still. Returns their times."""
+    times = [put(cluster, f"{name}/a", value)["time_ns"] for value in [b"fine"] * 5 + [b"old"]]
+    install(cluster, folder, name, 1, "--from", times[4], "--to", times[5], "--no-wait", stuck="old")
+    assert runs(cluster, 1, name, 1) == [5]
+    return times
+
+
+def test_backfills_wait_for_an_unfinished_one_and_then_run_in_turn(cluster, tmp_path):
+    times = start_stuck_range(cluster, tmp_path, "turns")
+    assert "the new one follows it" in cluster.cli("lambda", "set", "turns", "--from", times[2], "--to", times[3], "--no-wait").stderr
+    assert start_range(cluster, "turns", times[0], times[0]).status == 200
+    put(cluster, "turns/a", b"new")
+    assert runs(cluster, 1, "turns", 2) == [5, 7]
+    backfill = wait_status(cluster, "turns", lambda now: now["backfill"]["waits_for"][0]["done"] > 0)["backfill"]
+    assert backfill["from"] == backfill["to"] and [each["finished"] for each in (*backfill["waits_for"], backfill)] == [False] * 3
+    assert "waits for 2" in cluster.cli("lambda", "get", "turns", "--summary").stdout
+    install(cluster, tmp_path, "turns", 1)
+    assert "waits_for" not in finish(cluster, "turns")["backfill"]
+    assert runs(cluster, 1, "turns") == [5, 7, 6, 3, 4, 1]
+
+
+def test_a_backfill_replaces_only_those_whose_range_it_covers(cluster, tmp_path):
+    times = start_stuck_range(cluster, tmp_path, "covers")
+    assert start_range(cluster, "covers", times[0], times[0]).status == 200
+    assert start_range(cluster, "covers", times[3], "now", config={"edition": 2}).status == 200
+    finish(cluster, "covers")
+    assert runs(cluster, 2, "covers") == [1, 4, 5, 6]
+
+
+def test_waiting_backfills_have_a_limit_and_are_cancelled_together(cluster, tmp_path):
+    times = start_stuck_range(cluster, tmp_path, "many")
+    for number in range(63):
+        assert start_range(cluster, "many", int(times[0]) - number, int(times[0]) - number).status == 200
+    refused = start_range(cluster, "many", times[1], times[1])
+    assert refused.status == 409 and b"64 unfinished backfills" in refused.body
+    cluster.cli("lambda", "cancel-backfill", "many")
+    assert finish(cluster, "many")["backfill"]["cancelled"]
+    install(cluster, tmp_path, "many", 1, "--from", times[2], "--to", times[2])
+    assert runs(cluster, 1, "many") == [5, 3]
+
+
+@pytest.mark.deep
+def test_a_waiting_backfill_keeps_its_history_and_survives_a_restart(tmp_path):
+    with Cluster(sluiced_options=("--history-ms-min", 500)) as cluster:
+        pool(cluster, "later")
+        times = start_stuck_range(cluster, tmp_path, "later")
+        assert start_range(cluster, "later", times[0], times[3]).status == 200
+        pool(cluster, "later", retention={"count": 1})
+        wait_status(cluster, "later", lambda now: now["failures"] >= 7)
+        kill_leader(cluster, "later/a")
+        assert cluster.http().get("later/a", "?version=1").status == 200
+        install(cluster, tmp_path, "later", 1)
+        assert finish(cluster, "later")["backfill"]["gap"] is None
+        assert runs(cluster, 1, "later") == [5, 6, 1, 2, 3, 4]
 
 
 @pytest.mark.long

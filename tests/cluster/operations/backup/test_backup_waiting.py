@@ -496,6 +496,24 @@ def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
     assert target.client.get("out/b", "?version=2").body == b"2m"
 
 
+def test_a_backfill_that_waits_for_another_continues_too(store, target, tmp_path):
+    broken = tmp_path / "broken"
+    broken.touch()
+    for value in "123":
+        store.put("in/a", value)
+    source = COPY.format(source="in", target="out", extra=f'assert value != "3" or not os.path.exists("{broken}")')
+    (tmp_path / "copy.py").write_text(source)
+    with sluice.Client(store.url) as client:
+        for version in 3, 1:
+            at = str(client.head("in/a", version=version).time_ns)
+            client.put_lambda(tmp_path / "copy.py", retry_ms=600_000, **{"from": at, "to": at})
+    store.cli("backup", tmp_path / "b")
+    broken.unlink()
+    assert "queued 2 waiting events" in restore(target, tmp_path / "b")
+    await_handled(target, "copy", 2)
+    assert target.client.get("out/a").body == b"3" and set(values(target, "out/a")) == {"1", "3"}
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("kind, options", [("persistent", []), ("volatile", ["--batch", "4"])])
 def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options):
