@@ -19,7 +19,7 @@ static unsigned long long outcomes[OUTCOMES];
 struct errand {
     uint16_t leader, node;
     uint64_t leader_starts, ticket;
-    uint32_t group, attempts, conflicts, count;
+    uint32_t stream, attempts, conflicts, count;
     struct carried {
         char key[16];
         struct version version;
@@ -120,8 +120,12 @@ static void arrived(struct sim_event *event)
     struct lambda__guest *guest = &self->guest;
     self->errand = errand;
     guest->terms = errand.terms;
-    guest->feed = (struct lambda_feed){
-        .delivery = &node->lambda->engine, .slot = &node->lambda->slot, .shard = errand.group, .guest = guest};
+    guest->carried = true;
+    guest->feed = (struct lambda_feed){.delivery = &node->lambda->engine,
+                                       .slot = &node->lambda->slot,
+                                       .shard = sim_stream_group(errand.stream),
+                                       .tag = errand.stream,
+                                       .guest = guest};
     for (uint32_t i = 0; i < errand.count; i++) {
         struct version version = errand.events[i].version;
         version.key = errand.events[i].key;
@@ -158,7 +162,7 @@ void sim_dispatch(struct sim_node *leader, struct lambda__run *run)
     struct errand errand = {.leader = (uint16_t)leader->id,
                             .node = event->route.node,
                             .leader_starts = leader->lambda->starts,
-                            .group = run->feed->shard,
+                            .stream = (uint32_t)run->feed->tag,
                             .attempts = event->attempts,
                             .conflicts = event->conflicts};
     if (errand.node == 0 || errand.node > sim.node_count || errand.node == leader->id)

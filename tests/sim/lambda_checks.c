@@ -29,7 +29,8 @@ struct event {
 struct outputs {
     struct event *items;
     size_t count, capacity;
-    uint64_t last; /* version of the output */
+    uint64_t last;  /* version of the output */
+    uint64_t to_ns; /* of the events that are collected */
 };
 
 static void add(struct outputs *outputs, struct event item)
@@ -70,9 +71,10 @@ static bool collect_output(void *arg, const struct version *version)
 
 static bool collect_event(void *arg, const struct version *version)
 {
-    add(arg, (struct event){.revision = version->revision,
-                            .operation = version->operation,
-                            .key = sim_key_number(version->key, version->key_size)});
+    if (version->time <= ((struct outputs *)arg)->to_ns)
+        add(arg, (struct event){.revision = version->revision,
+                                .operation = version->operation,
+                                .key = sim_key_number(version->key, version->key_size)});
     return true;
 }
 
@@ -85,23 +87,23 @@ static int by_revision(const void *a, const void *b)
 }
 
 /* Only ledgers refuse a former leader's effect of an event that retention dropped before its successor saw it. */
-static bool may_be_late(uint32_t group, const struct outputs *events, const struct event *output)
+static bool may_be_late(uint32_t stream, const struct outputs *events, const struct event *output)
 {
     if (events->count > 0 && bsearch(output, events->items, events->count, sizeof(*output), by_revision) != NULL)
         return false;
     for (uint32_t id = 1; id <= sim.node_count; id++)
-        if (sim.nodes[id].lambda != NULL && output->revision <= sim.nodes[id].lambda->without_ledger[group])
+        if (sim.nodes[id].lambda != NULL && output->revision <= sim.nodes[id].lambda->without_ledger[stream])
             return true;
     return false;
 }
 
 /* Moves such effects to their place, where a repeated one is still found. */
-static void place_late(uint32_t group, const struct outputs *events, struct outputs *outputs)
+static void place_late(uint32_t stream, const struct outputs *events, struct outputs *outputs)
 {
     for (size_t i = 1; i < outputs->count; i++) {
         const struct event late = outputs->items[i];
         size_t at = i;
-        for (; at > 0 && by_revision(&outputs->items[at - 1], &late) > 0 && may_be_late(group, events, &late); at--)
+        for (; at > 0 && by_revision(&outputs->items[at - 1], &late) > 0 && may_be_late(stream, events, &late); at--)
             outputs->items[at] = outputs->items[at - 1];
         outputs->items[at] = late;
     }
@@ -109,7 +111,7 @@ static void place_late(uint32_t group, const struct outputs *events, struct outp
 
 /* Versions are missing on both sides. What is left of the effects must rise, and pass no event that is still there
  * (`gaps`: but those whose turn may still come). */
-static bool check_kept(uint32_t group, const struct outputs *events, const struct outputs *outputs, bool gaps)
+static bool check_kept(uint32_t stream, const struct outputs *events, const struct outputs *outputs, bool gaps)
 {
     size_t next = 0, passed = 0;
     while (next < events->count && outputs->count > 0 && by_revision(&events->items[next], &outputs->items[0]) < 0)
@@ -117,19 +119,19 @@ static bool check_kept(uint32_t group, const struct outputs *events, const struc
     for (size_t i = 0; i < outputs->count; i++) {
         const struct event *output = &outputs->items[i];
         if (i > 0 && by_revision(&outputs->items[i - 1], output) >= 0)
-            sim_fail("a lambda's effect of event %llu.%u in shard %u comes twice, or after a later one's",
-                     (unsigned long long)output->revision, output->operation, group);
+            sim_fail("a lambda's effect of event %llu.%u in stream %u comes twice, or after a later one's",
+                     (unsigned long long)output->revision, output->operation, stream);
         for (; next < events->count && by_revision(&events->items[next], output) < 0; next++, passed++)
             if (!gaps)
-                sim_fail("a lambda has passed event %llu.%u in shard %u, which is still there",
-                         (unsigned long long)events->items[next].revision, events->items[next].operation, group);
+                sim_fail("a lambda has passed event %llu.%u in stream %u, which is still there",
+                         (unsigned long long)events->items[next].revision, events->items[next].operation, stream);
         next += next < events->count && by_revision(&events->items[next], output) == 0;
     }
     return passed == 0 && next == events->count;
 }
 
 /* Each event once, and no other. */
-static bool check_each(uint32_t group, const struct outputs *events, const struct outputs *outputs, bool gaps)
+static bool check_each(uint32_t stream, const struct outputs *events, const struct outputs *outputs, bool gaps)
 {
     size_t next = 0;
     for (size_t i = 0; i < outputs->count; i++, next++) {
@@ -137,8 +139,8 @@ static bool check_each(uint32_t group, const struct outputs *events, const struc
         for (; gaps && next < events->count && by_revision(event, output) < 0; event++)
             next++;
         if (next >= events->count || by_revision(event, output) != 0)
-            sim_fail("a lambda's effect %zu in shard %u is of event %llu.%u, not %llu.%u: not once each, in order", i,
-                     group, (unsigned long long)output->revision, output->operation,
+            sim_fail("a lambda's effect %zu in stream %u is of event %llu.%u, not %llu.%u: not once each, in order", i,
+                     stream, (unsigned long long)output->revision, output->operation,
                      next < events->count ? (unsigned long long)event->revision : 0,
                      next < events->count ? event->operation : 0);
     }
@@ -146,7 +148,7 @@ static bool check_each(uint32_t group, const struct outputs *events, const struc
 }
 
 /* The outputs of a key keep its order. So do those of runs that share a state, whatever their keys. */
-static void check_order(uint32_t group, const struct outputs *outputs)
+static void check_order(uint32_t stream, const struct outputs *outputs)
 {
     struct event last[RUN_HANDLED_KEYS] = {0};
     uint64_t counted[RUN_HANDLED_KEYS] = {0};
@@ -154,8 +156,8 @@ static void check_order(uint32_t group, const struct outputs *outputs)
         uint64_t *counter = &counted[sim_delivery.state == SIM_STATE_BY_KEY ? output->key : 0];
         if ((sim_delivery.order != LAMBDA__FREE && by_revision(&last[output->key], output) >= 0) ||
             (output->counter != 0 && output->counter <= *counter))
-            sim_fail("a lambda's effect of event %llu.%u in shard %u comes twice, or after a later one's",
-                     (unsigned long long)output->revision, output->operation, group);
+            sim_fail("a lambda's effect of event %llu.%u in stream %u comes twice, or after a later one's",
+                     (unsigned long long)output->revision, output->operation, stream);
         last[output->key] = *output;
         *counter = MAX(*counter, output->counter);
     }
@@ -175,32 +177,33 @@ static bool has_newest(const struct outputs *events, const struct outputs *outpu
 }
 
 /* False: there are events whose effects are still to come. */
-static bool check_group(uint32_t group, bool complete)
+static bool check_stream(uint32_t stream, bool complete)
 {
-    struct outputs events = {0}, outputs = {0};
+    const bool backfills = sim_stream_backfills(stream), skips = sim_delivery.latest && !backfills;
+    struct outputs events = {.to_ns = backfills ? sim_delivery.backfill.to_ns : UINT64_MAX}, outputs = {0};
     char key[16];
     for (uint32_t number = 0; number < SIM_KEYS; number++) {
         size_t size = sim_key_name(number, key);
-        if (sim_group_of(key, size) == group && number < RUN_HANDLED_KEYS)
+        if (sim_group_of(key, size) == sim_stream_group(stream) && number < RUN_HANDLED_KEYS)
             sim_run_history(key, size, collect_event, &events);
     }
     if (events.count > 0)
         qsort(events.items, events.count, sizeof(*events.items), by_revision);
-    sim_run_history(key, sim_run_output(group, key), collect_output, &outputs);
+    sim_run_history(key, sim_run_output(stream, key), collect_output, &outputs);
     const bool disorder = sim_delivery.order != LAMBDA__BY_SHARD;
     if (!sim.retains)
-        check_order(group, &outputs);
+        check_order(stream, &outputs);
     if (disorder && outputs.count > 0)
         qsort(outputs.items, outputs.count, sizeof(*outputs.items), by_revision);
     if (sim.retains)
-        place_late(group, &events, &outputs);
-    bool gaps = (disorder && !complete) || sim_delivery.latest;
-    bool all = sim.retains ? check_kept(group, &events, &outputs, gaps) : check_each(group, &events, &outputs, gaps);
-    if (sim_delivery.latest)
+        place_late(stream, &events, &outputs);
+    bool gaps = (disorder && !complete) || skips;
+    bool all = sim.retains ? check_kept(stream, &events, &outputs, gaps) : check_each(stream, &events, &outputs, gaps);
+    if (skips)
         all = has_newest(&events, &outputs);
     if (!all && complete)
-        sim_fail("liveness: a lambda handled %zu of %zu events of shard %u, long after the last fault", outputs.count,
-                 events.count, group);
+        sim_fail("liveness: a lambda handled %zu of %zu events of stream %u, long after the last fault", outputs.count,
+                 events.count, stream);
     free(events.items);
     free(outputs.items);
     return all;
@@ -230,7 +233,7 @@ static int compare(const struct seen *a, const struct seen *b, const int *fields
     return 0;
 }
 
-static const int effect_order[] = {RUN_GROUP, RUN_REVISION, RUN_OPERATION, RUN_INDEX};
+static const int effect_order[] = {RUN_STREAM, RUN_REVISION, RUN_OPERATION, RUN_INDEX};
 
 static int by_effect(const void *a, const void *b)
 {
@@ -273,9 +276,10 @@ static bool check_runs(bool complete)
 {
     struct bytes all = {0};
     char key[16];
-    for (uint32_t group = 1; group <= sim.group_count; group++)
-        sim_run_history(key, sim_run_output(group, key), collect, &all);
-    for (uint32_t number = 0; number < RUN_EXTRA_KEYS; number++)
+    for (uint32_t stream = 1; stream < RUN_STREAMS; stream++)
+        if (sim_has_stream(stream))
+            sim_run_history(key, sim_run_output(stream, key), collect, &all);
+    for (uint32_t number = 0; number < 2 * RUN_EXTRA_KEYS; number++)
         sim_run_history(key, sim_run_extra_key(number, key), collect, &all);
     struct seen *seen = (struct seen *)(void *)all.data;
     size_t count = all.size / sizeof(*seen), runs = 0;
@@ -288,15 +292,15 @@ static bool check_runs(bool complete)
         for (end = first + 1; end < count && compare(&seen[first], &seen[end], effect_order, 3) == 0; end++)
             if (seen[end].field[RUN_ID] != field[RUN_ID] ||
                 seen[end].field[RUN_INDEX] == seen[end - 1].field[RUN_INDEX])
-                sim_fail("a lambda's event %llu.%llu in shard %llu has an effect twice, or effects of two runs",
+                sim_fail("a lambda's event %llu.%llu in stream %llu has an effect twice, or effects of two runs",
                          (unsigned long long)field[RUN_REVISION], (unsigned long long)field[RUN_OPERATION],
-                         (unsigned long long)field[RUN_GROUP]);
+                         (unsigned long long)field[RUN_STREAM]);
         check_write_order(&seen[first], &seen[end]);
         whole = whole && (sim.retains || end - first == field[RUN_COUNT]);
         if (!whole && complete)
-            sim_fail("a lambda's event %llu.%llu in shard %llu has only a part of its run's effects",
+            sim_fail("a lambda's event %llu.%llu in stream %llu has only a part of its run's effects",
                      (unsigned long long)field[RUN_REVISION], (unsigned long long)field[RUN_OPERATION],
-                     (unsigned long long)field[RUN_GROUP]);
+                     (unsigned long long)field[RUN_STREAM]);
         seen[runs++] = seen[first];
     }
     check_counters(seen, runs, complete && !sim.retains);
@@ -307,7 +311,7 @@ static bool check_runs(bool complete)
 bool sim_check_lambdas(bool complete)
 {
     bool all = true;
-    for (uint32_t group = 1; sim.lambdas && group <= sim.group_count; group++)
-        all = check_group(group, complete) && all;
+    for (uint32_t stream = 1; sim.lambdas && stream < RUN_STREAMS; stream++)
+        all = (!sim_has_stream(stream) || check_stream(stream, complete)) && all;
     return (!sim.lambdas || check_runs(complete)) && all;
 }

@@ -11,9 +11,9 @@
 
 #define READ_MS 1000U
 
-size_t sim_run_output(uint32_t group, char out[16])
+size_t sim_run_output(uint32_t stream, char out[16])
 {
-    return (size_t)snprintf(out, 16, "out%u", group);
+    return (size_t)snprintf(out, 16, "out%u", stream);
 }
 
 size_t sim_run_extra_key(uint32_t number, char out[16])
@@ -112,21 +112,22 @@ static void add_effect(struct sim_run *run, const char *key, const uint64_t fiel
 }
 
 /* An event of a batch has the output as its one effect. Only the first names the batch's count. */
-static void add_event(struct sim_run *run, uint32_t group, uint64_t number, const char *event_key, uint32_t count)
+static void add_event(struct sim_run *run, uint32_t stream, uint64_t number, const char *event_key, uint32_t count)
 {
     const uint64_t output = random_below(&sim.random, count), revision = run_event_revision(number);
     const uint64_t id = sim_delivery.deterministic ? 0 : run->parks ? RUN_PARKED : random_below(&sim.random, INT32_MAX);
     const uint64_t counter = run->count == 0 ? run->counter : 0;
     char key[16], own[16];
-    const size_t own_size = sim_run_output(group, own);
+    const size_t own_size = sim_run_output(stream, own);
+    const uint32_t first = sim_stream_backfills(stream) ? RUN_EXTRA_KEYS : 0;
     for (uint32_t i = 0; i < count; i++) {
-        const size_t size = sim_run_extra_key((uint32_t)random_below(&sim.random, RUN_EXTRA_KEYS), key);
+        const size_t size = sim_run_extra_key(first + (uint32_t)random_below(&sim.random, RUN_EXTRA_KEYS), key);
         if (sim_delivery.one_shard && sim_group_of(key, size) != sim_group_of(own, own_size))
             for (uint32_t n = 0; n < RUN_EXTRA_KEYS; n++)
-                if (sim_group_of(key, sim_run_extra_key(n, key)) == sim_group_of(own, own_size))
+                if (sim_group_of(key, sim_run_extra_key(first + n, key)) == sim_group_of(own, own_size))
                     break;
         add_effect(run, i == output ? own : key,
-                   (const uint64_t[]){revision, number - run_event(revision, 0), group, id, i, count, counter,
+                   (const uint64_t[]){revision, number - run_event(revision, 0), stream, id, i, count, counter,
                                       key_of(event_key)});
     }
 }
@@ -138,9 +139,10 @@ static void draw_result(struct sim_worker *worker)
     const bool single = result->parks || sim_delivery.deterministic;
     result->counter = result->state_key[0] != '\0' ? result->counter_version + 1 : 0;
     for (uint32_t i = 0; run->batch != NULL && i < run->batch->count; i++)
-        add_event(result, run->feed->shard, run->batch->members[i].number, run->batch->events[i]->object.key, 1);
+        add_event(result, (uint32_t)run->feed->tag, run->batch->members[i].number, run->batch->events[i]->object.key,
+                  1);
     if (run->batch == NULL)
-        add_event(result, run->feed->shard, lambda__event_number(run->event), run->event->text,
+        add_event(result, (uint32_t)run->feed->tag, lambda__event_number(run->event), run->event->text,
                   single ? 1 : 1 + (uint32_t)random_below(&sim.random, RUN_EFFECTS_MAX));
 }
 

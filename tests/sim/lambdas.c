@@ -1,6 +1,5 @@
 /* The lambda host of a simulated node: the real delivery engine, feeds and client, with simulated workers in place of
- * threads. lambda_runs.c is the handler, dispatch.c carries runs between nodes, and lambda_checks.c judges the results.
- */
+ * threads. README.md lists its other parts. */
 #include "tests/sim/lambdas.h"
 
 #include <stdio.h>
@@ -10,19 +9,11 @@
 #include <utlist.h>
 
 #include "core/lambda/commit/commit__.h"
-#include "core/lambda/deferred.h"
-#include "core/lambda/dispatch/route__.h"
 #include "core/lambda/intake/intake__.h"
-#include "core/lambda/slots/slots__.h"
-#include "core/shard/reread.h"
+#include "protocol/lambda/backfill.h"
 
 struct sim_delivery sim_delivery;
 bool sim_delivers;
-
-static bool one_in(uint64_t count)
-{
-    return random_below(&sim.random, count) == 0;
-}
 
 /* With retention, the checks can follow only the order of a shard. */
 void sim_lambda_draw(void)
@@ -51,10 +42,18 @@ void sim_lambda_draw(void)
     self->chains = !one_in(5);
     self->one_shard = one_in(2);
     self->misled = one_in(4);
+    self->reorders = self->upgrades && self->order != LAMBDA__BY_SHARD && !self->latest && one_in(2);
+    self->canaries = self->upgrades && !self->reorders && one_in(2);
+    self->internal = !self->checkpoints && one_in(2); /* they would overtake the deferred events of their key */
+    if (!sim.retains && one_in(3)) {
+        self->backfill = backfill_split(1, SIM_EPOCH_NS + random_below(&sim.random, 4 * NS_PER_S));
+        self->backfill.started_ns += one_in(2);
+    }
     sim_say("lambda: order %d, latest %d, batch %u, state %d, deterministic %d, placed %d, fails %d, upgrades %d, "
-            "checkpoints %d, chains %d, lateness %u",
+            "checkpoints %d, chains %d, lateness %u, reorders %d, canaries %d, internal %d, backfill %d",
             self->order, self->latest, self->batch, self->state, self->deterministic, self->placed, self->fails,
-            self->upgrades, self->checkpoints, self->chains, self->lateness_ms);
+            self->upgrades, self->checkpoints, self->chains, self->lateness_ms, self->reorders, self->canaries,
+            self->internal, self->backfill.started_ns != 0);
 }
 
 uint64_t sim_run_feed(uint32_t group)
@@ -62,80 +61,15 @@ uint64_t sim_run_feed(uint32_t group)
     return author_feed(RUN_LAMBDA, group, 1);
 }
 
+bool sim_has_stream(uint32_t stream)
+{
+    return stream != 0 && sim_stream_group(stream) <= sim.group_count &&
+           (!sim_stream_backfills(stream) || sim_delivery.backfill.started_ns != 0);
+}
+
 static uint64_t now_ns(void)
 {
     return sim.now + NS_PER_S;
-}
-
-/* --- Versions --- */
-
-static struct pattern *watched(void)
-{
-    static struct pattern *handled;
-    char error[256];
-    if (handled == NULL &&
-        pattern_compile(WIRE_PATTERN_REGEX, "key/?[01]", 9, &handled, error, sizeof(error)) != SLUICE_OK)
-        sim_fail("%s", error);
-    return handled;
-}
-
-static struct lambda *version_create(struct sim_lambda *self)
-{
-    static struct lambda__watch watch;
-    const struct sim_delivery *drawn = &sim_delivery;
-    struct lambda *lambda = calloc(1, sizeof(*lambda));
-    ASSERT(lambda != NULL);
-    watch.pattern = watched();
-    *lambda = (struct lambda){.slot = &self->slot,
-                              .refs = 1,
-                              .active = true,
-                              .version = 1,
-                              .registered_ns = 1,
-                              .first_name = RUN_LAMBDA,
-                              .cursor = RUN_LAMBDA,
-                              .wanted = &watch,
-                              .wanted_count = 1,
-                              .placement = drawn->placed ? LAMBDA_AUTO : LAMBDA_LEADER,
-                              .order = drawn->order,
-                              .latest = drawn->latest,
-                              .lateness_ns = drawn->lateness_ms * NS_PER_MS,
-                              .options = {.batch = drawn->batch,
-                                          .batch_ms = drawn->batch_ms,
-                                          .deterministic = drawn->deterministic,
-                                          .limits.network = drawn->network},
-                              .routes = drawn->placed ? calloc(1, sizeof(*lambda->routes)) : NULL,
-                              .keys = calloc(1, sizeof(*lambda->keys)),
-                              .lanes.limit = RUN_WORKERS};
-    ASSERT(lambda->keys != NULL);
-    if (drawn->lateness_ms != 0)
-        (void)snprintf(lambda->options.wait_for, sizeof(lambda->options.wait_for), "key");
-    return lambda;
-}
-
-static void version_unref(struct lambda *lambda)
-{
-    if (lambda == NULL || atomic_fetch_sub(&lambda->refs, 1) != 1)
-        return;
-    free(lambda->routes);
-    free(lambda->keys);
-    free(lambda);
-}
-
-/* Half of the versions have no code on this node at first, if others can run their events. */
-static void upgrade(struct sim_node *node)
-{
-    struct sim_lambda *self = node->lambda;
-    struct lambda *former = self->slot.current, *lambda = self->slot.current = version_create(self);
-    lambda->absent = sim_delivery.placed && sim.node_count > 1 && !former->absent && one_in(2);
-    atomic_store(&former->active, false);
-    sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_VERSIONS, .slot = &self->slot});
-    version_unref(former);
-    for (struct sim_feed *feed = self->feeds; feed <= self->feeds + sim.group_count; feed++) {
-        if (feed->sink == NULL)
-            continue;
-        version_unref(feed->sink->serving);
-        feed->sink->serving = lambda_ref(lambda);
-    }
 }
 
 /* --- Actions --- */
@@ -194,17 +128,18 @@ static void free_leftovers(const struct delivery_actions *actions)
         next = event->next;
         if (guest != NULL && !guest->answered)
             sim_guest_respond(guest);
-        version_unref(lambda__event_free(event));
+        sim_version_unref(lambda__event_free(event));
         if (guest != NULL)
             sim_guest_free(guest);
     }
     for (struct lambda *lambda = actions->unused, *next; lambda != NULL; lambda = next) {
         next = lambda->next_job;
-        version_unref(lambda_ref(lambda));
+        sim_version_unref(lambda_ref(lambda));
     }
     for (struct lambda_feed *feed = actions->retired, *next; feed != NULL; feed = next) {
         next = feed->next;
-        version_unref(feed->serving);
+        sim_version_unref(feed->serving);
+        sim_version_unref(feed->canary);
         lambda__feed_free(feed);
     }
 }
@@ -242,6 +177,19 @@ static void worker_end(struct sim_worker *worker)
     free(worker);
 }
 
+/* A run that is past its deadline no longer counts. */
+static void check_alone(const struct sim_lambda *self, const struct lambda__run *run)
+{
+    const struct lambda__event *event = run->event;
+    for (const struct sim_worker *other = self->workers; other != NULL; other = other->next)
+        if (other->run.feed == run->feed && other->run.timing == LAMBDA__IN_TIME &&
+            other->run.job == LAMBDA__JOB_CALL &&
+            (event->lambda->order == LAMBDA__BY_SHARD ||
+             (event->lambda->order == LAMBDA__BY_KEY && other->run.event->hash == event->hash)))
+            sim_fail("a lambda's event %llu starts beside a run that its order excludes",
+                     (unsigned long long)event->revision);
+}
+
 /* False: there is no job. */
 static bool worker_begin(struct sim_node *node)
 {
@@ -251,6 +199,8 @@ static bool worker_begin(struct sim_node *node)
     sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_WORKER, .run = &worker->run});
     const bool has_job = worker->run.event != NULL;
     if (has_job && worker->run.job != LAMBDA__JOB_ASK) {
+        if (worker->run.job == LAMBDA__JOB_CALL)
+            check_alone(node->lambda, &worker->run);
         LL_APPEND(node->lambda->workers, worker);
         sim_run_begin(worker);
         return true;
@@ -263,18 +213,12 @@ static bool worker_begin(struct sim_node *node)
 
 /* --- Turns --- */
 
-static bool reread(void *arg, struct key_backlog *backlog, size_t *steps)
-{
-    const struct sim_feed *feed = arg;
-    return host_feed_reread(feed->source, backlog, steps);
-}
-
 /* Returns when the next turn is due. */
 static uint64_t work(struct sim_node *node)
 {
     struct sim_lambda *self = node->lambda;
     if (sim_delivery.upgrades && one_in(self->slot.current->absent ? 40 : 200))
-        upgrade(node);
+        sim_versions_change(node);
     sim_lambda_step(node,
                     (struct delivery_input){.fact = self->engine.due_ns <= now_ns() ? DELIVERY_TIME : DELIVERY_INTAKE});
     for (struct sim_worker *worker = self->workers, *next; worker != NULL; worker = next) {
@@ -308,7 +252,7 @@ static void turn(struct sim_event *event)
         sim_lambda_poke(node, MAX(due, sim.now + 1) - sim.now);
     sim_user_turn(&self->user);
     bool kicked = false;
-    for (const struct sim_feed *feed = self->feeds; feed <= self->feeds + sim.group_count; feed++)
+    for (const struct sim_feed *feed = self->feeds; feed < self->feeds + RUN_STREAMS; feed++)
         kicked |= feed->kicked;
     if (kicked && node->up)
         sim_node_round(node);
@@ -321,119 +265,6 @@ void sim_lambda_poke(struct sim_node *node, uint64_t delay_ns)
         return;
     self->poke_ns = sim.now + delay_ns;
     sim_after(delay_ns, turn, node);
-}
-
-/* --- Feeds --- */
-
-static const struct pattern *pattern(void *arg, size_t number)
-{
-    (void)arg;
-    return number == 0 ? watched() : NULL;
-}
-
-/* As the node asks for the order "latest". A key whose newer event still waits for its join supersedes nothing. */
-static bool is_superseded(const struct sim_feed *feed, const struct version *version)
-{
-    struct version newest;
-    const bool was_looking = sim.looking;
-    sim.looking = true;
-    const enum sluice_status status = versions_latest(host_group_versions(feed->node->host, feed->group),
-                                                      (struct slice){version->key, version->key_size}, false, &newest);
-    sim.looking = was_looking;
-    if (status != SLUICE_OK)
-        return false;
-    const bool superseded =
-        newest.version > version->version && (sim_delivery.lateness_ms == 0 || version->time <= feed->sink->inherited);
-    version_release(&newest);
-    return superseded;
-}
-
-static bool offer(void *arg, const struct version *version, const struct run_origin *origin)
-{
-    const struct sim_feed *feed = arg;
-    const struct lambda__offer offered = {
-        .version = version, .origin = origin, .superseded = sim_delivery.latest && is_superseded(feed, version)};
-    return lambda__feed_offer(feed->sink, &offered) != LAMBDA__NO_ROOM;
-}
-
-static bool accepts(void *arg, const struct version *version)
-{
-    const struct sim_feed *feed = arg;
-    return lambda__feed_receiver(feed->sink, version) != NULL;
-}
-
-static void passed(void *arg, uint64_t revision)
-{
-    const struct sim_feed *feed = arg;
-    lambda_feed_passed(feed->sink, revision);
-}
-
-static void feed_start(struct sim_node *node, struct sim_feed *feed)
-{
-    struct sim_lambda *self = node->lambda;
-    const uint64_t from = host_cursor(node->host, feed->group, RUN_LAMBDA) + 1;
-    uint64_t time = 0;
-    (void)versions_applied(host_group_versions(node->host, feed->group), &time);
-    feed->sink = lambda__feed_start(self->slot.current, LAMBDA__FEED_LIVE, feed->group, 1, from, feed->group);
-    ASSERT(feed->sink != NULL);
-    lambda_feed_inherits(feed->sink, host_time(node->host));
-    /* Without either, it is a feed of a cluster below RUN_LEVEL. */
-    if (!sim_delivery.deterministic || self->engine.map_stamp != 0)
-        lambda_feed_generation(feed->sink, time);
-    if (sim_delivery.checkpoints)
-        lambda_feed_allow_deferring(feed->sink, host_checkpoint(node->host, feed->group, sim_run_feed(feed->group)));
-    lambda__feed_resize(feed->sink);
-    if (sim_delivery.placed)
-        feed->sink->peers = ((UINT64_C(2) << sim.node_count) - 2) & ~(UINT64_C(1) << node->id);
-    const struct host_feed_options options = {.group = feed->group,
-                                              .epoch = 1,
-                                              .from = from,
-                                              .pattern = pattern,
-                                              .accepts = accepts,
-                                              .offer = offer,
-                                              .passed = passed,
-                                              .arg = feed};
-    if (host_feed_start(node->host, &options, &feed->source) != SLUICE_OK)
-        sim_fail("node %u cannot feed group %u", node->id, feed->group);
-}
-
-static void feed_stop(struct sim_feed *feed)
-{
-    if (feed->sink != NULL) {
-        atomic_store(&feed->sink->stopped, true);
-        lambda__feed_end(feed->sink);
-    }
-    *feed = (struct sim_feed){.node = feed->node, .group = feed->group};
-}
-
-void sim_lambda_role(struct sim_node *node, uint32_t group, bool leading)
-{
-    if (!sim.lambdas || group == 0)
-        return;
-    struct sim_feed *feed = &node->lambda->feeds[group];
-    if (feed->source != NULL)
-        host_feed_stop(feed->source);
-    feed_stop(feed);
-    feed->leads = leading; /* the host is in the midst of a step: a feed begins at the end of the round */
-}
-
-void sim_lambda_round(struct sim_node *node)
-{
-    struct sim_lambda *self = node->lambda;
-    if (!sim.lambdas || self == NULL || self->slot.current == NULL)
-        return;
-    for (struct sim_feed *feed = self->feeds + 1; feed <= self->feeds + sim.group_count; feed++) {
-        if (feed->leads && feed->sink == NULL)
-            feed_start(node, feed);
-        if (feed->sink != NULL && (feed->kicked || feed->refills)) {
-            feed->refills = !lambda_feed_refill(feed->sink, reread, feed);
-            host_feed_kick(feed->source);
-        }
-        feed->kicked = false;
-    }
-    if (self->engine.owed)
-        sim_lambda_poke(node, 1 + random_below(&sim.random, 100 * NS_PER_US));
-    self->engine.owed = false;
 }
 
 /* --- The process --- */
@@ -464,9 +295,9 @@ void sim_lambda_start(struct sim_node *node)
                                      .map_stamp = sim_delivery.checkpoints || (self->starts + node->id) % 4 != 0,
                                      .slots = &self->slot};
     self->slot = (struct lambda__slot){.delivery = &self->engine, .name = RUN_LAMBDA, .has_peers = sim_delivery.placed};
-    self->slot.current = version_create(self);
-    for (uint32_t group = 1; group <= SIM_GROUPS_MAX; group++)
-        self->feeds[group] = (struct sim_feed){.node = node, .group = group, .leads = self->feeds[group].leads};
+    self->slot.current = sim_version_create(self);
+    for (uint32_t stream = 1; stream < RUN_STREAMS; stream++)
+        self->feeds[stream] = (struct sim_feed){.node = node, .stream = stream, .leads = self->feeds[stream].leads};
     self->user.id = 100 + node->id;
     self->user.wake_at = 0;
     sim.user = &self->user;
@@ -483,8 +314,8 @@ void sim_lambda_stop(struct sim_node *node)
     struct sim_lambda *self = node->lambda;
     if (self == NULL || self->slot.current == NULL)
         return;
-    for (uint32_t group = 1; group <= SIM_GROUPS_MAX; group++)
-        feed_stop(&self->feeds[group]);
+    for (uint32_t stream = 1; stream < RUN_STREAMS; stream++)
+        sim_feed_stop(&self->feeds[stream]);
     struct sluice_client *client = self->user.client;
     self->user.client = NULL;
     sim.user = &self->user;
@@ -500,7 +331,8 @@ void sim_lambda_stop(struct sim_node *node)
                         (struct delivery_input){.fact = DELIVERY_TIME, .now_ns = self->engine.now_ns + NS_PER_MS});
     }
     ASSERT(self->slot.in_flight == 0 && self->engine.working == 0 && self->engine.turns == NULL);
-    version_unref(self->slot.current);
-    self->slot.current = NULL;
+    sim_version_unref(self->slot.current);
+    sim_version_unref(self->slot.canary);
+    self->slot.current = self->slot.canary = NULL;
     delivery_deinit(&self->engine);
 }

@@ -16,18 +16,38 @@
 #define RUN_HANDLED_KEYS 2U /* the first ones */
 #define RUN_WORKERS      2U
 
+static inline bool one_in(uint64_t count)
+{
+    return random_below(&sim.random, count) == 0;
+}
+
+/* A stream is a shard's live events, numbered like its group, or those of its backfill. Each has its own outputs. */
+#define RUN_STREAMS (2 * SIM_GROUPS_MAX + 1)
+static inline bool sim_stream_backfills(uint64_t stream)
+{
+    return stream > SIM_GROUPS_MAX;
+}
+static inline uint32_t sim_stream_group(uint64_t stream)
+{
+    return (uint32_t)(sim_stream_backfills(stream) ? stream - SIM_GROUPS_MAX : stream);
+}
+
 /* The options of this seed's lambda, and how its handler behaves. */
 struct sim_delivery {
     enum lambda__order order; /* of its lines */
     enum { SIM_NO_STATE, SIM_SHARED_STATE, SIM_STATE_BY_KEY } state;
     uint32_t batch, batch_ms, lateness_ms, queue_events;
     bool latest, deterministic, placed, network;
-    bool fails;       /* some runs fail once, some always, and some do not return in time */
-    bool upgrades;    /* now and then a node puts another version into service */
-    bool checkpoints; /* feeds defer events, and report their progress beyond the cursor */
-    bool chains;      /* the cluster has RUN_CHAIN_LEVEL */
-    bool one_shard;   /* all effects of an event go to the shard of its output */
-    bool misled;      /* some hints name the wrong shard */
+    bool fails;                     /* some runs fail once, some always, and some do not return in time */
+    bool upgrades;                  /* now and then a node puts another version into service */
+    bool reorders;                  /* that version may have a stricter order than `order` */
+    bool canaries;                  /* or it is a canary, which is later promoted or dropped */
+    bool internal;                  /* the engine gets some events as timers, and some as replays */
+    bool checkpoints;               /* feeds defer events, and report their progress beyond the cursor */
+    bool chains;                    /* the cluster has RUN_CHAIN_LEVEL */
+    bool one_shard;                 /* all effects of an event go to the shard of its output */
+    struct map_background backfill; /* `started_ns` 0: there is none. If it is split, it holds live results back */
+    bool misled;                    /* some hints name the wrong shard */
 };
 extern struct sim_delivery sim_delivery;
 extern bool sim_delivers;   /* --delivery: every seed has a lambda */
@@ -54,12 +74,13 @@ struct sim_worker {
     bool unread;      /* its state could not be read */
 };
 
-/* One shard's feed on the node that leads it. */
+/* One stream's feed on the node that leads its shard. */
 struct sim_feed {
     struct sim_node *node;
-    uint32_t group;
+    uint32_t stream;
     struct host_feed *source;
     struct lambda_feed *sink;
+    uint64_t passed;
     bool leads, kicked, refills;
 };
 
@@ -70,7 +91,7 @@ struct sim_lambda {
     struct delivery_actions actions;
     struct lambda__slot slot;
     struct sim_worker *workers;
-    struct sim_feed feeds[SIM_GROUPS_MAX + 1];
+    struct sim_feed feeds[RUN_STREAMS];
     uint64_t starts;                             /* of its process */
     uint64_t poke_ns;                            /* when its next turn is due; 0: none is */
     uint64_t without_ledger[SIM_GROUPS_MAX + 1]; /* the highest revision whose effects it has sent without one */
@@ -79,17 +100,32 @@ struct sim_lambda {
 /* lambdas.c */
 void sim_lambda_draw(void);
 uint64_t sim_run_feed(uint32_t group);
+/* Does this seed have the stream? */
+bool sim_has_stream(uint32_t stream);
 void sim_lambda_step(struct sim_node *node, struct delivery_input input);
 /* The node's lambda host gets a turn after so long at the latest. */
 void sim_lambda_poke(struct sim_node *node, uint64_t delay_ns);
 
+/* lambda_versions.c */
+const struct pattern *sim_lambda_pattern(void);
+struct lambda *sim_version_create(struct sim_lambda *self);
+void sim_version_unref(struct lambda *lambda);
+/* Upgrades the lambda on this node, or starts or ends a canary. */
+void sim_versions_change(struct sim_node *node);
+void sim_versions_serve(const struct sim_lambda *self, struct lambda_feed *sink);
+
+/* lambda_feeds.c */
+void sim_feed_stop(struct sim_feed *feed);
+/* While the node is up: it starts again at the end of the round, if the node still leads. */
+void sim_feed_restart(struct sim_feed *feed);
+
 /* lambda_runs.c */
-/* The key to which every run of the group's events writes once. */
-size_t sim_run_output(uint32_t group, char out[16]);
+/* The key to which every run of the stream's events writes once. */
+size_t sim_run_output(uint32_t stream, char out[16]);
 size_t sim_run_extra_key(uint32_t number, char out[16]);
-#define RUN_EXTRA_KEYS 6U
+#define RUN_EXTRA_KEYS 6U /* and as many again for backfills */
 /* The fields of an effect's value, in order. A parked event's ID is RUN_PARKED. */
-enum { RUN_REVISION, RUN_OPERATION, RUN_GROUP, RUN_ID, RUN_INDEX, RUN_COUNT, RUN_COUNTER, RUN_KEY, RUN_FIELDS };
+enum { RUN_REVISION, RUN_OPERATION, RUN_STREAM, RUN_ID, RUN_INDEX, RUN_COUNT, RUN_COUNTER, RUN_KEY, RUN_FIELDS };
 #define RUN_PARKED UINT32_MAX
 /* The worker has got a job other than LAMBDA__JOB_ASK. The second ends it, and fills in its outcome. */
 void sim_run_begin(struct sim_worker *worker);
