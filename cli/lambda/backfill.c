@@ -10,17 +10,23 @@
 #define POLL_US           200000u
 #define POLLS_PER_LOG     25u /* between progress lines where standard error is no terminal */
 
-static void show_progress(const char *name, const json_t *backfill, unsigned poll)
+static const json_t *running_of(const json_t *backfill)
 {
-    const json_t *running = json_array_get(json_object_get(backfill, "waits_for"), 0);
-    backfill = running != NULL ? running : backfill;
+    const json_t *earlier = json_array_get(json_object_get(backfill, "waits_for"), 0);
+    return earlier != NULL ? earlier : backfill;
+}
+
+static void show_progress(const char *name, const json_t *newest, unsigned poll)
+{
+    const json_t *backfill = running_of(newest);
     json_int_t done = json_integer_value(json_object_get(backfill, "done"));
     json_int_t total = json_integer_value(json_object_get(backfill, "total"));
     bool terminal = isatty(STDERR_FILENO) != 0;
     /* The cursor stays at the start of the line, so that whatever is printed next replaces it. */
     if (total > 0 && (terminal || poll % POLLS_PER_LOG == 0))
         (void)fprintf(stderr, "%s: %sbackfill %lld%%, %lld of %lld log entries%s", name,
-                      running != NULL ? "earlier " : "", 100 * done / total, done, total, terminal ? "\033[K\r" : "\n");
+                      backfill != newest ? "earlier " : "", 100 * done / total, done, total,
+                      terminal ? "\033[K\r" : "\n");
 }
 
 /* Once for each stall. */
@@ -37,7 +43,7 @@ static void show_stall(const struct cli_common *common, const char *name, const 
 static int outcome_of(const struct cli_common *common, const char *name, const json_t *status, bool *gap_shown)
 {
     const json_t *backfill = json_object_get(status, "backfill");
-    const char *gap = json_string_value(json_object_get(backfill, "gap"));
+    const char *gap = json_string_value(json_object_get(running_of(backfill), "gap"));
     const char *state = json_string_value(json_object_get(status, "state"));
     const char *error = json_string_value(json_object_get(status, "error"));
     if (gap != NULL && !*gap_shown)

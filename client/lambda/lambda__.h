@@ -36,7 +36,7 @@ struct job *lambda__prepare(const struct job *graph, const struct sluice_call *c
                             void *arg);
 /* Adds "backfill" to a lambda's status, from the cursors in it. */
 void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda);
-/* By that status, has the backfill that is running finished? */
+/* By that status, has the backfill that is running finished? Logs its gap if so. */
 bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda);
 /* Reads the "from" of a manifest: RFC 3339, or nanoseconds since 1970 as a string or a number. Never gives 0. */
 bool lambda__read_from(const struct json_t *value, uint64_t *out);

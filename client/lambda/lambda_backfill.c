@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "client/lambda/lambda__.h"
+#include "core/base/log/log.h"
 #include "protocol/lambda/backfill.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
@@ -57,6 +58,8 @@ static struct progress sum(const json_t *document, const struct map *map, const 
 bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda)
 {
     const struct progress progress = sum(document, map, lambda);
+    if (progress.finished && progress.gap != NULL) /* the status will show the next one instead */
+        LOG_WARN("client", "lambda %s: %s", lambda->name, json_string_value(progress.gap));
     json_decref(progress.gap);
     return progress.finished;
 }

@@ -154,6 +154,15 @@ void lambda_backfill__passed(struct node__feed *feed, uint64_t revision)
     lambda_feed_passed(feed->sink, feed->background.read ? BACKFILL_FINISHED : revision);
 }
 
+bool lambda_backfill__may_grow(const struct node__feed *feed)
+{
+    struct host_closed closed;
+    return feed->background.started_ns != 0 && !feed->background.end_known &&
+           host_close_time(feed->lambdas->node->host, feed->group, (struct slice){"", 0}, feed->background.to_ns,
+                           &closed) &&
+           closed.closed_time < feed->background.to_ns;
+}
+
 bool lambda_backfill__finished(const struct node__feed *feed)
 {
     return feed->background.read && lambda_feed_settled(feed->sink) >= BACKFILL_FINISHED;

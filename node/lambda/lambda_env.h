@@ -94,6 +94,8 @@ void lambda_backfill__record_gap(const struct node__feed *feed);
 bool lambda_backfill__obsolete(const struct node__feed *feed);
 /* For a background feed, in place of lambda_feed_passed. */
 void lambda_backfill__passed(struct node__feed *feed, uint64_t revision);
+/* Is it a background feed whose range can still get a write that is being committed? */
+bool lambda_backfill__may_grow(const struct node__feed *feed);
 /* Is it a background feed that needs its shard no more? */
 bool lambda_backfill__finished(const struct node__feed *feed);
 

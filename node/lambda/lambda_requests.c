@@ -214,8 +214,8 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
                  (int)(header->body_size < sizeof(name) ? header->body_size : sizeof(name) - 1),
                  header->body_size == 0 ? "" : (const char *)body);
         for (const struct node__feed *feed = self->feeds; feed != NULL; feed = feed->next)
-            lambda_feed_reading(feed->sink,
-                                !feed->triggers && !feed->background.read && host_feed_reading(feed->source));
+            lambda_feed_reading(feed->sink, !feed->triggers && !feed->background.read &&
+                                                (lambda_backfill__may_grow(feed) || host_feed_reading(feed->source)));
         char *text = lambda_host_status(self->host, header->body_size == 0 ? NULL : name);
         if (text != NULL && header->body_size == strlen(name) + 1) /* a window asks: see client/lambda/pipeline.c */
             text = with_closed_times(node->host, text);

@@ -4,10 +4,15 @@
 #include "core/lambda/commit/commit__.h"
 #include "protocol/lambda/backfill.h"
 
+static const struct lambda *newest_version(const struct lambda_feed *feed)
+{
+    return feed->slot->upcoming != NULL ? feed->slot->upcoming : feed->slot->current;
+}
+
 /* The feed that runs the lambda's backfill in the shard of this live feed, or NULL. */
 static struct lambda_feed *backfilling(struct lambda_feed *live)
 {
-    const struct lambda *lambda = live->slot->upcoming != NULL ? live->slot->upcoming : live->slot->current;
+    const struct lambda *lambda = newest_version(live);
     if (lambda == NULL || lambda->background.started_ns == 0)
         return live;
     struct lambda_feed *feed = live->slot->feeds;
@@ -79,12 +84,16 @@ void lambda__backfill_show(struct lambda_feed *feed, json_t *entry)
     const struct lambda_backfill *backfill = &feed->backfill;
     uint64_t next = lambda__feed_cursor(feed) + 1, behind = atomic_load(&feed->behind_from);
     next = next < backfill->first ? backfill->first : next > backfill->end ? backfill->end : next;
+    /* The end was found before the last writes of the range had committed. The next backfill must wait for those. */
+    const bool grown = next == backfill->end && feed->background != 0 &&
+                       newest_version(feed)->background.next != NULL &&
+                       (atomic_load(&feed->reading) || atomic_load(&feed->queued_events) > 0);
     const char *gap = backfill->gap;
     if (gap == NULL && behind != 0 && behind < backfill->end)
         gap = "retention dropped versions before the backfill reached them";
     json_object_set_new(
         entry, "backfill",
         json_pack("{s:I, s:I, s:s*, s:o*}", "done", (json_int_t)(next - backfill->first), "total",
-                  (json_int_t)(backfill->end - backfill->first), "gap", gap, "started_ns",
+                  (json_int_t)(backfill->end - backfill->first + grown), "gap", gap, "started_ns",
                   feed->background != 0 ? json_sprintf("%llu", (unsigned long long)feed->background) : NULL));
 }
