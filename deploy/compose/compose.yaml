@@ -54,7 +54,7 @@ x-environment: &environment
   # The absence after which a node's replicas move to a spare node, or never.
   SLUICE_REPLACE_AFTER: ${SLUICE_REPLACE_AFTER:-} # default: 15m, but never in a cluster founded below level 5
   SLUICE_LOG_FORMAT: ${SLUICE_LOG_FORMAT:-} # text (default) or json
-  SLUICE_LAMBDA_CAPS: ${SLUICE_LAMBDA_CAPS:-} # such as network=yes, for lambdas that call a webhook
+  SLUICE_LAMBDA_CAPS: ${SLUICE_LAMBDA_CAPS:-} # such as network=yes, which also needs SLUICE_FABRIC_INTERNAL=false
   SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source
   SLUICE_ALLOW_INPROCESS: "yes" # whoever may upload a lambda is trusted; "no": lambdas run in processes of their own
 
@@ -220,6 +220,6 @@ volumes:
 
 networks:
   fabric:
-    internal: true
+    internal: ${SLUICE_FABRIC_INTERNAL:-true} # false gives the nodes, and so their lambdas, a route to other machines
   outside:
   farm:

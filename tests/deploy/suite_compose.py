@@ -8,11 +8,13 @@ import struct
 import pytest
 import sluice
 import yard_example
+from gate_example import Gate
 from harness import BUILD
 from testbed import cache, docker
 from testbed.chart import IMAGE
 from testbed.client import Store
-from testbed.system import ROOT, run, wait_for
+from testbed.sites import BACKUPS, ComposeSite
+from testbed.system import ROOT, other_machine, run, wait_for
 from video import encode
 
 MEAN = """
@@ -54,15 +56,19 @@ def compose(engine):
 
 @pytest.fixture(scope="module")
 def follow(engine, compose):
-    """Runs the shell commands of a section of deploy/README.md as they are written."""
+    """Runs the shell commands of sections of deploy/README.md as they are written, in one shell."""
 
-    def section(heading):
+    def commands_of(heading):
         text = re.search(rf"(?ms)^#+ {heading}$(.*?)(?=^#+ |\Z)", (ROOT / "deploy/README.md").read_text()).group(1)
         commands = "".join(re.findall(r"(?ms)^```sh\n(.*?)^```", text))
         assert commands, f"the section {heading} has no commands"
+        return commands
+
+    def sections(*headings):
+        commands = "".join(map(commands_of, headings))
         return run("bash", "-exc", f"export COMPOSE_FILE=deploy/compose/compose.yaml\n{commands}", env=engine.env, cwd=ROOT, timeout=1800)
 
-    return section
+    return sections
 
 
 @pytest.fixture(scope="module")
@@ -233,3 +239,19 @@ def test_an_mqtt_message_reaches_the_cloud_through_the_edge(store, engine, compo
     wait_for(lambda: compose("--profile", "edge", "up", "--wait", check=False).returncode == 0, 120, "a repeated start")
     compose("exec", "-T", "edge", "sh", "-c", "printf open | sluice put farm/commands/gate")
     assert compose("exec", "-T", "broker", "mosquitto_sub", "-t", "commands/gate", "-C", "1", "-W", "120").stdout == "open\n"
+
+
+def test_the_gate_example_works_survives_a_kill_and_reports_a_camera(engine, compose, follow, tmp_path, monkeypatch):
+    """The devices are on another machine, because even a container of an internal network can reach its own host."""
+    compose("--profile", "*", "down", "--volumes")
+    with other_machine("10.79.0") as network, Gate(tmp_path, "10.79.0.2", network, patience_s=180) as gate:
+        gate.edit({"backups: backups": f"backups: {BACKUPS}"})
+        run("chmod", "-R", "a+rX", gate.folder)
+        monkeypatch.setitem(engine.env, "SLUICE_SITE", str(gate.folder))
+        compose("up", "--wait")
+        follow("Let lambdas use the network", "Run a site")
+        gate.attach(ComposeSite(engine, compose), "http://127.0.0.1:8080")
+        gate.check_join_alert_and_backup()
+        gate.check_recovery_from_a_kill()
+        gate.check_the_daily_report()
+        gate.check_an_unplugged_camera()

@@ -83,3 +83,30 @@ def private_network():
             yield
         finally:
             assert libc.setns(original.fileno(), CLONE_NEWNET) == 0
+
+
+@contextlib.contextmanager
+def other_machine(network):
+    """Adds a machine with the address `network`.2 to a private network, and yields a context manager that moves this thread there."""
+
+    @contextlib.contextmanager
+    def there():
+        with open("/proc/thread-self/ns/net", "rb") as here:
+            assert libc.setns(other.fileno(), CLONE_NEWNET) == 0
+            try:
+                yield
+            finally:
+                assert libc.setns(here.fileno(), CLONE_NEWNET) == 0
+
+    with contextlib.ExitStack() as stack:
+        with private_network():
+            other = stack.enter_context(open("/proc/thread-self/ns/net", "rb"))
+        run("ip", "link", "add", "lan", "type", "veth", "peer", "name", "eth0", "netns", f"/proc/{os.getpid()}/fd/{other.fileno()}")
+        stack.callback(run, "ip", "link", "delete", "lan")
+        run("ip", "address", "add", f"{network}.1/24", "dev", "lan")
+        run("ip", "link", "set", "lan", "up")
+        with there():
+            run("ip", "address", "add", f"{network}.2/24", "dev", "eth0")
+            run("ip", "link", "set", "eth0", "up")
+            run("ip", "route", "add", "default", "via", f"{network}.1")
+        yield there
