@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/versions/backdated.h"
 #include "tests/sim/lambdas.h"
 
 void sim_run_history(const char *key, size_t size, versions_visit visit, void *arg)
@@ -63,6 +64,8 @@ static bool collect_output(void *arg, const struct version *version)
     if (version->version != outputs->last + 1)
         outputs->count = 0;
     outputs->last = version->version;
+    if (version_is_restated(version)) /* the current value again, after a backfill's write to the history */
+        return true;
     parse(version, fields);
     add(outputs, (struct event){fields[RUN_REVISION], (uint32_t)fields[RUN_OPERATION], (uint32_t)fields[RUN_KEY],
                                 fields[RUN_COUNTER]});
@@ -220,6 +223,8 @@ struct seen {
 static bool collect(void *arg, const struct version *version)
 {
     struct seen seen = {.shard = sim_group_of(version->key, version->key_size), .revision = version->revision};
+    if (version_is_restated(version))
+        return true;
     parse(version, seen.field);
     ASSERT(bytes_append(arg, &seen, sizeof(seen)) == SLUICE_OK);
     return true;

@@ -35,6 +35,8 @@ static void compute(struct sim_worker *worker)
     uint64_t took_ns = 1 + random_below(&sim.random, 200 * NS_PER_US);
     if (sim_delivery.placed)
         took_ns = (slow ? 8 : 1) * (2 * NS_PER_MS + 10 * took_ns);
+    if (sim_delivery.reorders && one_in(4)) /* it outlasts the commits of other keys */
+        took_ns += random_below(&sim.random, 50 * NS_PER_MS);
     if (sim_delivery.fails && random_below(&sim.random, 200) == 0)
         took_ns = random_below(&sim.random, 1200 * NS_PER_MS);
     worker->ends_ns = sim.now + took_ns;

@@ -217,7 +217,7 @@ static bool worker_begin(struct sim_node *node)
 static uint64_t work(struct sim_node *node)
 {
     struct sim_lambda *self = node->lambda;
-    if (sim_delivery.upgrades && one_in(self->slot.current->absent ? 40 : 200))
+    if (sim_delivery.upgrades && one_in(self->slot.current->absent || sim_delivery.reorders ? 40 : 200))
         sim_versions_change(node);
     sim_lambda_step(node,
                     (struct delivery_input){.fact = self->engine.due_ns <= now_ns() ? DELIVERY_TIME : DELIVERY_INTAKE});
