@@ -239,7 +239,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
         if (good && i == sizeof(known) / sizeof(known[0]) && lambda_option_find(name) == NULL) {
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
-                        "isolation, order, enabled, signature, canary, object, from, pins, renamed_from, "
+                        "isolation, order, enabled, signature, canary, object, from, to, in_order, pins, renamed_from, "
                         "permissions" LAMBDA_OPTION_NAMES "%s",
                         name,
                         self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)

@@ -15,6 +15,7 @@
 #include "protocol/lambda/placement.h"
 #include "protocol/lambda/run.h"
 #include "protocol/lambda/run_load.h"
+#include "protocol/map/rename.h"
 
 #define LAMBDAS_MAX 256u
 
@@ -227,7 +228,10 @@ enum sluice_status change__lambda_put(struct edit *edit)
         status = change__lambda_fill(edit, &fresh);
     struct map_lambda *lambda = map_lambda_find(map, name);
     if (status == SLUICE_OK && edit->change->outcome == SLUICE_OK && lambda == NULL) {
-        if (map->lambda_count >= LAMBDAS_MAX)
+        const struct map_lambda *renamed = rename_find(map, name);
+        if (renamed != NULL)
+            change__refuse(edit, SLUICE_CONFLICT, RENAME_NAME_TAKEN, name, renamed->name);
+        else if (map->lambda_count >= LAMBDAS_MAX)
             change__refuse(edit, SLUICE_CONFLICT, "a cluster has at most %u lambdas; remove one", LAMBDAS_MAX);
         struct map_lambda *lambdas = reallocarray(map->lambdas, map->lambda_count + 1, sizeof(*lambdas));
         if (lambdas == NULL)
