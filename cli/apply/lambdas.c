@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "cli/apply/record.h"
 #include "cli/apply/site.h"
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/upload.h"
@@ -147,6 +148,21 @@ static int warn_if_stopped(struct site *site, const struct site_entry *entry)
     return code;
 }
 
+static json_t *backfill_of(json_t *settings)
+{
+    return cli_must(
+        json_pack("{s:O*, s:O*}", "from", json_object_get(settings, "from"), "to", json_object_get(settings, "to")));
+}
+
+/* The store knows only the latest backfill, which a command may have started after the file's. */
+static void recall_backfill(const struct site *site, struct site_entry *entry)
+{
+    const json_t *record = record_find(site, entry->section, entry->renamed_from ?: entry->name);
+    json_auto_t *backfill = backfill_of(entry->wanted);
+    if (entry->current != NULL && json_equal(backfill, json_object_get(record, "written")))
+        json_object_update(entry->current, backfill);
+}
+
 static int plan_lambda(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL, *maybe_secret = cli_must(json_array());
@@ -163,6 +179,7 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
     json_t *current = json_object_get(response, "current");
     entry->current = json_is_object(current) ? json_incref(current) : NULL;
     entry->wanted = json_incref(json_object_get(response, "settings"));
+    recall_backfill(site, entry);
     if (entry->renamed_from != NULL)
         site_change(entry, "name: %s -> %s", entry->renamed_from, entry->name);
     if (!json_equal(json_object_get(current, "sha256"), json_object_get(entry->wanted, "sha256")))
@@ -175,7 +192,10 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         json_object_del(entry->fields, "to");
         json_object_del(entry->fields, "in_order");
         json_object_del(entry->fields, "pins");
+        entry->written = backfill_of(entry->wanted);
     }
+    json_auto_t *before = cli_lambda_before_backfill(&site->common, entry->renamed_from ?: entry->name, entry->fields);
+    cli_lambda_tell_replaced(&site->common, before);
     if (site_changes(entry)) {
         entry->preview = cli_must(json_copy(entry->wanted));
         json_object_set(entry->preview, RENAMED_FROM, json_object_get(entry->fields, RENAMED_FROM));
@@ -213,9 +233,11 @@ static int apply_lambda(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL;
     const int code = upload(site, entry, entry->fields, false, &response);
-    if (code == CLI_OK)
-        cli_lambda_tell_waiting(&site->common, entry->name, entry->fields, "`to: now`");
-    return code == CLI_OK ? site_await_loaded(site, entry, response) : code;
+    if (code != CLI_OK)
+        return code;
+    entry->written = entry->written ?: backfill_of(entry->wanted);
+    cli_lambda_tell_waiting(&site->common, entry->name, entry->fields, "`to: now`");
+    return site_await_loaded(site, entry, response);
 }
 
 const struct site_section site_lambdas = {.name = "lambdas",

@@ -1,9 +1,10 @@
 /* What earlier runs have applied. The store keeps one JSON object for all site files:
  *
- *     {"format": 1, "entries": {"KIND NAME": {"site": SITE, "written": TEXT}}}
+ *     {"format": 1, "entries": {"KIND NAME": {"site": SITE, "written": VALUE}}}
  *
  * SITE is the file that applied the entry last: {"name"}, or {"folder", "file", "variables"} if it has no name, or null
- * if it was read from a pipe. "written" identifies the version of an object. Only an admin of all keys can read it. */
+ * if it was read from a pipe. "written" identifies the version of an object, or is a lambda's {"from", "to"}. Only an
+ * admin of all keys can read it. */
 #ifndef CLI_APPLY_RECORD_H
 #define CLI_APPLY_RECORD_H
 

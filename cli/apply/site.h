@@ -20,7 +20,7 @@ struct site_entry {
     json_t *deletes;          /* a text that says what its shorter retention deletes; NULL: it has none */
     bool lacks_wheels;        /* --diff has not stored them, so no node can load this lambda */
     struct bytes content;     /* a lambda's file, or an object's value */
-    json_t *written;          /* of an object: identifies its version that has the file's value; NULL: none is known */
+    json_t *written;          /* the file's version of an object, or backfill of a lambda; NULL: none is known */
     const char *renamed_from; /* of a lambda: the one in the store that it replaces, or NULL */
     const char *stays;        /* of a leftover: why --prune does not remove it, or NULL */
     bool failed;              /* its error was reported, and later steps skip it */

@@ -10,23 +10,45 @@
 #define POLL_US           200000u
 #define POLLS_PER_LOG     25u /* between progress lines where standard error is no terminal */
 
-static const json_t *running_of(const json_t *backfill)
+/* The lambda's backfills in the order in which they run. NULL: past the last. */
+static const json_t *backfill_at(const json_t *status, size_t index)
 {
-    const json_t *earlier = json_array_get(json_object_get(backfill, "waits_for"), 0);
-    return earlier != NULL ? earlier : backfill;
+    const json_t *last = json_object_get(status, "backfill"), *earlier = json_object_get(last, "waits_for");
+    return index == json_array_size(earlier) ? last : json_array_get(earlier, index);
 }
 
-static void show_progress(const char *name, const json_t *newest, unsigned poll)
+static const char *bound(const json_t *backfill, const char *name)
 {
-    const json_t *backfill = running_of(newest);
+    return json_string_value(json_object_get(backfill, name)) ?: "";
+}
+
+static bool is_unfinished(const json_t *backfill)
+{
+    return backfill != NULL && !json_is_true(json_object_get(backfill, "finished"));
+}
+
+/* The backfill `own`, or one that has replaced it. NULL: it has finished, and a later one runs. */
+static const json_t *find_own(const json_t *status, const json_t *own)
+{
+    const json_t *each;
+    if (*bound(own, "to") == '\0') /* a later one hides it */
+        return json_object_get(status, "backfill");
+    for (size_t i = 0; (each = backfill_at(status, i)) != NULL; i++)
+        if (json_is_true(json_object_get(each, "cancelled")) || *bound(each, "to") == '\0' ||
+            (strcmp(bound(each, "from"), bound(own, "from")) <= 0 && strcmp(bound(each, "to"), bound(own, "to")) >= 0))
+            break;
+    return each;
+}
+
+static void show_progress(const char *name, const json_t *backfill, bool is_own, unsigned poll)
+{
     json_int_t done = json_integer_value(json_object_get(backfill, "done"));
     json_int_t total = json_integer_value(json_object_get(backfill, "total"));
     bool terminal = isatty(STDERR_FILENO) != 0;
     /* The cursor stays at the start of the line, so that whatever is printed next replaces it. */
     if (total > 0 && (terminal || poll % POLLS_PER_LOG == 0))
-        (void)fprintf(stderr, "%s: %sbackfill %lld%%, %lld of %lld log entries%s", name,
-                      backfill != newest ? "earlier " : "", 100 * done / total, done, total,
-                      terminal ? "\033[K\r" : "\n");
+        (void)fprintf(stderr, "%s: %sbackfill %lld%%, %lld of %lld log entries%s", name, is_own ? "" : "earlier ",
+                      100 * done / total, done, total, terminal ? "\033[K\r" : "\n");
 }
 
 /* Once for each stall. */
@@ -40,16 +62,17 @@ static void show_stall(const struct cli_common *common, const char *name, const 
 }
 
 /* An exit code, or -1 while the backfill goes on. */
-static int outcome_of(const struct cli_common *common, const char *name, const json_t *status, bool *gap_shown)
+static int outcome_of(const struct cli_common *common, const char *name, const json_t *status, const json_t *backfill,
+                      bool *gap_shown)
 {
-    const json_t *backfill = json_object_get(status, "backfill");
-    const char *gap = json_string_value(json_object_get(running_of(backfill), "gap"));
+    const char *gap = json_string_value(json_object_get(backfill, "gap"));
     const char *state = json_string_value(json_object_get(status, "state"));
     const char *error = json_string_value(json_object_get(status, "error"));
     if (gap != NULL && !*gap_shown)
         cli_complain(common, "%s: %s", name, gap);
     *gap_shown = *gap_shown || gap != NULL;
-    if (backfill == NULL || state == NULL || strcmp(state, "failed") == 0 || strcmp(state, "disabled") == 0) {
+    if (backfill_at(status, 0) == NULL || state == NULL || strcmp(state, "failed") == 0 ||
+        strcmp(state, "disabled") == 0) {
         cli_complain(common, "%s: the backfill has stopped: %s", name,
                      error != NULL ? error : "the lambda was disabled or replaced");
         return CLI_ERROR;
@@ -58,7 +81,7 @@ static int outcome_of(const struct cli_common *common, const char *name, const j
         cli_complain(common, "%s: the backfill was cancelled", name);
         return CLI_ERROR;
     }
-    if (!json_is_true(json_object_get(backfill, "finished")))
+    if (is_unfinished(backfill))
         return -1;
     if (isatty(STDERR_FILENO))
         (void)fputs("\033[K", stderr);
@@ -84,30 +107,42 @@ static json_t *fetch_status(const struct cli_common *common, const char *name)
 
 json_t *cli_lambda_before_backfill(const struct cli_common *common, const char *name, const json_t *manifest)
 {
-    return json_object_get(manifest, "from") != NULL ? fetch_status(common, name) : NULL;
+    return json_object_get(manifest, "from") != NULL && json_object_get(manifest, "to") == NULL
+               ? fetch_status(common, name)
+               : NULL;
 }
 
-void cli_lambda_tell_replaced(const struct cli_common *common, const json_t *before, const json_t *manifest)
+void cli_lambda_tell_replaced(const struct cli_common *common, const json_t *before)
 {
-    const json_t *backfill = json_object_get(before, "backfill");
-    const char *from = json_string_value(json_object_get(backfill, "from"));
     const json_int_t queued = json_integer_value(json_object_get(before, "queued"));
-    const bool beside = json_object_get(manifest, "to") != NULL;
-    const bool unfinished = from != NULL && !json_is_true(json_object_get(backfill, "finished"));
-    if (unfinished && !beside)
-        cli_complain(common, "this replaces the unfinished backfill from %s; repeat what the new one does not cover",
-                     from);
-    else if (unfinished && json_object_get(backfill, "to") != NULL)
-        cli_complain(
-            common, "the backfill from %s is unfinished; the new one follows it, or replaces it if it covers its range",
-            from);
-    else if (queued > 0 && !beside)
-        cli_complain(common, "%lld events were waiting; those before the start of this backfill are skipped", queued);
+    const json_t *each;
+    for (size_t i = 0; (each = backfill_at(before, i)) != NULL; i++)
+        if (is_unfinished(each))
+            cli_complain(
+                common,
+                "warning: this ends the unfinished backfill from %s%s%s; repeat what the new one does not cover",
+                bound(each, "from"), *bound(each, "to") != '\0' ? " to " : "", bound(each, "to"));
+    if (queued > 0)
+        cli_complain(common, "warning: %lld events are waiting; those before the start of this backfill are skipped",
+                     queued);
+}
+
+static void tell_queued(const struct cli_common *common, const char *name)
+{
+    json_auto_t *status = fetch_status(common, name);
+    for (size_t i = 0; backfill_at(status, i + 1) != NULL; i++) {
+        const json_t *each = backfill_at(status, i);
+        if (is_unfinished(each))
+            cli_complain(common, "this backfill waits for the one from %s to %s", bound(each, "from"),
+                         bound(each, "to"));
+    }
 }
 
 void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, const json_t *manifest,
                              const char *end_option)
 {
+    if (json_object_get(manifest, "to") != NULL)
+        tell_queued(common, name);
     if (json_object_get(manifest, "from") == NULL || json_object_get(manifest, "to") != NULL ||
         json_object_get(manifest, "in_order") != NULL)
         return;
@@ -123,16 +158,19 @@ void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, 
 int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path)
 {
     bool gap_shown = false, stall_shown = false;
+    json_auto_t *own = NULL;
     int code = -1;
     (void)fflush(stdout);
     for (unsigned poll = 0; code < 0; poll++) {
         json_t *status = NULL;
         code = http_get_json(common, path, name, &status);
+        own = own != NULL ? own : json_incref(json_object_get(status, "backfill"));
+        const json_t *backfill = find_own(status, own), *running = backfill_at(status, 0);
         if (code == CLI_OK)
-            code = outcome_of(common, name, status, &gap_shown);
+            code = outcome_of(common, name, status, backfill, &gap_shown);
         if (code < 0) {
             show_stall(common, name, status, &stall_shown);
-            show_progress(name, json_object_get(status, "backfill"), poll);
+            show_progress(name, running, running == backfill, poll);
             usleep(POLL_US);
         }
         json_decref(status);

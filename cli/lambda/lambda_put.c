@@ -337,8 +337,8 @@ static void add_settings(const struct lambda *self, json_t *manifest)
 
 static void tell_waiting(const struct lambda *self, const char *name, const json_t *manifest, const json_t *before)
 {
-    cli_lambda_tell_replaced(&self->common, before, manifest);
-    if (!self->from_now)
+    cli_lambda_tell_replaced(&self->common, before);
+    if (!self->from_now || self->to[0] != '\0')
         cli_lambda_tell_waiting(&self->common, name, manifest, "--to now");
 }
 

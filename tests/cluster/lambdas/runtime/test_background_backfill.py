@@ -3,6 +3,7 @@
 import base64
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import sluice
@@ -123,7 +124,7 @@ def start_stuck_range(cluster, folder, name):
 
 def test_backfills_wait_for_an_unfinished_one_and_then_run_in_turn(cluster, tmp_path):
     times = start_stuck_range(cluster, tmp_path, "turns")
-    assert "the new one follows it" in cluster.cli("lambda", "set", "turns", "--from", times[2], "--to", times[3], "--no-wait").stderr
+    assert "this backfill waits for the one from" in cluster.cli("lambda", "set", "turns", "--from", times[2], "--to", times[3], "--no-wait").stderr
     assert start_range(cluster, "turns", times[0], times[0]).status == 200
     put(cluster, "turns/a", b"new")
     assert runs(cluster, 1, "turns", 2) == [5, 7]
@@ -141,6 +142,23 @@ def test_a_backfill_replaces_only_those_whose_range_it_covers(cluster, tmp_path)
     assert start_range(cluster, "covers", times[3], "now", config={"edition": 2}).status == 200
     finish(cluster, "covers")
     assert runs(cluster, 2, "covers") == [1, 4, 5, 6]
+
+
+def test_a_command_returns_when_its_own_backfill_has_finished(cluster, tmp_path):
+    times = [put(cluster, "own/a", value)["time_ns"] for value in (b"fine", b"old")]
+    install(cluster, tmp_path, "own", 1, stuck="old", pause=3)
+    with ThreadPoolExecutor() as threads:
+        first = threads.submit(cluster.cli, "lambda", "set", "own", "--from", times[0], "--to", times[0])
+        wait_status(cluster, "own", lambda now: now.get("backfill", {}).get("total"))
+        assert start_range(cluster, "own", times[1], times[1]).status == 200
+        assert "backfill finished" in first.result().stdout
+    assert runs(cluster, 1, "own") == [1] and not status(cluster, "own")["backfill"]["finished"]
+
+
+def test_a_plain_backfill_names_each_one_that_it_ends(cluster, tmp_path):
+    times = start_stuck_range(cluster, tmp_path, "ends")
+    assert start_range(cluster, "ends", times[0], times[0]).status == 200
+    assert cluster.cli("lambda", "set", "ends", "--from", "now").stderr.count("this ends the unfinished backfill") == 2
 
 
 def test_waiting_backfills_have_a_limit_and_are_cancelled_together(cluster, tmp_path):

@@ -129,4 +129,23 @@ def test_a_renamed_lambda_keeps_its_cursor_and_is_no_leftover(store, apply):
     store.wait_for(lambda: client.get("gate/out/a").body == b"2", 60, "the waiting event is lost")
     assert client.get("gate/out/a").headers["Sluice-Version"] == "2"
     assert apply(renamed).stdout == "0 changed, 1 unchanged\n"
+    assert "keeps its first name reserved" in apply(site % ("decide", ""), "--diff", status=1).stderr
     assert removals(apply("pools: {}", "--prune", "--json")) == ["lambda sorter"]
+
+
+@pytest.mark.parametrize(("fields", "options"), [("", ["--from", "now"]), (", to: now", ["--from", "1", "--to", "2"])])
+def test_a_commands_backfill_does_not_make_the_file_repeat_its_own(store, apply, fields, options):
+    site = f"lambdas:\n  once: {{file: {RELAY}, from: %d{fields}, config: {{from: once/in/, to: once/out/}}}}"
+    apply(site % 0)
+    store.cli("lambda", "set", "once", *options)
+    assert apply(site % 0).stdout == "0 changed, 1 unchanged\n"
+    assert "update lambda once" in apply(site % 1700000000000000000).stdout
+    apply("pools: {}", "--prune")
+
+
+def test_a_file_says_which_backfills_its_own_would_end(store, apply):
+    site = f"lambdas:\n  ends: {{file: {RELAY}, config: {{from: ends/in/, to: ends/out/}}, %s}}"
+    apply(site % "from: 0, to: now")
+    store.cli("lambda", "disable", "ends")
+    assert "this ends the unfinished backfill" in apply(site % "from: 1700000000000000000", "--diff").stderr
+    apply("pools: {}", "--prune")
