@@ -6,7 +6,8 @@
  *
  * A listed version that is late or out of order is not its key's last reading, so a backup *carries* that reading with
  * it. A key's numbers have no gaps. Unless the reading directly precedes the listed version, the backup therefore has a
- * *renumbered copy*: it takes the preceding number, and is backdated, so that it is never the key's current value. */
+ * *renumbered copy*: it takes the preceding version's number and commit timestamp, and is backdated, so that it is
+ * never the key's current value. If a hold keeps the preceding version, that one carries the reading instead. */
 #ifndef PROTOCOL_RESTORED_ORDER_H
 #define PROTOCOL_RESTORED_ORDER_H
 
@@ -48,6 +49,8 @@ static inline uint64_t order_tag(uint32_t order)
 #define WIRE_RESTORED_TIED     64U
 #define WIRE_RESTORED_ALL_KEYS 128U
 #define WIRE_RESTORED_CLASS    0x7f00U
+/* Also there: the rule that closes a gap after a held version spares the carried readings. */
+#define WIRE_RESTORED_SPARES 0x8000U
 
 static inline void restored_set_order(struct wire_operation *operation, struct wire_restored *head, uint64_t tag)
 {
@@ -58,6 +61,7 @@ static inline void restored_set_order(struct wire_operation *operation, struct w
         head->flags |= WIRE_RESTORED_IN_ORDER | (order == ORDER_TIED ? WIRE_RESTORED_TIED : 0);
     else
         operation->reserved = (uint16_t)(order << 8);
+    operation->reserved |= WIRE_RESTORED_SPARES;
 }
 
 /* The class with its flag ORDER_NEAR, or 0. */

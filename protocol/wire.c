@@ -104,7 +104,8 @@ static enum sluice_status check_operation(const struct wire_operation *operation
     uint32_t known = OPERATION_FLAGS | (operation->kind == WIRE_DELETE ? WIRE_EXPIRED | WIRE_PURGE : WIRE_TENTATIVE);
     if (wire_is_chained(operation))
         known = WIRE_BULK | WIRE_OBJECT_TIME | WIRE_TENTATIVE;
-    const uint32_t reserved = operation->reserved & (head != 0 ? ~WIRE_RESTORED_CLASS : UINT32_MAX);
+    const uint32_t reserved =
+        operation->reserved & (head != 0 ? ~(WIRE_RESTORED_CLASS | WIRE_RESTORED_SPARES) : UINT32_MAX);
     if ((operation->flags & ~known) != 0 ||
         (reserved != 0 && (reserved != WIRE_OPERATION_CALL || operation->kind != WIRE_PUT)))
         return refuse(SLUICE_INVALID, "an operation has an unknown flag", why);

@@ -253,7 +253,8 @@ void versions_ingest_retain(struct versions *self, struct versions_retention ret
     enum sluice_status status = SLUICE_OK;
     bool more = false;
     const struct scope_rules rules = {.retention = &retention};
-    retention.purged_time = 0;
+    if (retention.purged_time != VERSIONS_SPARES_READINGS)
+        retention.purged_time = 0;
     if (self->stored != NULL && self->applied == 0)
         status = store__sweep(self->stored, &rules, self->position, true, &more);
     else if (self->next != NULL && !self->copying)

@@ -107,8 +107,8 @@ bool version_is_renumbered(const struct version *version)
            label.value[0] == RENUMBERED_LETTER;
 }
 
-/* False: the labels have no room for the mark. */
-static bool renumber(struct carried *self, uint64_t number)
+/* Gives it the place of `replaced`. False: the labels have no room for the mark. */
+static bool renumber(struct carried *self, const struct version *replaced)
 {
     struct version *version = &self->version;
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
@@ -122,7 +122,8 @@ static bool renumber(struct carried *self, uint64_t number)
     stored_type_put(&type, self->field);
     version->content_type = self->field;
     version->content_type_size = (uint32_t)stored_type_size(&type);
-    version->version = number;
+    version->version = replaced->version;
+    version->time = replaced->time;
     return true;
 }
 
@@ -145,6 +146,12 @@ static enum sluice_status find_carried(struct versions *self, const struct versi
     /* A reading in the future says nothing about the present. The listed version's order covers that case. */
     if (last.number == 0 || last.number >= listed->version || last.time < last.gone || last.time > at)
         return SLUICE_NOT_FOUND;
+    struct version before;
+    status = versions_by_version(self, key, listed->version - 1, false, &before);
+    if (status != SLUICE_OK)
+        return status;
+    const struct version replaced = {.version = before.version, .time = before.time};
+    version_release(&before);
     status = versions_by_version(self, key, last.number, true, &out->version);
     if (status != SLUICE_OK)
         return status;
@@ -152,7 +159,7 @@ static enum sluice_status find_carried(struct versions *self, const struct versi
     const bool is_alone =
         (flags & VERSION_OBJECT_TIME) == 0 || (version_is_in_order(flags) && (flags & VERSION_TIED) == 0);
     out->order = is_alone ? ORDER_AFTER : ORDER_TIED;
-    if (fits(&out->version, listed) && (last.number == listed->version - 1 || renumber(out, listed->version - 1)))
+    if (fits(&out->version, listed) && (last.number == replaced.version || renumber(out, &replaced)))
         return SLUICE_OK;
     version_release(&out->version);
     return SLUICE_NOT_FOUND;

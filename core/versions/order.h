@@ -20,7 +20,7 @@ struct carried {
     uint32_t order;
     char field[WIRE_STORED_TYPE_BYTES_MAX]; /* the content type of a renumbered copy */
 };
-/* For a listing at `at`, and a version whose order is neither ORDER_AFTER nor ORDER_TIED. NOT_FOUND: there is none. */
+/* For a cut at `at`, and a version whose order is neither ORDER_AFTER nor ORDER_TIED. NOT_FOUND: there is none. */
 enum sluice_status versions_find_carried(struct versions *self, const struct version *listed, uint64_t at,
                                          struct carried *out) SLUICE_MUST_CHECK;
 bool version_is_renumbered(const struct version *version);

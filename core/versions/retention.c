@@ -123,7 +123,7 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     enum sluice_status status = versions__by_time(object->versions, object->key, time, false, &version);
     if (status != SLUICE_OK)
         return status;
-    *out = (struct retention__newest){version.version, version.time, version.flags, version_is_backdated(&version)};
+    *out = retention__newest_of(&version);
     version_release(&version);
     return SLUICE_OK;
 }

@@ -2,7 +2,8 @@
  *
  * Kept are an object's newest versions, without gaps, from a first one on that follows from the rules; and for each
  * hold the version that was the newest then, with the one that came after it, which says until when it was. Where
- * that version, or the newest at the cutoff, is backdated, the current value behind it stays too. */
+ * that version, or the newest at the cutoff, is backdated, the current value behind it stays too. A
+ * restore's rule also spares the reading behind a late one; see VERSIONS_SPARES_READINGS. */
 #ifndef VERSIONS_RETENTION_H
 #define VERSIONS_RETENTION_H
 
@@ -56,10 +57,11 @@ static inline bool retention__purges(const struct versions_retention *self, uint
 
 /* What was an object's newest version at a time, wherever that is looked up. NOT_FOUND: there was none. */
 struct retention__newest {
-    uint64_t number, time;
+    uint64_t number, time, object_time;
     uint32_t flags;
-    bool backdated;
+    bool backdated, stand_in;
 };
+struct retention__newest retention__newest_of(const struct version *version);
 typedef enum sluice_status (*retention__newest_at)(void *arg, uint64_t time, struct retention__newest *out);
 /* The number of the current value behind a backdated version; 0 unless that and all versions between are stored. */
 typedef enum sluice_status (*retention__current_of)(void *arg, const struct retention__newest *backdated,
@@ -67,7 +69,7 @@ typedef enum sluice_status (*retention__current_of)(void *arg, const struct rete
 /* The lowest number of an object's history, holds and what deltas build on aside. */
 struct retention__first {
     uint64_t by_rules;
-    uint64_t kept;      /* lower if the history reaches back to a current value */
+    uint64_t kept;      /* lower if the history reaches back to a current value or a reading */
     uint64_t at_cutoff; /* the newest version then; 0: none */
 };
 /* The callbacks get key->arg. */

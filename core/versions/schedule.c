@@ -423,6 +423,8 @@ static void follow(struct schedule *self, const struct versions_retention *reten
             schedule_rescan(self);
         *known = *rule;
     }
+    if (self->retention.purged_time == VERSIONS_SPARES_READINGS && retention->purged_time != VERSIONS_SPARES_READINGS)
+        schedule_rescan(self);
     for (uint32_t i = 0; i < self->retention.hold_count; i++) {
         const uint64_t hold = self->retention.holds[i];
         if (!retention__holds_between(retention, hold, hold + 1))

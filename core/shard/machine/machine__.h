@@ -204,8 +204,9 @@ void machine__grown(struct machine *self, uint64_t time, struct facts *facts);
 void machine__note_made(struct machine *self, const struct version *made, uint32_t count, struct facts *facts);
 /* Whatever was deleted by that time has gone, as where a backup comes from. Holds may keep it. */
 void machine__purge(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts);
-/* Drops the history before that time, except what holds keep, and lets version numbers skip. Deleted keys stay. */
-void machine__drop_history(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts);
+/* Drops the history before that time, except what holds keep, and lets version numbers skip. Deleted keys stay.
+ * `spares`: see VERSIONS_SPARES_READINGS. */
+void machine__drop_history(struct machine *self, uint32_t scope, uint64_t time, bool spares, struct facts *facts);
 /* Is it one of retention's facts? */
 bool machine__load_retention(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 

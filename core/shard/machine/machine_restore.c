@@ -192,6 +192,7 @@ static bool came_again(const struct version *latest, const struct version *versi
 struct taking {
     const struct wire_restored *head;
     uint32_t lead;   /* see restored_lead */
+    bool spares;     /* see WIRE_RESTORED_SPARES */
     bool alone;      /* in its command */
     bool there;      /* already */
     bool after_gap;  /* the version before it is missing */
@@ -211,7 +212,7 @@ static enum sluice_status drop_earlier(struct machine *self, const struct versio
         return SLUICE_OK;
     if (!wire_restored_in_order(taking->head) ||
         (machine_restored_hold(self, 0, version->time) && floors_count(self->versions) >= RESTORED_HELD_GAPS_MAX)) {
-        machine__drop_history(self, machine__scope_of(self, version), version->time, facts);
+        machine__drop_history(self, machine__scope_of(self, version), version->time, taking->spares, facts);
         return SLUICE_OK;
     }
     taking->crowded = !taking->alone;
@@ -221,6 +222,23 @@ static enum sluice_status drop_earlier(struct machine *self, const struct versio
     if (status == SLUICE_OK && outcome.status != SLUICE_OK)
         machine__purge(self, machine__scope_of(self, version), version->time, facts);
     return status;
+}
+
+/* A cut can lack a held version's successors although it skips no number. A renumbered copy takes the place of one.
+ * So does a current value that stands for a withdrawal, whose order the held version then contradicts. */
+static enum sluice_status close_hidden_gap(struct machine *self, const struct version *latest, struct version *version,
+                                           const struct taking *taking, struct facts *facts)
+{
+    const uint32_t flags = taking->head->flags;
+    const bool contradicted = (flags & WIRE_RESTORED_IN_ORDER) != 0 && !version_is_in_order(version->flags);
+    if (!taking->spares || latest->version == 0 || wire_restored_in_order(taking->head) ||
+        !machine_restored_hold(self, 0, version->time))
+        return SLUICE_OK;
+    if (contradicted || version_is_renumbered(latest))
+        machine__drop_history(self, machine__scope_of(self, version), version->time, true, facts);
+    return contradicted ? versions_restore_order(self->versions, &(struct version){0}, version,
+                                                 (flags & WIRE_RESTORED_TIED) != 0)
+                        : SLUICE_OK;
 }
 
 static enum sluice_status take(struct machine *self, const struct entry *entry, struct version *version,
@@ -261,6 +279,8 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
     if (status == SLUICE_OK && (taking->head->flags & WIRE_RESTORED_IN_ORDER) != 0)
         status = versions_restore_order(self->versions, skips ? &(struct version){0} : &latest, version,
                                         (taking->head->flags & WIRE_RESTORED_TIED) != 0);
+    if (status == SLUICE_OK && !skips && taking->why == NULL)
+        status = close_hidden_gap(self, &latest, version, taking, facts);
     version_release(&latest);
     return status;
 }
@@ -297,6 +317,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         struct version version = machine_version_restored(&view, entry, number);
         struct taking taking = {.head = wire_restored(&view),
                                 .lead = restored_lead(view.operation),
+                                .spares = (view.operation->reserved & WIRE_RESTORED_SPARES) != 0,
                                 .alone = command->operation_count == 1};
         const bool ordered = wire_restored_in_order(taking.head);
         if (machine_prefix_closed(self, view.key, view.operation->key_size)) {

@@ -324,9 +324,12 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
         take_holds(self, &retain, holds);
     }
     const struct scope_state state = scopes__state(self, scope);
+    const uint64_t first_time = state.rules->rules[0].time;
     for (uint32_t i = 0; i < retain.rule_count; i++)
         if (rules[i].time < entry->time)
             versions_retention_rule(state.rules, rules[i].time, rules[i].keep);
+    if (state.rules->purged_time == VERSIONS_SPARES_READINGS && state.rules->rules[0].time != first_time)
+        state.rules->purged_time = 1;
     close_tombstones(self, state, entry->time, (retain.flags & WIRE_RETAIN_TOMBSTONES) != 0);
     keep_rules(self, scope, facts);
     return SLUICE_OK;
@@ -342,14 +345,16 @@ void machine__purge(struct machine *self, uint32_t scope, uint64_t time, struct 
     versions_scope_retain(self->versions, scope, state);
 }
 
-void machine__drop_history(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts)
+void machine__drop_history(struct machine *self, uint32_t scope, uint64_t time, bool spares, struct facts *facts)
 {
     struct versions_retention *state = scopes__state(self, scope).rules;
     if (state->purged_time != 0 && state->rules[0].keep == 1 && state->rules[0].time >= time)
         return;
-    versions_retention_rule(state, time, 1);
+    /* What a policy's rule has dropped must stay so. */
     if (state->purged_time == 0)
-        state->purged_time = 1;
+        state->purged_time =
+            spares && (state->rule_count == 0 || state->rules[0].keep > 1) ? VERSIONS_SPARES_READINGS : 1;
+    versions_retention_rule(state, time, 1);
     keep_rules(self, scope, facts);
     versions_scope_retain(self->versions, scope, state);
 }

@@ -78,7 +78,8 @@ static enum sluice_status append_tagged(struct page *page, const struct version 
 static enum sluice_status append_carried(struct page *page, const struct version *version, size_t size)
 {
     struct carried carried;
-    enum sluice_status status = versions_find_carried(page->replica->versions, version, page->query->at, &carried);
+    const uint64_t cut = page->replaced_only ? page->query->object_version : page->query->at;
+    enum sluice_status status = versions_find_carried(page->replica->versions, version, cut, &carried);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     page->more = page->body.size > 0 && page->body.size + size + carried.version.value_size > WIRE_PAGE_BYTES;
@@ -277,6 +278,13 @@ static bool asks_for_state(const struct wire_query *query)
            (latest || query->from == query->to || query->time_from == query->time_to);
 }
 
+/* Only during a restore is that a renumbered copy, and the restore must see it. */
+static bool asks_for_latest(const struct wire_query *query)
+{
+    return query->flags == WIRE_QUERY_DESCENDING && query->limit == 1 && query->to == UINT64_MAX &&
+           query->time_to == UINT64_MAX;
+}
+
 /* For histories. */
 static bool reading_visit(void *arg, const struct version *version)
 {
@@ -284,7 +292,7 @@ static bool reading_visit(void *arg, const struct version *version)
     const struct wire_query *query = page->query;
     char field[WIRE_STORED_TYPE_BYTES_MAX];
     bool repeats = false, hidden = (query->flags & WIRE_QUERY_AT) != 0 && version->time > query->at;
-    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 && version_is_renumbered(version))
+    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 && version_is_renumbered(version) && !asks_for_latest(query))
         return true;
     if (version_is_restated(version) && !asks_for_state(page->query))
         page->status = versions_repeats(page->replica->versions, version, &repeats);

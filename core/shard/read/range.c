@@ -128,7 +128,8 @@ static enum sluice_status find_order(const struct range *self, const struct vers
         version->time <=
             MAX(versions_cutoffs(versions, UINT64_MAX).time, machine_restored(self->replica->machine)->cut)) {
         const struct slice key = {version->key, version->key_size};
-        is_first = versions_by_version(versions, key, version->version - 1, false, &previous) != SLUICE_OK;
+        is_first = ((version->flags & VERSION_RESTORED) != 0 && version_is_reimported(version->flags)) ||
+                   versions_by_version(versions, key, version->version - 1, false, &previous) != SLUICE_OK;
         if (!is_first)
             version_release(&previous);
     }

@@ -311,7 +311,7 @@ struct store_version {
     uint64_t number, revision, time, object_time;
     uint32_t value_size;
     uint16_t flags;
-    bool packed, backdated;
+    bool packed, backdated, stand_in;
     uint8_t row, rows, copy_parts; /* of its page */
 };
 struct store_drop {

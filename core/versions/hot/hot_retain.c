@@ -102,8 +102,13 @@ static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__
     if (count == 0)
         return SLUICE_NOT_FOUND;
     const struct hot_version *version = &object->versions[object->start + count - 1];
-    *out = (struct retention__newest){object->first + count - 1, version->time, hot_flags(version),
-                                      is_backdated(object, version)};
+    struct version view = {.version = object->first + count - 1,
+                           .time = version->time,
+                           .object_time = version->object_time,
+                           .flags = hot_flags(version)};
+    if ((version->flags & (VERSION_OBJECT_TIME | VERSION_RESTORED)) != 0) /* no other needs its content type */
+        hot_view_of(object, version, view.version, false, &view);
+    *out = retention__newest_of(&view);
     return SLUICE_OK;
 }
 

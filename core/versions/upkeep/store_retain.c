@@ -14,6 +14,7 @@
 #include "core/versions/hash.h"
 #include "core/versions/memory.h"
 #include "core/versions/retention.h"
+#include "protocol/retained.h"
 
 #define SWEEP_OBJECTS   1024u
 #define SWEEP_VERSIONS  4096u
@@ -148,6 +149,8 @@ static void meet(struct sweep *self, struct slice key, struct store_version *out
                                   .flags = row->record.flags,
                                   .packed = self->cursor.page.packed,
                                   .backdated = is_backdated(row),
+                                  .stand_in = restored_is_stand_in((row->record.flags & VERSION_TOMBSTONE) != 0,
+                                                                   row->type, row->record.type_size),
                                   .row = (uint8_t)(self->cursor.number - self->cursor.page.first),
                                   .rows = (uint8_t)self->cursor.page.count,
                                   .copy_parts = copy_parts(self->cursor.page.copy)};
@@ -337,13 +340,19 @@ static bool oldest_from(void *arg, uint64_t number, struct schedule_version *out
     return version.number != 0;
 }
 
+static struct retention__newest newest_of(const struct store_version *version)
+{
+    return (struct retention__newest){version->number, version->time,      version->object_time,
+                                      version->flags,  version->backdated, version->stand_in};
+}
+
 static enum sluice_status newest_at(void *arg, uint64_t time, struct retention__newest *out)
 {
     const struct history *history = arg;
     for (const struct store_version *version = history->versions; version < history->versions + history->count;
          version++)
         if (version->time <= time) {
-            *out = (struct retention__newest){version->number, version->time, version->flags, version->backdated};
+            *out = newest_of(version);
             return SLUICE_OK;
         }
     return SLUICE_NOT_FOUND;
@@ -364,7 +373,7 @@ static enum sluice_status search_newest_at(void *arg, uint64_t time, struct rete
          pages += met.number == self->cursor.page.first) {
         if (met.time > time)
             return SLUICE_OK;
-        *out = (struct retention__newest){met.number, met.time, met.flags, met.backdated};
+        *out = newest_of(&met);
         cursor_prev(&self->cursor);
         meet(self, history->key, &met);
     }
@@ -372,7 +381,7 @@ static enum sluice_status search_newest_at(void *arg, uint64_t time, struct rete
         cold_before(&self->cold, self->group, history->key, time, newest->number, newest->time, false, &found);
     if (status != SLUICE_OK)
         return status;
-    *out = (struct retention__newest){found.version, found.time, found.flags, version_is_backdated(&found)};
+    *out = retention__newest_of(&found);
     version_release(&found);
     return SLUICE_OK;
 }
@@ -467,7 +476,7 @@ static bool pass_by(struct sweep *self, struct schedule *schedule, struct slice 
             return false;
         cursor_next(&self->cursor);
     }
-    if (history.count == 0 || find_first(&history, &first) != SLUICE_OK ||
+    if (history.count == 0 || find_first(&history, &first) != SLUICE_OK || first.kept < first.by_rules ||
         first.kept > history.versions[history.count - 1].number)
         return false;
     const struct schedule_visit visit = {.first = first.kept, .at_cutoff = first.at_cutoff};

@@ -184,7 +184,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         }
         in_parts = in_parts || object->large != NULL;
     }
-    (self->plan.phase == PHASE_CUT ? send_listed : send_page)(self, answer, in_parts);
+    (self->plan.phase == PHASE_RANGE ? send_page : send_listed)(self, answer, in_parts);
 }
 
 static void on_pool(void *arg, const struct sluice_answer *answer)
@@ -242,8 +242,7 @@ void archive__ask_page(struct archive_writer *self)
                                          .deleted = true,
                                          .gaps = plan->by_pool && plan->notes,
                                          .pool = plan->pool};
-        struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from),
-                                 .carries = plan->format_9 && plan->phase == PHASE_CUT};
+        struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from), .carries = plan->format_9};
         if (plan->phase == PHASE_HELD) {
             site.written_from = plan->site.listed + 1;
             site.replaced_by = cut;

@@ -157,7 +157,7 @@ size_t archive__arrange_carried(const struct archive_writer *self, const struct 
 bool archive__is_carried(const struct bytes *records, const struct backup_view *view, size_t next);
 
 /* archive_site.c */
-bool archive__has_hold(const struct archive_writer *self, uint64_t before);
+bool archive__has_hold(const struct archive_writer *self, uint64_t from, uint64_t before);
 void archive__plan_holds(struct archive_writer *self);
 /* Without its hold, a key's delete can vanish after the backup has read the held value. */
 bool archive__holds_changed(const struct archive_writer *self);

@@ -17,8 +17,8 @@ size_t archive__arrange_carried(const struct archive_writer *self, const struct 
     const struct sluice_object *objects = page->objects;
     size_t count = 0;
     for (size_t i = 0; i < page->object_count; i++)
-        /* A held version of the key may have the carried one's number, or hide that versions are missing. */
-        if (is_carried(page, i) ? !archive__has_hold(self, objects[i + 1].time_ns) : in_parts)
+        /* If a hold keeps the version of that number, the backup has it already, with the reading before it. */
+        if (is_carried(page, i) ? !archive__has_hold(self, objects[i].time_ns, objects[i + 1].time_ns) : in_parts)
             out[count++] = objects[i];
     for (size_t i = 0; !in_parts && i < page->object_count; i++)
         if (!is_carried(page, i))

@@ -21,18 +21,18 @@ static bool is_covered(const struct plan *plan, const struct map_hold *hold)
     return hold->live && hold->time <= plan->at && hold->since <= plan->site.holds_epoch;
 }
 
-static uint64_t count_holds(const struct archive_writer *self, uint64_t before)
+static uint64_t count_holds(const struct archive_writer *self, uint64_t from, uint64_t before)
 {
     const struct map *map = sluice__map(self->client);
     uint64_t count = 0;
     for (size_t i = 0; i < map->hold_count; i++)
-        count += is_covered(&self->plan, &map->holds[i]) && map->holds[i].time < before;
+        count += is_covered(&self->plan, &map->holds[i]) && map->holds[i].time >= from && map->holds[i].time < before;
     return count;
 }
 
-bool archive__has_hold(const struct archive_writer *self, uint64_t before)
+bool archive__has_hold(const struct archive_writer *self, uint64_t from, uint64_t before)
 {
-    return self->plan.site.holds != 0 && count_holds(self, before) != 0;
+    return self->plan.site.holds != 0 && count_holds(self, from, before) != 0;
 }
 
 void archive__plan_holds(struct archive_writer *self)
@@ -42,17 +42,17 @@ void archive__plan_holds(struct archive_writer *self)
     for (size_t i = 0; i < map->hold_count; i++)
         if (map->holds[i].live)
             site->holds_epoch = MAX(site->holds_epoch, map->holds[i].since);
-    site->holds = count_holds(self, UINT64_MAX);
+    site->holds = count_holds(self, 0, UINT64_MAX);
 }
 
 bool archive__holds_changed(const struct archive_writer *self)
 {
-    return self->plan.site.holds != 0 && count_holds(self, UINT64_MAX) != self->plan.site.holds;
+    return self->plan.site.holds != 0 && count_holds(self, 0, UINT64_MAX) != self->plan.site.holds;
 }
 
 void archive__note_unheld(struct archive_writer *self, uint64_t before)
 {
-    if (archive__has_hold(self, before))
+    if (archive__has_hold(self, 0, before))
         archive__note(self, json_pack("{s:s, s:s, s:o}", "note", "unheld", "prefix",
                                       sluice__pool_prefix(self->client, self->plan.pool), "time_ns",
                                       archive__time_json(before)));

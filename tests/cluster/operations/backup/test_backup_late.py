@@ -147,9 +147,8 @@ def test_a_restore_names_the_joins_that_lack_a_reading(stores, tmp_path):
     source, target = stores
     with sluice.Client(source.url) as client:
         client.put_many([(f"late/a/{number}", 0) for number in range(1100)])  # more than a page
-    report(source, "late/door", source.now())
-    source.ok("PUT", "holds/audit", {})
-    report(source, "late/door", PAST, PAST + 1)
+    report(source, "late/door", source.now(), PAST)
+    source.put("late/door", bytes(65 << 20), Sluice_Object_Time=str(PAST + 1))
     install_lambda(source, "doors", JOIN, "py", wait_for=["late/"])
     install_lambda(source, "others", JOIN, "py", wait_for=["late/a/"])
     source.cli("backup", tmp_path / "latest")
@@ -194,6 +193,124 @@ def test_readings_survive_retention_a_chain_a_restart_a_mirror_and_a_second_back
     with Mirror("late", target, source, "to") as mirror:
         mirror.add()
         wait_for(lambda: all(read(source, f"copy/{key}") == read(source, key) for key in keys if key.startswith("late/")))
+
+
+@pytest.mark.parametrize("kind", ["import", "replace", "withdraw", "swapped"])
+def test_one_change_after_a_hold_gives_no_wrong_reading(stores, tmp_path, kind):
+    source, target = stores
+    report(source, "k", PAST + 10 * SECOND)
+    if kind in ("replace", "withdraw"):
+        report(source, "k", PAST, PAST + 20 * SECOND)
+    source.ok("PUT", "holds/audit", {})
+    with sluice.Client(source.url) as client:
+        if kind == "swapped":
+            report(source, "k", PAST)
+        elif kind == "withdraw":
+            client.withdraw("k", PAST, PAST + 1)
+        else:
+            client.put_many([("k", 1, PAST)], replace=kind == "replace")
+    source.cli("backup", tmp_path)
+    target.cli("restore", tmp_path)
+    for at in PAST, PAST + 10 * SECOND, target.now():
+        assert reading(target, "k", at) in (410, reading(source, "k", at))
+    assert reading(target, "k", target.now()) != 410
+
+
+def write_around_holds(source):
+    """Each key has readings (r), late writes (l) and deletes (d) before, between and after two holds."""
+    plans = ["rll||", "rl||", "r||l", "r||ll", "r||lll", "rl||l", "rll|l|l", "rll|ll|ll", "r|rrr|", "rr||rll", "r||rl", "|rll|l", "||rll",
+             "l|ll|l", "r|dll|l", "rd||ll", "r||rrr", "rd||l", "r|d|l", "l||l"]
+    keys = [f"late/{plan.replace('|', '-')}" for plan in plans]
+    held = []
+    for part in range(3):
+        for key, plan in zip(keys, plans, strict=True):
+            for write in plan.split("|")[part]:
+                if write == "d":
+                    source.delete(key)
+                else:
+                    report(source, key, source.now() - (write == "l") * 24 * HOUR)
+        if part < 2:
+            held.append(source.ok("PUT", f"holds/h{part}", {})["at_ns"])
+    return keys, held
+
+
+def counts(site, key, start):
+    answer = site.ask("GET", f"aggregates/{key}?clock=event&step=3650d&from={start}")
+    return sum(step["count"] for each in answer.json["series"] for step in each["steps"]) if answer.status == 200 else answer.status
+
+
+@pytest.mark.parametrize("kind", ["persistent", "volatile"])
+def test_holds_cost_no_key_its_reading(tmp_path, kind):
+    with hasty("--root-shards", "1") as source, hasty("--root-shards", "1") as target:
+        pool(source, "late", lateness="1h", kind=kind)
+        keys, held = write_around_holds(source)
+        source.cli("backup", tmp_path)
+        source.cli("backup", "--verify", tmp_path)
+        for _ in range(2):
+            target.cli("restore", tmp_path)
+            check_present(source, target, keys)
+        now = target.now()
+        assert listing(target, "late/", now) == listing(source, "late/", now)
+        for at in held:
+            assert target.values("", at) == source.values("", at)
+        for key in keys:
+            for version in source.ok("GET", f"history/{key}")["versions"]:
+                for query in f"version={version['version']}", f"at={version['time_ns']}", f"clock=event&at={version['object_time_ns']}":
+                    assert read(target, key, query) in (410, read(source, key, query)), (key, query)
+                assert counts(target, key, version["object_time_ns"]) in (410, counts(source, key, version["object_time_ns"])), key
+
+
+@pytest.mark.deep
+def test_readings_behind_holds_reach_a_replica_that_has_lost_its_memory(tmp_path):
+    with hasty() as source, Site("--history-ms-min", "200", nodes=3) as target:
+        pool(source, "late", lateness="1h", kind="volatile")
+        pool(target, "late", lateness="1h", kind="volatile", replicas=3)
+        keys, _ = write_around_holds(source)
+        source.cli("backup", tmp_path)
+        target.cli("restore", tmp_path)
+        target.wait_for_preferred_leaders()
+        number = target.leader_of(keys[0])
+        target.nodes[number].kill()
+        wait_for(lambda: target.leader_of(keys[0]) not in (None, 0, number))
+        target.nodes[number].start()
+        target.wait_for_preferred_leaders()
+        check_present(source, target, keys)
+
+
+@pytest.mark.deep
+def test_readings_behind_holds_last_until_a_policy_removes_them(stores, tmp_path):
+    source, target = stores
+    keys, _ = write_around_holds(source)
+    source.cli("backup", tmp_path / "first")
+    target.cli("restore", tmp_path / "first")
+    for options in (), ("--history",):
+        target.cli("backup", *options, tmp_path / f"second{len(options)}")
+        with Site() as second:
+            second.cli("restore", tmp_path / f"second{len(options)}")
+            check_present(source, second, keys)
+    for name in "h0", "h1":
+        target.ok("DELETE", f"holds/{name}")
+    target.ok("PATCH", "pools/late", {"retention": {"count": 5}})
+    target.nodes[1].kill()
+    target.nodes[1].start()
+    target.wait_ready(60)
+    report(target, "late/clock", *[None] * 7)
+    wait_until_trimmed(target, {"late/clock": 5})
+    check_present(source, target, keys)
+    target.ok("PATCH", "pools/late", {"retention": {"count": 1}})
+    wait_until_trimmed(target, {"late/rll--": 1, "late/r--l": 1})
+    assert reading(target, "late/r--l", target.now()) == 410
+
+
+def repeats_held_time(site, key, held):
+    """Does the version after a held one have the same event time? It could then stand for a withdrawal."""
+    for at in held:
+        before = site.ask("GET", f"history/{key}?to={at}&order=desc&limit=1")
+        after = site.ask("GET", f"history/{key}?from={int(at) + 1}&limit=1")
+        times = [each["object_time_ns"] for page in (before, after) if page.status == 200 for each in page.json["versions"]]
+        if len(times) == 2 and times[0] == times[1]:
+            return True
+    return False
 
 
 def change(site, client, draw, key):
@@ -245,8 +362,8 @@ def test_random_histories_have_their_readings_and_no_wrong_past(stores, tmp_path
     source.cli("backup", tmp_path)
     target.cli("restore", tmp_path)
     compare()
+    check_present(source, target, [key for key in keys if not repeats_held_time(source, key, held)])
     if not holds:
-        check_present(source, target, keys)
         assert listing(target, "", times[-1]) == listing(source, "", times[-1])
     write(2)
     source.cli("backup", "--since", tmp_path, tmp_path)
