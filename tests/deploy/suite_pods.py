@@ -10,9 +10,11 @@ import threading
 import time
 
 import pytest
+from gate_example import Gate
 from harness import BUILD
 from testbed import machine
 from testbed.client import Store
+from testbed.sites import BACKUPS, ChartSite
 from testbed.system import ROOT, wait_for
 
 # The only change to the defaults: their CPU and memory requests do not fit the virtual machine.
@@ -42,10 +44,13 @@ def keep_logs(kube, request):
 def store(kube):
     kube.release("install", *SMALL)
     rolled_out(kube)
-    token = base64.b64decode(kube.get("secret/sluice-tokens")["data"]["admin-token"]).decode()
-    client = Store(kube.get("service/sluice-gateway")["spec"]["clusterIP"], token)
+    client = Store(kube.get("service/sluice-gateway")["spec"]["clusterIP"], admin_token(kube))
     client.must_put("first", b"1")
     return client
+
+
+def admin_token(kube):
+    return base64.b64decode(kube.get("secret/sluice-tokens")["data"]["admin-token"]).decode()
 
 
 def rolled_out(kube):
@@ -162,3 +167,26 @@ def test_nodes_get_the_host_and_zone_of_their_kubernetes_node(kube, store):
     rolled_out(kube)
     wait_for(lambda: labels() == [{"host": host, "zone": "eu-1a"}] * 3, 120, "the zone labels", interval=2)
     store.verify()
+
+
+def test_the_gate_example_works_survives_a_kill_and_reports_a_camera(kube, tmp_path):
+    """It has a release of its own, in place of the shared one. One node and one gateway leave the emulated CPUs to the lambdas."""
+    kube.helm("uninstall", "sluice", "--ignore-not-found", "--wait")
+    kube.use_new_namespace("gate")
+    values = (*SMALL, "--set", "core.replicas=1,core.founders=1,gateway.replicas=1,core.lambdaCaps.network=true")
+    kube.release("install", *values)
+    rolled_out(kube)
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
+             "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
+    kube.kubectl("apply", "--filename", "-", input=json.dumps(claim))
+    with Gate(tmp_path, machine.HOST_IP, patience_s=600) as gate:
+        gate.edit({"isolation: process": "isolation: process, load_timeout_ms: 60s, deadline_ms: 60s"})  # emulated, Python starts slowly
+        (gate.folder / "token").write_text(admin_token(kube) + "\n")
+        site = ChartSite(kube, gate.folder)
+        site.store_secret()
+        kube.release("upgrade", *values, "--set", f"site.secretName=site,site.backupsClaim=backups,site.vars.backups={BACKUPS}")
+        gate.attach(site, f"http://{kube.get('service/sluice-gateway')['spec']['clusterIP']}:8080", admin_token(kube))
+        gate.check_join_alert_and_backup()
+        gate.check_recovery_from_a_kill()
+        gate.check_the_daily_report(margins_s=(150, 400))
+        gate.check_an_unplugged_camera()
