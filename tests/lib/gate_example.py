@@ -150,7 +150,7 @@ class Gate(contextlib.ExitStack):
         self.scale.send("scale", json.dumps({"kg": 45000}))
         self.site.restart()
         self.await_log("site: running")
-        self.await_log("\n0 changed")
+        self.await_log("0 changed, 8 unchanged")
         self.await_text("45000 kg")
         self.await_frames(FRONT, TOP)
         self.check_backups()
