@@ -61,10 +61,12 @@ def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tm
         limit(site, "farm/short", count=1)
         site.ok("PATCH", "pools/farm", {"retention": {"count": 3}})
         write(site, "people/k", "farm/short/k")
-        wait_until_trimmed(site, {"farm/short/k": 1, "farm/k": 3})
+        limited = {"farm/short/k": 1, "farm/k": 3}
+        wait_until_trimmed(site, limited)
         site.cli("backup", "--since", tmp_path, tmp_path)
         for _ in range(2):
             assert "the pool" not in target.cli("restore", tmp_path).stderr
+            wait_until_trimmed(target, limited)  # the full backup has versions that the limits removed later
             assert retained(target, keys) == retained(site, keys)
             assert target.ok("GET", "pools") == site.ok("GET", "pools")
         assert target.values("farm/kept/", times[0]) == site.values("farm/kept/", times[0]) != {}
@@ -77,6 +79,7 @@ def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tm
         site.cli("backup", "--verify", tmp_path)
         with hasty("--root-shards", "1") as later:
             later.cli("restore", tmp_path)
+            wait_until_trimmed(later, limited)
             assert retained(later, keys) == retained(site, keys)
             assert later.ok("GET", "pools") == site.ok("GET", "pools")
             assert later.values("cows/", times[0]) == site.values("cows/", times[0]) != {}
