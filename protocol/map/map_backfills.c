@@ -33,9 +33,13 @@ void map_background_pop(struct map_background *self)
 
 void map_background_clear(struct map_background *self)
 {
-    while (self->next != NULL)
-        map_background_pop(self);
-    map_background_pop(self);
+    for (struct map_background *each = self->next, *next; each != NULL; each = next) {
+        next = each->next;
+        json_decref(each->pins);
+        free(each);
+    }
+    json_decref(self->pins);
+    *self = (struct map_background){0};
 }
 
 const struct map_background *map_background_last(const struct map_background *self)
