@@ -145,6 +145,8 @@ static bool anybody_else(const struct replica *self)
 {
     const struct host *host = self->host;
     uint64_t others = self->paxos.members.voters & ~paxos_mask(host->options.pairs.node);
+    if (host__now(host) < host->pairs.started_ns + LEAVE_NS) /* their heartbeats may be yet to come */
+        return others != 0;
     while (others != 0 && !pairs_alive(&host->pairs, (uint16_t)__builtin_ctzll(others), 0, host__now(host)))
         others &= others - 1;
     return others != 0;
