@@ -482,14 +482,15 @@ void lambda_host_destroy(struct lambda_host *self)
     lambda__keeper_stop(self);
     while (atomic_load(&self->responding) > 0) /* its thread may yet release a lambda */
         usleep(1000);
+    /* A run that returns from now on may release its lambda after the loader has gone. */
+    pthread_mutex_lock(&self->lock);
+    unsigned stuck = self->threads;
+    pthread_mutex_unlock(&self->lock);
     bool loader_left = lambda__loader_stop(self);
     lambda__spawner_stop(self);
     atomic_store(&self->closed, true);
     while (atomic_load(&self->env_calls) > 0)
         usleep(1000);
-    pthread_mutex_lock(&self->lock);
-    unsigned stuck = self->threads;
-    pthread_mutex_unlock(&self->lock);
     unsigned kept = atomic_load(&self->kept);
     if (stuck == 0 && kept == 0 && loader_left) {
         host_free(self);
