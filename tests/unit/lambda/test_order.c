@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "core/base/random.h"
+#include "core/lambda/workers/workers__.h"
 #include "fake.h"
 #include "tests/unit/seed.h"
 
@@ -32,7 +33,6 @@ static struct {
     unsigned most;          /* runs at the same time */
     unsigned early;         /* runs that began before it was their turn */
     bool slow;
-    uint64_t deadline_ns; /* 0: none that a busy machine could miss */
 } bed;
 
 /* Under the lock: has everything happened that the version's order puts before this event? */
@@ -130,7 +130,7 @@ static void open_bed(const char *first, const char *second)
     bed.fake = fake_create();
     options = fake_options(bed.fake);
     options.tries = TRIES;
-    options.deadline_ns = bed.deadline_ns != 0 ? bed.deadline_ns : 100 * NS_PER_S;
+    options.deadline_ns = 100 * NS_PER_S; /* even a busy machine does not miss it */
     cr_assert_eq(lambda_host_create(&options, &bed.host, error, sizeof(error)), SLUICE_OK, "%s", error);
     change(1, 0);
     struct lambda *lambda = fake_lambda(bed.host, "probe");
@@ -281,18 +281,26 @@ static void count_returns(void *arg, uint64_t number, uint64_t time_ns, const ch
         atomic_fetch_add((atomic_uint *)arg, 1);
 }
 
+static void set_deadline(uint64_t deadline_ns)
+{
+    pthread_mutex_lock(&bed.host->lock);
+    bed.host->options.deadline_ns = bed.host->delivery.options.deadline_ns = deadline_ns;
+    lambda__step(bed.host, &(struct delivery_input){.fact = DELIVERY_TIME});
+    lambda__unlock(bed.host);
+}
+
 /* The run that hangs is given up, by the next version too, and then parked. */
 Test(order, by_shard_begins_though_a_run_of_the_version_before_hangs)
 {
     struct lambda_log_subscription *log;
     atomic_uint returned = 0;
-    bed.deadline_ns = 100 * NS_PER_MS;
     open_bed("key", "shard");
     cr_assert_eq(lambda_host_log_subscribe(bed.host, "probe", count_returns, &returned, &log), SLUICE_OK);
     atomic_store(&bed.held, 1);
     offer(1, 0);
     EVENTUALLY(is_running(1), "it does not begin");
     change(2, 0);
+    set_deadline(100 * NS_PER_MS); /* only now, or a slow load would leave no next version to hand it to */
     offer(1, 0);
     offer(2, 0);
     EVENTUALLY(fake_cursor(bed.fake, 1) == 3, "the cursor is at %llu", (unsigned long long)fake_cursor(bed.fake, 1));
