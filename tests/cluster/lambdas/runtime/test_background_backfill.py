@@ -141,7 +141,8 @@ def test_a_backfill_replaces_only_those_whose_range_it_covers(cluster, tmp_path)
     assert start_range(cluster, "covers", times[0], times[0]).status == 200
     assert start_range(cluster, "covers", times[3], "now", config={"edition": 2}).status == 200
     finish(cluster, "covers")
-    assert runs(cluster, 2, "covers") == [1, 4, 5, 6]
+    # The second range starts at once, so the first edition runs it if the second is still loading.
+    assert (runs(cluster, 1, "covers"), runs(cluster, 2, "covers")) in (([5], [1, 4, 5, 6]), ([5, 1], [4, 5, 6]))
 
 
 def test_a_command_returns_when_its_own_backfill_has_finished(cluster, tmp_path):
