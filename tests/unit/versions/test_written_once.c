@@ -214,12 +214,15 @@ Test(written_once, values_that_compress_end_up_in_rocksdb)
     stack_verify(&stack);
 }
 
-/* The reclaim thread collects once after the start. If it ran late, it would take the files that a test expects. */
-static void await_first_collection(struct value_files *files)
+/* Other threads change which files a sweep covers: the reclaim thread collects once after the start, and a lane
+ * closes a full file only after it has reported the write. */
+static void await_other_threads(struct value_files *files)
 {
-    for (bool begun = false; !begun; usleep(1000)) {
+    for (bool idle = false; !idle; usleep(1000)) {
         pthread_mutex_lock(&files->mutex);
-        begun = files->users_known;
+        idle = files->users_known && TAILQ_EMPTY(&files->sets);
+        for (size_t i = 0; i < files->file_count; i++)
+            idle = idle && !files->files[i].open;
         pthread_mutex_unlock(&files->mutex);
     }
 }
@@ -227,11 +230,11 @@ static void await_first_collection(struct value_files *files)
 Test(written_once, a_collection_looks_only_at_the_files_that_have_lost_a_user)
 {
     struct value_sweep sweep;
-    await_first_collection(stack.store->cold.values);
     for (size_t i = 0; i < 20; i++) {
         append(i == 9 || i == 10, frame(i), false);
         commit();
     }
+    await_other_threads(stack.store->cold.values);
     cr_assert_eq(stack_collect(&stack), 20 * FRAME_SPACE);
     stack_keep_newest(&stack, 1);
     cr_assert_eq(value_sweep_begin(stack.store->cold.values, &sweep), SLUICE_OK);
