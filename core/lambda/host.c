@@ -196,8 +196,12 @@ static void joins_follow(struct lambda__slot *slot, const struct map *map)
     struct lambda *const versions[] = {slot->current, slot->upcoming, slot->canary, slot->canary_upcoming};
     bool changed = false;
     for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++) {
-        const uint64_t lateness = versions[i] == NULL ? 0 : wait_for_lateness(versions[i]->options.wait_for, map);
-        changed |= versions[i] != NULL && atomic_exchange(&versions[i]->lateness_ns, lateness) != lateness;
+        if (versions[i] == NULL)
+            continue;
+        const uint64_t lateness = wait_for_lateness(versions[i]->options.wait_for, map);
+        if (lateness != 0 && lateness < atomic_load(&versions[i]->lateness_ns))
+            atomic_store(&versions[i]->lowered_ns, clock_monotonic_ns());
+        changed |= atomic_exchange(&versions[i]->lateness_ns, lateness) != lateness;
     }
     if (changed)
         lambda__versions_follow(slot);

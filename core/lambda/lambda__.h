@@ -100,6 +100,7 @@ struct lambda {
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];
     bool latest;                     /* its order is "latest", see latest.c */
     _Atomic uint64_t lateness_ns;    /* of the pools that it waits for, see join.c */
+    _Atomic uint64_t lowered_ns;     /* the monotonic time when that last fell; 0: never */
     struct lambda__process *loading; /* its first process, until that is ready; the loader's */
     /* host->lock */
     bool absent;                   /* it has no code here, for now or for good, so all of its runs are elsewhere */

@@ -7,6 +7,7 @@ import time
 import pytest
 from delivery_kit import Feeder, kill_leader, names, pool, upload, wait_status
 from designated_kit import Designated
+from fake_clock import FakeClock
 from harness import ROOT, Cluster, Empty
 from lambda_kit import value
 from lambda_upload import install_lambda, lambda_status, upload_lambda
@@ -114,6 +115,21 @@ def test_the_wait_takes_no_worker_and_follows_the_lateness(store):
     assert site.result() == expected
     site.set_lateness("0")
     assert "has no lateness" in wait_status(store, name, lambda now: now["health"]["status"] == "failing")["health"]["summary"]
+
+
+@pytest.mark.deep
+def test_a_lowered_lateness_gives_final_results_although_the_shard_logs_it_later(tmp_path):
+    cluster, clock = Cluster(nodes=1), FakeClock(tmp_path / "clock")
+    cluster.nodes[1].env = cluster.gateway.env = clock.env
+    with cluster:
+        site = Site(cluster)
+        name = site.install()
+        expected = site.shoot("1")
+        wait_status(cluster, name, lambda now: now["queued"] == 1 and now["lag_ns"] > 3 * S)
+        clock.set(-3)  # the change gets a timestamp that the clock has yet to reach
+        time.sleep(2)
+        site.set_lateness("1ms")
+        assert site.result() == expected
 
 
 @pytest.mark.long
