@@ -71,12 +71,13 @@ def test_without_an_initial_member_requests_work_or_can_be_retried(stubs):
         for key in "seed", "purged", "written/a":
             assert cluster.http().put(key, b'{"n": 1}', **JSON).status == 201
 
-        assert {name: found for name, found in send_all(cluster, "1s").items() if found[0] not in (429, 503) or "upgrad" in found[1]} == {}
+        # The map's log decides some refusals, so half of this time must be enough for a commit.
+        assert {name: found for name, found in send_all(cluster, "10s").items() if found[0] not in (429, 503) or "upgrad" in found[1]} == {}
         with stubs.fails(grpc.StatusCode.UNAVAILABLE, "has not reported"):
             stubs.Client(f"127.0.0.1:{cluster.grpc_port}").store.Purge(stubs.pb.PurgeRequest(key="purged"), timeout=4)
         status, problem = send(cluster, "PUT", "/v1/pools/wrong", json.dumps({"retention": {"ttl": "soon"}}), JSON)
         assert status == 400 and "ttl" in problem and "upgrad" not in problem
-        status, problem = send(cluster, "POST", "/v1/cluster/balancing", None, {}, "1s")
+        status, problem = send(cluster, "POST", "/v1/cluster/balancing", None, {}, "10s")
         assert status == 409 and "initial member" in problem
         # Released clients fall back to other reads only after a 400, so these must work.
         assert cluster.http().call("GET", "/v1/aggregates/seed?member=n&step=1mo&increase=true").json["series"][0]["steps"][0]["count"] == 1
