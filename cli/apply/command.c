@@ -9,7 +9,7 @@
 #include "cli/common/confirm.h"
 #include "cli/site/sections.h"
 
-#define FAILED_TIMEOUT_MS 2000U
+#define FAILED_TIMEOUT_MS 10000U
 
 enum { OPTION_DIFF = 256, OPTION_PRUNE, OPTION_VAR, OPTION_VARS, OPTION_SUPERVISED };
 

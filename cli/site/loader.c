@@ -45,10 +45,25 @@ json_t *loader_outline(const struct run_options *options)
 
 /* --- The steps, in their processes --- */
 
+static int run_apply(const struct loader *self, const char *option)
+{
+    const char *program = self->options->program;
+    json_t *first = cli_must(json_pack("[o, s, s]", json_string_nocheck(program), "apply", option));
+    execv(program, child_argv(apply_arguments(self->options, first)));
+    cli_complain(&self->options->common, "cannot start %s: %s", program, strerror(errno));
+    return CLI_ERROR;
+}
+
+/* A faulty file leaves no result. Its errors are replaced by those of a dry run, which also has the store's. */
 static int read_file(const struct loader *self)
 {
     const json_t *outline = loader_outline(self->options);
-    return outline != NULL && json_dumpfd(outline, self->result_fd, JSON_COMPACT) == 0 ? CLI_OK : CLI_ERROR;
+    if (outline != NULL)
+        return json_dumpfd(outline, self->result_fd, JSON_COMPACT) == 0 ? CLI_OK : CLI_ERROR;
+    if (self->options->no_apply || ftruncate(self->output_fd, 0) != 0)
+        return CLI_ERROR;
+    (void)lseek(self->output_fd, 0, SEEK_SET);
+    return run_apply(self, "--diff");
 }
 
 /* CLI_NOT_FOUND: a pool is missing. */
@@ -70,15 +85,6 @@ static int probe_pools(const struct loader *self)
     return code;
 }
 
-static int apply_file(const struct loader *self)
-{
-    const char *program = self->options->program;
-    json_t *first = cli_must(json_pack("[o, s, s]", json_string_nocheck(program), "apply", "--supervised"));
-    execv(program, child_argv(apply_arguments(self->options, first)));
-    cli_complain(&self->options->common, "cannot start %s: %s", program, strerror(errno));
-    return CLI_ERROR;
-}
-
 /* --- Their order --- */
 
 static void retry_in(struct loader *self, uint64_t pause_ns)
@@ -91,7 +97,9 @@ static void begin(struct loader *self, enum loader_step step)
 {
     self->pid = child_fork_captured(log_is_json() || step == LOADER_READ, &self->output_fd);
     if (self->pid == 0)
-        _exit(step == LOADER_READ ? read_file(self) : step == LOADER_PROBE ? probe_pools(self) : apply_file(self));
+        _exit(step == LOADER_READ    ? read_file(self)
+              : step == LOADER_PROBE ? probe_pools(self)
+                                     : run_apply(self, "--supervised"));
     self->step = step;
 }
 

@@ -41,13 +41,12 @@ static char **make_arguments(const struct up_site *self, json_t *first)
     return child_argv(first);
 }
 
-/* In a child, so that the process of the node never holds the site's secrets. */
 bool up_site_check(const struct up_site *self)
 {
     int status = 0, output = -1;
     if (self->path == NULL)
         return true;
-    (void)signal(SIGCHLD, SIG_DFL); /* it is ignored after the crash of a lambda */
+    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, a child leaves no status */
     const pid_t pid = child_fork_captured(log_is_json(), &output);
     if (pid == 0) {
         json_t *first = cli_must(json_pack("[s, s]", "sluice up", "--check-config"));
@@ -60,14 +59,14 @@ bool up_site_check(const struct up_site *self)
     return good;
 }
 
-/* Did a process with this ID check the file before it replaced itself, as it does after the crash of a lambda? */
+/* Did a process with this ID start the site before it replaced itself, as it does after the crash of a lambda? */
 static bool is_restart(void)
 {
     char own[CLI_NUMBER_BYTES];
     (void)snprintf(own, sizeof(own), "%ld", (long)getpid());
-    const char *checked = getenv("SLUICE_SITE_CHECKED_BY");
-    const bool again = checked != NULL && strcmp(checked, own) == 0;
-    (void)setenv("SLUICE_SITE_CHECKED_BY", own, 1);
+    const char *started = getenv("SLUICE_SITE_STARTED_BY");
+    const bool again = started != NULL && strcmp(started, own) == 0;
+    (void)setenv("SLUICE_SITE_STARTED_BY", own, 1);
     return again;
 }
 
@@ -76,10 +75,14 @@ bool up_site_init(struct up_site *self, const struct cli_common *common)
     char program[PATH_MAX] = "";
     if (self->path == NULL)
         return true;
-    /* A file that is being edited must not keep a restarted store down. */
+    /* A file that is being edited must not keep a restarted store down. Its errors wait for the store, which finds some
+     * of them. */
     self->starts = is_restart();
-    if (self->starts == 0 && !up_site_check(self))
+    if (self->starts == 0 && access(self->path, R_OK) != 0) {
+        cli_complain(common, "--site: cannot read %s: %s", self->path, strerror(errno));
         return false;
+    }
+    (void)signal(SIGCHLD, SIG_DFL);
     if (readlink("/proc/self/exe", program, sizeof(program) - 1) < 0) {
         cli_complain(common, "cannot find this program's file: %s", strerror(errno));
         return false;

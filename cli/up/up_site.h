@@ -27,7 +27,7 @@ struct up_site {
 bool up_site_add_option(struct up_site *self, const char *option, const char *value, char error[OPTION_ERROR_BYTES]);
 /* Checks the file without a store. False after a complaint. */
 bool up_site_check(const struct up_site *self);
-/* The same, and prepares to run it against the URL of `common`. Call it before threads start. */
+/* Prepares to run it against the URL of `common`. Call it before threads start. False after a complaint. */
 bool up_site_init(struct up_site *self, const struct cli_common *common);
 /* Starts the site, and restarts it if it has died. Call it every UP_SITE_POLL_MS once the store is ready. False: the
  * file could not be applied at the first start. */

@@ -6,6 +6,7 @@ import functools
 import json
 import os
 import pathlib
+import re
 import signal
 import types
 import zoneinfo
@@ -83,6 +84,38 @@ def test_a_reload_touches_only_what_changed_and_a_faulty_file_nothing(cluster, t
             os.kill(pid := site.pid_of("cams/added"), number)
             wait_for(lambda pid=pid: site.pid_of("cams/added") not in (None, pid), what="the camera is not restarted")
             await_frames(http, "cams/added")
+
+
+FAULTY = """\
+cameras:
+  cams/gate: {source: "rtsp://127.0.0.1/main", buffer: lots}  # the camera's parser finds this error
+objects:
+  limits: {value: {strict: no}}  # the reader of the file
+pools:
+  cams: {lateness: 5}  # the reader of the section
+  scale: {kind: cheap}  # the store
+lambdas:
+  broken: broken.py  # a node
+"""
+
+
+@pytest.mark.parametrize("how", ["apply", "run", "reload", "up"])
+def test_one_run_reports_the_errors_of_the_file_and_of_the_store_once(cluster, tmp_path, how):
+    (tmp_path / "broken.py").write_text("def (")
+    (tmp_path / "site.yaml").write_text(FAULTY)
+    if how == "reload":
+        with supervise(cluster, tmp_path, "name: empty") as site:
+            site.await_log("site: running")
+            (tmp_path / "site.yaml").write_text(FAULTY)
+            site.reload("keeps running as it was")
+        errors = site.log.read_text()
+    elif how == "up":
+        port, grpc = free_ports(2)
+        errors = run_cli("up", "--site", "site.yaml", "--http", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", "--segment-bytes", "8M",
+                         cwd=tmp_path, status=1).stderr
+    else:
+        errors = run_cli(how, "site.yaml", cwd=tmp_path, url=cluster.url, status=1 if how == "apply" else 2).stderr
+    assert sorted(map(int, re.findall(r"site.yaml:(\d+):", errors))) == [2, 4, 6, 7, 9], errors
 
 
 @pytest.mark.parametrize("options", [(), ("--no-apply",)], ids=["applied", "not applied"])
