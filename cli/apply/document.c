@@ -209,12 +209,21 @@ static void warn_of_bare_reference(struct document *self, const yaml_node_t *nod
     }
 }
 
+static void warn_of_invisible_end(struct document *self, const yaml_node_t *node)
+{
+    if (slip_is_invisible(node))
+        warn(self, node, "a text in this line begins or ends with a no-break or zero-width space; delete it");
+}
+
 static json_t *read_plain(struct document *self, const yaml_node_t *node, const char *text, struct position position)
 {
     const bool yes = is_one_of(text, "yes", "on"), no = is_one_of(text, "no", "off");
     const bool from_variable = strstr((const char *)node->data.scalar.value, SOURCE_MARK) != NULL;
     if (is_null(text) && !(from_variable && position.reading == READ_VERBATIM))
         return json_null();
+    if (position.reading != READ_DATA && node->end_mark.line > node->start_mark.line &&
+        strcmp(position.name, "description") != 0)
+        warn(self, node, "this line and the next became one text; begin each item of a list with a dash and a space");
     if (position.reading == READ_TEXT || position.reading == READ_VERBATIM)
         return cli_must(json_string(text));
     if ((yes || no) && position.reading == READ_DATA) {
@@ -246,6 +255,7 @@ static json_t *read_scalar(struct document *self, const yaml_node_t *node)
         return NULL;
     }
     warn_of_bare_reference(self, node);
+    warn_of_invisible_end(self, node);
     if (mark == NULL)
         return spend(self, node, strlen(text)) ? cli_must(json_pack("{s:s}", "plain", text)) : NULL;
     json_t *variable = mark == text ? take_reference(self, node, &text) : NULL;
@@ -276,8 +286,10 @@ static json_t *read_name(struct document *self, const yaml_node_pair_t *pair, co
         source_fail(&self->error, line_of(node), "replace the no-break spaces in this line with ordinary ones");
     else if (alone && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE && strpbrk(text, ":=") != NULL)
         source_fail(&self->error, line_of(node), "expected NAME: VALUE, with a space after the colon");
-    else
+    else {
+        warn_of_invisible_end(self, node);
         return json_incref(name);
+    }
     return NULL;
 }
 

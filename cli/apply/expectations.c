@@ -30,6 +30,10 @@ static int read_notify(struct site_entry *entry)
 {
     const char *text = site_text(entry->fields, "notify");
     text = text != NULL ? text + (text[0] == '/') : "";
+    if (strchr(text, '@') != NULL && strchr(text, '/') == NULL)
+        return site_error(
+            entry->fields, "notify",
+            "notify is a prefix such as notices/, not an address; a lambda can send on what arrives there");
     size_t size = strlen(text);
     size -= size > 0 && text[size - 1] == '/';
     if (text_key_error(text, size) != NULL || size > INPUT_NOTIFY_BYTES_MAX ||

@@ -85,3 +85,17 @@ const yaml_node_t *slip_in_list(yaml_document_t *document, const yaml_node_t *li
     }
     return spaced ? joined : NULL;
 }
+
+bool slip_is_invisible(const yaml_node_t *scalar)
+{
+    static const char *const spaces[] = {"\u00a0", "\u200b", "\u202f", "\u2060", "\ufeff"};
+    const char *text = (const char *)scalar->data.scalar.value;
+    const size_t length = scalar->data.scalar.style == YAML_PLAIN_SCALAR_STYLE ? scalar->data.scalar.length : 0;
+    for (size_t i = 0; i < sizeof(spaces) / sizeof(spaces[0]); i++) {
+        const size_t size = strlen(spaces[i]);
+        if (length >= size &&
+            (memcmp(text, spaces[i], size) == 0 || memcmp(text + length - size, spaces[i], size) == 0))
+            return true;
+    }
+    return false;
+}

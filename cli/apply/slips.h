@@ -14,5 +14,7 @@ const char *slip_in_number(const char *text, const char *name, bool from_variabl
 bool slip_in_pair(yaml_document_t *document, const yaml_node_t *mapping, const yaml_node_pair_t *pair);
 /* In brackets, the first item that seems to be the part of a number after its comma. NULL: there is none. */
 const yaml_node_t *slip_in_list(yaml_document_t *document, const yaml_node_t *list);
+/* Does a scalar without quotes begin or end with an invisible character, as text copied from a web page may? */
+bool slip_is_invisible(const yaml_node_t *scalar);
 
 #endif

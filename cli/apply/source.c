@@ -105,6 +105,24 @@ static void parser_init(yaml_parser_t *parser, struct bytes *text)
     yaml_parser_set_input_string(parser, (const unsigned char *)cli_text(text), text->size);
 }
 
+/* YAML joins a line whose colon has a no-break space with the next one that is not blank or a comment, and fails there.
+ * Returns the number of such a line, or 0. */
+static size_t find_no_break_space(const struct bytes *text, size_t failed_line)
+{
+    const char *at = (const char *)text->data, *const end = at + text->size;
+    size_t found = 0;
+    for (size_t line = 1; line <= failed_line && at < end; line++) {
+        const size_t size = strcspn(at, "\n");
+        const bool has_content = strchr("#\r\n", at[strspn(at, " ")]) == NULL;
+        if (has_content && memmem(at, size, ":\u00a0", 3) != NULL)
+            found = line;
+        else if (has_content && line < failed_line)
+            found = 0;
+        at += size + 1;
+    }
+    return found;
+}
+
 static bool syntax_error(const yaml_parser_t *parser, const struct bytes *text, struct source_error *error)
 {
     if (parser->error == YAML_MEMORY_ERROR)
@@ -116,9 +134,8 @@ static bool syntax_error(const yaml_parser_t *parser, const struct bytes *text, 
         return source_fail(error, line, "invalid YAML: indent with spaces, not with tabs");
     if (parser->error == YAML_SCANNER_ERROR && parser->unread > 0 && *parser->buffer.pointer == '`')
         return source_fail(error, line, "invalid YAML: remove the backticks, or put the text in quotes");
-    const uint8_t *space = memmem(text->data, text->size, ":\u00a0", 3);
-    const size_t space_line = space != NULL ? line_at(text, (size_t)(space - text->data)) : 0;
-    if (space != NULL && space_line <= line && space_line + 1 >= line)
+    const size_t space_line = find_no_break_space(text, line);
+    if (space_line != 0)
         return source_fail(error, space_line, "invalid YAML: replace the no-break space after the colon");
     if (parser->context == NULL)
         return source_fail(error, line, "invalid YAML: %s", parser->problem);

@@ -18,6 +18,7 @@
 #define ENTRIES_MAX    CAMERAS_MAX /* of each section */
 #define FIELDS_MAX     48
 #define NAME_BYTES_MAX 48
+#define OPTION_LETTERS "abcdefghijklmnopqrstuvwxyz-"
 
 enum field_form { FIELD_SWITCH, FIELD_TEXT, FIELD_FILE, FIELD_LIST, FIELD_OWN /* a text that is not an option */ };
 
@@ -90,14 +91,21 @@ static void add_options(struct fields *self, const struct argp_option *table, co
     }
 }
 
-static int refuse_field(const struct fields *self, const json_t *parent, const char *name)
+static int refuse_unknown_fields(const struct fields *self, json_t *given)
 {
     struct bytes names = {0};
+    const char *name;
+    json_t *value;
+    int code = CLI_OK;
     for (size_t i = 0; i < self->count; i++)
         cli_must_status(bytes_printf(&names, "%s%s", i > 0 ? ", " : "", self->items[i].name));
-    (void)site_error(parent, name, "unknown field \"%s\"; expected one of %s", name, cli_text(&names));
+    json_object_foreach(given, name, value)
+    {
+        if (find_field(self, name) == NULL)
+            code = site_error(given, name, "unknown field \"%s\"; expected one of %s", name, cli_text(&names));
+    }
     bytes_free(&names);
-    return CLI_ERROR;
+    return code;
 }
 
 /* --- The three kinds --- */
@@ -223,6 +231,12 @@ static void list_backup_fields(struct fields *out)
     add_options(out, backup_options, " since or-full manifest verify ");
 }
 
+/* Such a path would silently become a folder beside the site file. */
+static bool is_foreign_path(const char *path)
+{
+    return *path == '~' || *path == '$' || strchr(path, '\\') != NULL || path[strcspn(path, ":/")] == ':';
+}
+
 static int finish_backup(struct site *site, const struct site_entry *entry, const json_t *own, json_t *service)
 {
     (void)site;
@@ -237,17 +251,16 @@ static int finish_backup(struct site *site, const struct site_entry *entry, cons
     if (zone_name != NULL && !time_zone_find(zone_name, &zone))
         errors +=
             site_error(entry->fields, "time_zone", "time_zone: expected " TIME_ZONE_EXPECTED "; got: %s", zone_name);
-    if (to != NULL && (strstr(to, "://") != NULL || *to == '~'))
-        errors += site_error(entry->fields, "to", "to: expected the path of a folder, without ~ or a URL's scheme");
+    if (to != NULL && is_foreign_path(to))
+        errors += site_error(entry->fields, "to",
+                             "to: expected the path of a folder on this machine, without ~, $, \\, a host or a scheme");
     if (entry->name[source_name_length(entry->name)] != '\0' || strlen(entry->name) > NAME_BYTES_MAX)
         errors += site_error(NULL, NULL, "its name must be 1 to %d letters, digits, _ and -", NAME_BYTES_MAX);
-    if (errors > 0)
-        return CLI_ERROR;
     json_auto_t *members =
-        cli_must(json_pack("{s:[s], s:i, s:s*}", "operands", to, "at", second, "time_zone", zone_name));
+        cli_must(json_pack("{s:[s], s:i, s:s*}", "operands", to ?: ".", "at", second, "time_zone", zone_name));
     json_object_update(service, members);
     json_object_set_new(service, "input", cli_must(json_sprintf("backups/%s", entry->name)));
-    return CLI_OK;
+    return errors == 0 ? CLI_OK : CLI_ERROR;
 }
 
 static const struct kind kinds[] = {
@@ -270,6 +283,15 @@ static json_t *scalar_text(json_t *value)
     return json_string_length(value) > 0 ? json_incref(value) : NULL;
 }
 
+static void warn_of_slips(const struct site_entry *entry, const char *name, const struct field *field, const char *text)
+{
+    const bool alone = field->form == FIELD_LIST && !json_is_array(json_object_get(entry->fields, name));
+    if (alone && (strchr(text, ',') != NULL || *text == '-' || strncmp(text, "\u2013", 3) == 0))
+        (void)site_error(entry->fields, name, "warning: \"%s\" is one value; write a list as [a, b]", text);
+    if (strcmp(field->name, "subscribe") == 0 && strchr(text, '*') != NULL)
+        (void)site_error(entry->fields, name, "warning: * stands only for itself; the wildcards of MQTT are + and #");
+}
+
 static int read_value(struct site *site, const struct site_entry *entry, const char *name, const struct field *field,
                       json_t *value, json_t *own, json_t *options)
 {
@@ -282,6 +304,7 @@ static int read_value(struct site *site, const struct site_entry *entry, const c
         return site_error(entry->fields, name, "%s has no value; put a value such as # or null in quotes", name);
     if (field->form == FIELD_SWITCH && !option_parse_switch(text, &on, NULL))
         return site_error(entry->fields, name, "%s: expected true or false; got: %s", name, text);
+    warn_of_slips(entry, name, field, text);
     if (field->form == FIELD_OWN)
         json_object_set(own, field->name, scalar);
     else if (field->form != FIELD_SWITCH)
@@ -302,8 +325,8 @@ static int read_fields(struct site *site, const struct site_entry *entry, const 
     {
         const struct field *field = find_field(fields, name);
         if (field == NULL)
-            errors += refuse_field(fields, entry->fields, name);
-        else if (given[field - fields->items] != NULL)
+            continue;
+        if (given[field - fields->items] != NULL)
             errors += site_error(entry->fields, name, "%s is given twice", field->name);
         else
             given[field - fields->items] = name;
@@ -318,15 +341,15 @@ static int read_fields(struct site *site, const struct site_entry *entry, const 
     return errors == 0 ? CLI_OK : CLI_ERROR;
 }
 
-/* Reports the first line of "COMMAND: MESSAGE", with the names of fields for those of options. */
-static void report_refusal(const struct site *site, const struct site_entry *entry, const char *output)
+/* Reports the first line of a parser's message, with the names of fields for those of options. */
+static void report_refusal(const struct site *site, const struct site_entry *entry, const char *refusal)
 {
     struct bytes message = {0};
-    const char *colon = strstr(output, ": ");
-    for (const char *at = colon != NULL ? colon + 2 : output; *at != '\0' && *at != '\n';) {
-        const bool option = strncmp(at, "--", 2) == 0 && (at == output || at[-1] == ' ');
-        at += option ? 2 : 0;
-        const size_t size = option ? strspn(at, "abcdefghijklmnopqrstuvwxyz-") : 1;
+    for (const char *at = refusal; *at != '\0' && *at != '\n';) {
+        const bool dashes = strncmp(at, "--", 2) == 0 && (at == refusal || at[-1] == ' ');
+        const bool option = dashes || (at == refusal && at[strspn(at, OPTION_LETTERS)] == ':' && *at != ':');
+        at += dashes ? 2 : 0;
+        const size_t size = option ? strspn(at, OPTION_LETTERS) : 1;
         char *word = cli_must(strndup(at, size));
         if (option && json_object_get(entry->fields, word) == NULL)
             replace_all(word, '-', '_');
@@ -339,8 +362,9 @@ static void report_refusal(const struct site *site, const struct site_entry *ent
     bytes_free(&message);
 }
 
-static int check_options(struct site *site, const struct site_entry *entry, const struct kind *kind,
-                         const json_t *service)
+/* Returns the parser's message without the command's name, within `output`. NULL: it accepts the options. */
+static const char *run_parser(const struct site *site, const struct kind *kind, const json_t *service,
+                              struct bytes *output)
 {
     const int errors = child_memory_file("", 0);
     const pid_t pid = child_fork();
@@ -355,14 +379,42 @@ static int check_options(struct site *site, const struct site_entry *entry, cons
     }
     int status = 0;
     const bool good = pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
-    if (!good) {
-        struct bytes output = {0};
-        child_read_file(errors, &output);
-        report_refusal(site, entry, cli_text(&output));
-        bytes_free(&output);
-    }
+    output->size = 0;
+    child_read_file(errors, output);
     (void)close(errors);
-    return good ? CLI_OK : CLI_ERROR;
+    const char *text = cli_text(output), *colon = strstr(text, ": ");
+    return good ? NULL : colon != NULL ? colon + 2 : text;
+}
+
+/* Removes the option whose value a message of the form "OPTION: expected" refuses. Returns whether there was one. */
+static bool drop_refused_option(json_t *options, const char *refusal)
+{
+    const char *name = refusal + strspn(refusal, "-");
+    const size_t size = strspn(name, OPTION_LETTERS);
+    for (size_t i = 0; strncmp(name + size, ": expected", strlen(": expected")) == 0 && i < json_array_size(options);
+         i++) {
+        const char *text = json_string_value(json_array_get(options, i)) + strlen("--");
+        if (strncmp(text, name, size) == 0 && text[size] == '=')
+            return json_array_remove(options, i) == 0;
+    }
+    return false;
+}
+
+/* A parser stops at its first refusal, so it runs again without each value that it refuses. Once the entry has an
+ * error, other kinds of refusal may only follow from that one, and are left out. */
+static int check_options(struct site *site, const struct site_entry *entry, const struct kind *kind, json_t *service,
+                         int code)
+{
+    struct bytes output = {0};
+    bool dropped = true;
+    for (const char *refusal; dropped && (refusal = run_parser(site, kind, service, &output)) != NULL;
+         code = CLI_ERROR) {
+        dropped = drop_refused_option(json_object_get(service, "options"), refusal);
+        if (dropped || code == CLI_OK)
+            report_refusal(site, entry, refusal);
+    }
+    bytes_free(&output);
+    return code;
 }
 
 /* Notes in `taken` that the entry uses a key, an address or a folder, which no other can share. */
@@ -389,9 +441,13 @@ static int read_entry(struct site *site, const struct site_entry *entry, const s
     json_auto_t *service =
         cli_must(json_pack("{s:s, s:s, s:[]}", "kind", kind->section.kind, "name", entry->name, "options"));
     kind->list_fields(&fields);
-    if (read_fields(site, entry, &fields, own, json_object_get(service, "options")) != CLI_OK ||
-        kind->finish(site, entry, own, service) != CLI_OK ||
-        (!site->supervised && check_options(site, entry, kind, service) != CLI_OK))
+    int code = refuse_unknown_fields(&fields, entry->fields);
+    if (read_fields(site, entry, &fields, own, json_object_get(service, "options")) != CLI_OK)
+        return CLI_ERROR;
+    code |= kind->finish(site, entry, own, service);
+    if (!site->supervised && json_object_get(service, "operands") != NULL)
+        code = check_options(site, entry, kind, service, code);
+    if (code != CLI_OK)
         return CLI_ERROR;
     int errors = take(taken, entry, "state", "key", service_text(service, "input"));
     errors += take(taken, entry, "pictures", "key", option_of(service, "pictures"));

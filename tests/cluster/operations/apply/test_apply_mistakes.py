@@ -104,6 +104,8 @@ SLIPS = [  # the value, what it means in YAML, and a part of the warning
     ("{version: 1.10}", {"version": 1.1}, "final zero"),
     ("{model: ${release}}", {"model": 1.1}, "final zero"),
     ("{phone: +491701234567}", {"phone": 491701234567}, "spelling"),
+    ("{unit: kg\u00a0}", {"unit": "kg\u00a0"}, "no-break or zero-width space"),
+    ("{unit\u200b: kg}", {"unit\u200b": "kg"}, "no-break or zero-width space"),
     ("{model: $release}", {"model": "$release"}, "write ${release}"),
 ]
 
@@ -113,6 +115,26 @@ def test_a_likely_slip_gets_a_warning_and_keeps_its_meaning(store, apply, typed,
     errors = apply(f"variables: {{release: 1.10}}\nobjects:\n  slip:\n    value: {typed}").stderr
     assert f"site.yaml:{4 + typed.count(chr(10))}: warning: " in errors and warning in errors
     assert store.http().get("slip").json == meaning
+
+
+@pytest.mark.parametrize("between", ["", "\n", "\r\n\r\n", "\n# limits\n"])
+def test_a_no_break_space_after_a_colon_is_named(apply, between):
+    errors = apply(f"# Remarque:\u00a0rien\nname:\u00a0north\n{between}pools: {{}}", status=1).stderr
+    assert lines_of(errors) == [2] and "no-break space" in errors
+
+
+def test_an_address_is_not_taken_for_the_prefix_of_notices(apply):
+    assert "not an address" in apply("expectations: {barn: {notify: me@example.com}}", status=1).stderr
+
+
+def test_numbers_in_quotes_are_numbers_where_a_field_takes_one(apply):
+    site = f"""
+        quotas: {{quoted: {{objects: "1000", rate: "500"}}}}
+        pools: {{quoted: {{shards: "1", retention: {{count: "10"}}}}}}
+        lambdas: {{quoted: {{file: {RELAY}, retry_ms: "60000", config: {{from: quoted/a/, to: quoted/b/}}}}}}
+        """
+    apply("name: quoted" + textwrap.dedent(site))
+    assert apply("name: quoted" + textwrap.dedent(site).replace('"', "")).stdout == "0 changed, 3 unchanged\n"
 
 
 def test_a_prefix_that_looks_like_a_pattern_gets_a_warning(apply):

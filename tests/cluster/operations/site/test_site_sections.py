@@ -63,6 +63,7 @@ MISTAKES = [
     ("backups", "to: a, at: 24:30, keep: 1", "expected a time of day"),
     ("backups", "to: a, at: 02:30, keep: 0", "keep: expected a number"),
     ("backups", 'to: "s3://bucket", at: 02:30, keep: 1', "expected the path of a folder"),
+    *(("backups", f"to: '{to}', at: 02:30, keep: 1", "a folder on this machine") for to in (r"\\nas\farm", "nas:farm", "$HOME/farm", "~/farm")),
     ("backups", f"{BACKUP}, time_zone: Europe/Berln", "time_zone: expected"),
     ("backups", f"{BACKUP}, full_every: 7", "full_every: expected a duration with its unit"),
 ]
@@ -80,6 +81,49 @@ def test_one_run_names_every_mistake_with_its_line_and_shows_no_password(tmp_pat
     assert "hunter2" not in errors
 
 
+def test_each_wrong_field_of_an_entry_is_named_at_its_line(tmp_path):
+    text = f"""
+cameras:
+  gate:
+    {CAMERA}
+    colour: red  # wrong
+    buffer: lots  # wrong
+    pictures: small
+    picture_rate: 0,5  # wrong
+    frozen-after: soon  # wrong
+mqtt:
+  barn:
+    broker: mqtt://127.0.0.1
+    prefix: farm/
+    subscribe: scale
+    in_flight: 0  # wrong
+    keepalive: 1.200  # wrong
+backups:
+  nightly:
+    to: backups
+    at: 2:30 AM  # wrong
+    keep: 7d  # wrong
+    full_every: 7  # wrong
+"""
+    errors = check(tmp_path, text, 2).stderr
+    assert sorted(map(int, re.findall(r"site.yaml:(\d+):", errors))) == [n for n, line in enumerate(text.split("\n"), 1) if "# wrong" in line], errors
+
+
+@pytest.mark.parametrize(("typed", "warning"), [
+    ("scale, tele/#", '"scale, tele/#" is one value'),
+    ("\n      -scale", '"-scale" is one value'),
+    ("\n      \u2013 scale", "is one value"),
+    ("\n      scale\n      tele/#", "became one text"),
+    ("tele/*", "the wildcards of MQTT are + and #"),
+    ("scale\u00a0", "no-break or zero-width space"),
+    ("[\u200bscale]", "no-break or zero-width space"),
+    ('[zigbee/Living room, "a,b", tele/+/x]', None),
+])
+def test_topics_that_would_match_nothing_get_a_warning(tmp_path, typed, warning):
+    errors = check(tmp_path, f"mqtt:\n  barn:\n    broker: mqtt://127.0.0.1\n    prefix: farm/\n    subscribe: {typed}\n", 0).stderr
+    assert warning in errors if warning else errors == ""
+
+
 def test_two_entries_cannot_share_a_key_an_address_or_a_folder(tmp_path):
     errors = check(tmp_path, f"""
 cameras:
@@ -93,9 +137,9 @@ backups:
         assert text in errors
 
 
-def test_up_refuses_a_faulty_file_before_it_creates_a_store(tmp_path):
+def test_up_checks_a_file_and_refuses_a_missing_one_without_creating_a_store(tmp_path):
     (tmp_path / "site.yaml").write_text("cameras: {a: {}}")
-    assert 'expected "source"' in run_cli("up", "--site", "site.yaml", cwd=tmp_path, status=2).stderr
+    assert "cannot read sight.yaml" in run_cli("up", "--site", "sight.yaml", cwd=tmp_path, status=2).stderr
     assert 'expected "source"' in run_cli("up", "--site", "site.yaml", "--check-config", cwd=tmp_path, status=1).stderr
     assert "need --site" in run_cli("up", "--var", "a=b", cwd=tmp_path, status=2).stderr
     assert [each.name for each in tmp_path.iterdir()] == ["site.yaml"]
