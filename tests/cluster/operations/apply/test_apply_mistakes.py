@@ -123,6 +123,22 @@ def test_a_no_break_space_after_a_colon_is_named(apply, between):
     assert lines_of(errors) == [2] and "no-break space" in errors
 
 
+@pytest.mark.parametrize(("text", "line", "cause"), [
+    ("```yaml\npools: {}\n```\n", 1, "remove the backticks"),
+    ("", 1, "expected lines of the form NAME: VALUE"),
+    ("name:\npools: {}", 1, "name must be a text"),
+    (f"lambdas:\n  a:\n    file: {RELAY}\n    isolation: PROCESS\n    config: {{from: a/, to: b/}}", 4, 'use "inprocess" or "process"'),
+], ids=["fence", "empty", "no name", "capitals"])
+def test_a_refusal_names_its_cause(apply, text, line, cause):
+    errors = apply(text, status=1).stderr
+    assert lines_of(errors) == [line] and cause in errors
+
+
+def test_the_texts_of_a_value_are_not_interpreted(store, apply):
+    apply('objects:\n  texts:\n    value: {a: Mu\u0308ller\u2019s, b: 3/5/2024, c: 2024-03-05, d: "40000"}')
+    assert store.http().get("texts").json == {"a": "Mu\u0308ller\u2019s", "b": "3/5/2024", "c": "2024-03-05", "d": "40000"}
+
+
 def test_an_address_is_not_taken_for_the_prefix_of_notices(apply):
     assert "not an address" in apply("expectations: {barn: {notify: me@example.com}}", status=1).stderr
 
