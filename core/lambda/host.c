@@ -36,7 +36,7 @@ bool lambda_host_loading(struct lambda_host *self)
     bool loading = false;
     pthread_mutex_lock(&self->lock);
     for (const struct lambda__slot *slot = self->delivery.slots; slot != NULL; slot = slot->next)
-        loading |= slot->current == NULL && slot->upcoming != NULL && !slot->upcoming->may_stand_in;
+        loading |= slot->current == NULL && slot->upcoming != NULL && slot->upcoming->stand_in_ns == 0;
     pthread_mutex_unlock(&self->lock);
     return loading;
 }
@@ -116,7 +116,7 @@ static enum sluice_status place_follow(struct lambda__slot *slot, const struct l
         return SLUICE_MEMORY;
     lambda_unref(*upcoming);
     *upcoming = fresh;
-    if (fresh->may_stand_in)
+    if (fresh->stand_in_ns != 0)
         lambda__keeper_due(slot->host, fresh->stand_in_ns);
     lambda__loader_push(slot->host, lambda_ref(fresh));
     return SLUICE_OK;

@@ -135,6 +135,12 @@ struct lambda {
     struct lanes lanes;
 };
 
+/* Its variables may serve a whole shard, so other nodes run its events only after its load has failed here. */
+static inline bool lambda__keeps_to_leader(const struct lambda *self)
+{
+    return self->placement == LAMBDA_LEADER && !self->selects;
+}
+
 struct lambda__statistics {
     uint64_t events, runs, failures, parked, effects, refused, skipped;
     uint64_t superseded, throttled; /* events, see latest.c and chain.c */

@@ -42,7 +42,7 @@ void spread__peers(struct node__lambdas *self)
         const struct map_shard *shard = map_shard_find(map, feed->group);
         if (lambda_placement(feed->lambda) == LAMBDA_SPREAD && shard != NULL)
             lambda_feed_peers(feed->sink, map_wanted(shard) & self->answering);
-        else if (lambda_placement(feed->lambda) == LAMBDA_AUTO && shard != NULL)
+        else if (lambda_placement(feed->lambda) != LAMBDA_ALL && shard != NULL)
             lambda_feed_peers(feed->sink, map_loaders(map, "") & map_selected(map, map->pools[shard->pool].selector) &
                                               self->answering);
     }

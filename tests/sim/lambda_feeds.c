@@ -100,8 +100,7 @@ static void feed_start(struct sim_node *node, struct sim_feed *feed)
     if (sim_delivery.checkpoints)
         lambda_feed_allow_deferring(feed->sink, host_checkpoint(node->host, group, feed->sink->client));
     sim_versions_serve(self, feed->sink);
-    if (sim_delivery.placed)
-        feed->sink->peers = ((UINT64_C(2) << sim.node_count) - 2) & ~(UINT64_C(1) << node->id);
+    feed->sink->peers = ((UINT64_C(2) << sim.node_count) - 2) & ~(UINT64_C(1) << node->id);
     const struct host_feed_options options = {.group = group,
                                               .epoch = 1,
                                               .from = from,

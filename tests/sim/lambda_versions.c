@@ -44,7 +44,7 @@ struct lambda *sim_version_create(struct sim_lambda *self)
                                           .batch_ms = drawn->batch_ms,
                                           .deterministic = drawn->deterministic,
                                           .limits.network = drawn->network},
-                              .routes = drawn->placed ? calloc(2, sizeof(*lambda->routes)) : NULL,
+                              .routes = calloc(2, sizeof(*lambda->routes)),
                               .keys = calloc(1, sizeof(*lambda->keys)),
                               .lanes.limit = RUN_WORKERS};
     ASSERT(lambda->keys != NULL);
@@ -75,8 +75,8 @@ void sim_versions_serve(const struct sim_lambda *self, struct lambda_feed *sink)
     sim_version_unref(former_canary);
 }
 
-/* Returns the version that leaves, if any. Half of the upgrades have no code on this node at first, if others can run
- * their events. */
+/* Returns the version that leaves, if any. Half of the upgrades have no code on this node at first, if there are
+ * others. */
 static struct lambda *replace(struct sim_lambda *self)
 {
     struct lambda__slot *slot = &self->slot;
@@ -90,7 +90,8 @@ static struct lambda *replace(struct sim_lambda *self)
         return NULL;
     }
     slot->current = canary != NULL ? canary : sim_version_create(self);
-    slot->current->absent = canary == NULL && sim_delivery.placed && sim.node_count > 1 && !former->absent && one_in(2);
+    slot->current->absent = canary == NULL && sim.node_count > 1 && !former->absent && one_in(2);
+    slot->has_peers |= slot->current->absent;
     return former;
 }
 

@@ -1,4 +1,5 @@
-/* Runs on other nodes, for the placements `auto` and `spread` and for selectors. See docs/design/lambdas.md. */
+/* Runs on other nodes, for the placements `auto` and `spread`, selectors, and nodes without the code. See
+ * docs/design/lambdas.md. */
 #ifndef LAMBDA_REMOTE_INTERNAL_H
 #define LAMBDA_REMOTE_INTERNAL_H
 

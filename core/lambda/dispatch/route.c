@@ -38,6 +38,17 @@ struct balance *lambda__balance(const struct lambda__event *event)
 
 /* --- The event as the balance sees it --- */
 
+/* The keys of a shard still share a node: the first that has not just refused. */
+static uint64_t leaders_deputy(const struct lambda__event *event)
+{
+    const struct balance *balance = &lambda__routes_of(event)->balance;
+    const uint64_t peers = event->lambda->absent ? lambda__route_peers(event) : 0;
+    for (uint64_t rest = peers; rest != 0; rest &= rest - 1)
+        if (balance->peers[__builtin_ctzll(rest)].shunned_ns <= now_of(event))
+            return rest & -rest;
+    return peers & -peers;
+}
+
 static uint64_t destinations(const struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
@@ -45,6 +56,8 @@ static uint64_t destinations(const struct lambda__event *event)
         return 0; /* other nodes unload a version that was replaced */
     if (!lambda->absent && (event->route.stays || event->line->stateful > 0)) /* only this node knows pending state */
         return 0;
+    if (lambda__keeps_to_leader(lambda))
+        return leaders_deputy(event);
     /* The request to a replica names one stored event, and has no room for its history. */
     const bool plain =
         event->attempts + event->conflicts == 0 && !lambda__event_internal(event) && lambda->options.batch <= 1;

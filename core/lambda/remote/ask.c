@@ -11,6 +11,11 @@ void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes)
 {
     struct lambda_host *host = feed->host;
     nodes = feed->serving->routes != NULL && host->options.env.run != NULL ? nodes : 0;
+    if (nodes != 0 && lambda__keeps_to_leader(feed->serving)) {
+        pthread_mutex_lock(&host->lock);
+        nodes = feed->serving->absent ? nodes : 0;
+        pthread_mutex_unlock(&host->lock);
+    }
     if (nodes == feed->peers) /* only this thread changes it */
         return;
     pthread_mutex_lock(&host->lock);

@@ -97,7 +97,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
         lambda__parked_pattern(self->first_name, &self->replays) != SLUICE_OK ||
         lambda__resumed_pattern(self->first_name, &self->resumed) != SLUICE_OK)
         goto fail;
-    if ((self->selects || self->placement == LAMBDA_SPREAD || self->placement == LAMBDA_AUTO) &&
+    if ((self->selects || self->placement != LAMBDA_ALL) &&
         (self->routes = calloc(lambda__routes_count(self), sizeof(*self->routes))) == NULL)
         goto fail;
     for (size_t i = 0; i < entry->watch_count; i++) {
@@ -115,7 +115,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     if (!lambda__slots_init(self) || !lambda__timed_adopt(self))
         goto fail;
     self->may_stand_in = may_stand_in(self, map);
-    self->stand_in_ns = self->may_stand_in ? clock_monotonic_ns() + STAND_IN_NS : 0;
+    self->stand_in_ns = self->may_stand_in && !lambda__keeps_to_leader(self) ? clock_monotonic_ns() + STAND_IN_NS : 0;
     return self;
 
 fail:

@@ -109,6 +109,30 @@ def test_other_nodes_run_the_events_of_a_leader_without_the_code(load, state):
 
 
 @pytest.mark.deep
+@pytest.mark.parametrize("broken", [(2,), (1, 2)])
+def test_one_other_node_runs_the_shards_of_a_leader_that_cannot_load_a_lambda_of_the_placement_leader(broken):
+    source = HINDERED + '    context.put("node/" + event.key, os.environ["NODE"])\n'
+    cluster = Cluster(nodes=3, sluiced_options=("--lambda-env", "LOAD,NODE"))
+    for number, node in cluster.nodes.items():
+        node.env = {"NODE": str(number)}
+    with cluster:
+        install_lambda(cluster, "count", source, isolation="process", placement="leader", load_timeout_ms=120000)
+        for number in broken:
+            cluster.nodes[number].kill()
+            cluster.nodes[number].env["LOAD"] = "broken"
+            cluster.nodes[number].start()
+            wait_for(lambda number=number: {"node": number, "state": "failed"}.items() <= lambda_status(cluster, "count")["nodes"][number - 1].items())
+            cluster.wait_for_preferred_leaders()
+        keys = [f"in/{number}" for number in range(24)]
+        for key in keys * 2:
+            assert cluster.http().put(key, b"").status in (200, 201)
+        wait_for(lambda: all(cluster.http().get(f"node/{key}", "?version=2").status == 200 for key in keys), show=lambda: lambda_status(cluster, "count"))
+        assert {cluster.http().get(f"out/{key}").body for key in keys} == {b"2"}
+        ran = {(cluster.leader_of(key), int(cluster.http().get(f"node/{key}").body)) for key in keys}
+        assert ran == ({(1, 1), (2, 1), (3, 3)} if broken == (2,) else {(1, 3), (2, 3), (3, 3)})
+
+
+@pytest.mark.deep
 def test_other_replicas_run_the_batches_of_a_spread_lambda_that_the_leader_lacks():
     source = HINDERED[:HINDERED.index("@on_prefix")] + """
 @on_prefix("in/", batch=True)
