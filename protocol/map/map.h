@@ -166,6 +166,10 @@ void map_background_pop(struct map_background *self);
 void map_background_clear(struct map_background *self);
 const struct map_background *map_background_last(const struct map_background *self);
 const struct map_background *map_background_find(const struct map_background *self, uint64_t started_ns);
+/* The pins of an event with this origin and timestamp. `own`: the backfill whose cursor has it; NULL: the live one. The
+ * lambda's `pins` and `registered_ns` follow. */
+struct json_t *map_background_pins(const struct map_background *self, const struct map_background *own,
+                                   struct json_t *pins, uint64_t registered_ns, uint64_t origin_ns, uint64_t time);
 /* The last one whose range holds an event with this origin and timestamp, or NULL. */
 const struct map_background *map_background_at(const struct map_background *self, uint64_t origin_ns, uint64_t time);
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/feed__.h"
+#include "protocol/lambda/run_load.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/lambda/window_origin.h"
 #include "protocol/stored_type.h"
@@ -100,15 +101,42 @@ bool lambda__watched(const struct lambda *lambda, const char *key, size_t size)
     return false;
 }
 
-/* The origin decides, because later stages of a pipeline get old footage as new writes. */
+/* Nodes drop finished backfills from the front of a version's list at different times, so places count from its end. */
+static uint32_t place_of(const struct map_background *backfill)
+{
+    uint32_t place = 0;
+    for (; backfill != NULL; backfill = backfill->next)
+        place++;
+    return place;
+}
+
+uint32_t lambda__backfill_terms(const struct lambda__event *event)
+{
+    const uint32_t place = place_of(map_background_find(&event->lambda->background, event->item.feed->background));
+    return RUN_TERMS_SOURCE | place << RUN_TERMS_PLACE_SHIFT;
+}
+
+/* The background backfill whose cursor has the event, or NULL. A leader of an earlier release does not tell. */
+static const struct map_background *own_backfill(const struct lambda__event *event, uint64_t origin_ns)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    const struct map_background *each = &event->lambda->background;
+    if (feed->guest == NULL)
+        return map_background_find(each, feed->background);
+    if ((feed->source_terms & RUN_TERMS_SOURCE) == 0)
+        return map_background_at(each, origin_ns, event->time);
+    for (uint32_t place = place_of(each); place > feed->source_terms >> RUN_TERMS_PLACE_SHIFT; place--)
+        each = each->next;
+    return each;
+}
+
 json_t *lambda__backfill_pins(const struct lambda__event *event)
 {
+    const struct lambda *lambda = event->lambda;
     const struct run_origin *origin = &event->origin;
     const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
-    const struct map_background *background = map_background_at(&event->lambda->background, time, event->time);
-    if (background != NULL)
-        return background->pins;
-    return time <= event->lambda->registered_ns ? event->lambda->pins : NULL;
+    return map_background_pins(&lambda->background, own_backfill(event, time), lambda->pins, lambda->registered_ns,
+                               time, event->time);
 }
 
 uint64_t lambda__mix(uint64_t hash)

@@ -232,6 +232,8 @@ uint32_t lambda__replayed_place(const void *value, uint64_t size);
 bool lambda__watched(const struct lambda *lambda, const char *key, size_t size);
 /* Borrowed. NULL: the lambda's backfill has no pins, or the event is not part of it. */
 struct json_t *lambda__backfill_pins(const struct lambda__event *event);
+/* The flags of struct wire_run_terms by which another node finds the same pins. */
+uint32_t lambda__backfill_terms(const struct lambda__event *event);
 uint64_t lambda__mix(uint64_t hash); /* as splitmix64 finishes */
 
 /* common/outbox.c: any thread. */

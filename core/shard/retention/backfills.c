@@ -66,10 +66,9 @@ uint64_t backfills__cutoff(struct backfills *self, const struct replica *replica
     bool reading = false;
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *lambda = &map->lambdas[i];
-        const struct map_background in_order = {.started_ns = lambda->registered_ns,
-                                                .pins = lambda->pins,
-                                                .next = (struct map_background *)&lambda->background};
-        for (const struct map_background *each = &in_order; each != NULL; each = each->next) {
+        const struct map_background in_order = {.started_ns = lambda->registered_ns, .pins = lambda->pins};
+        for (const struct map_background *each = &in_order; each != NULL;
+             each = each == &in_order ? &lambda->background : each->next) {
             if (each->pins == NULL || each->cancelled || !may_be_unfinished(replica, lambda, each->started_ns))
                 continue;
             if (!reading && !versions_step_begin(replica->versions, self->fetch))
