@@ -4118,9 +4118,11 @@ components:
         current: {description: "The same for the version in service. If both are equal, no node has validated the upload again.", type: [object, "null"], additionalProperties: true}
         registrations: {description: "Its watches, timers and codecs.", type: array, items: {type: object, properties: {kind: {type: integer}, pattern: {type: string}}}}
         warning: {type: string}
+        drops: {description: "The unfinished work that the upload's `from` would drop.", type: string}
     LambdaEnabled:
       type: object
       properties:
+        warning: {description: "After a restore, if there was no backfill to cancel.", type: string}
         name: {type: string}
         version: {type: integer}
         sha256: {type: string}
@@ -4237,9 +4239,10 @@ components:
               skipped_from: {description: The first revision that retention removed before the lambda reached it., type: integer}
               skipped_to: {description: The last such revision., type: integer}
               backfill: {description: This shard's part of the lambda's `backfill`., type: object, properties: {done: {type: integer}, total: {type: integer}, gap: {type: string}, started_ns: {description: Identifies a backfill with `to`., type: string}}}
+              backfill_in_order: {description: "Likewise for a backfill without `to`, if one with `to` has started beside it.", type: object}
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}, {$ref: "#/components/schemas/LambdaVersion"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
-        warning: {description: "Only if a node's kernel cannot provide the whole sandbox, or in the response to an upload that takes the lambda out of its sandbox.", type: string}
+        warning: {description: "Only if a node's kernel cannot provide the whole sandbox, or in the response to an upload that takes the lambda out of its sandbox, or whose `from` drops unfinished work.", type: string}
         backfill:
           description: "Only if the lambda was uploaded with `from`."
           type: object
@@ -4252,7 +4255,7 @@ components:
             total: {description: "Log entries between `from` and `to` or the upload, in the shards that responded.", type: integer}
             finished: {type: boolean}
             gap: {description: "Why some of that history is missing, if any is.", type: [string, "null"]}
-            waits_for: {description: "Only until it starts: the earlier backfills, with the same fields. The first is running.", type: array, items: {type: object}}
+            waits_for: {description: "The unfinished backfills that were started before it, with the same fields. It is not `finished` before them.", type: array, items: {type: object}}
             pins: {$ref: "#/components/schemas/PinnedVersions"}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}

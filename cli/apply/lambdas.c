@@ -193,9 +193,9 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         json_object_del(entry->fields, "in_order");
         json_object_del(entry->fields, "pins");
         entry->written = backfill_of(entry->wanted);
+    } else if (site_text(response, "drops") != NULL) {
+        (void)site_error(NULL, NULL, "warning: %s", site_text(response, "drops"));
     }
-    json_auto_t *before = cli_lambda_before_backfill(&site->common, entry->renamed_from ?: entry->name, entry->fields);
-    cli_lambda_tell_replaced(&site->common, before);
     if (site_changes(entry)) {
         entry->preview = cli_must(json_copy(entry->wanted));
         json_object_set(entry->preview, RENAMED_FROM, json_object_get(entry->fields, RENAMED_FROM));

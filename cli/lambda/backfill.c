@@ -105,34 +105,12 @@ static json_t *fetch_status(const struct cli_common *common, const char *name)
     return status;
 }
 
-json_t *cli_lambda_before_backfill(const struct cli_common *common, const char *name, const json_t *manifest)
-{
-    return json_object_get(manifest, "from") != NULL && json_object_get(manifest, "to") == NULL
-               ? fetch_status(common, name)
-               : NULL;
-}
-
-void cli_lambda_tell_replaced(const struct cli_common *common, const json_t *before)
-{
-    const json_int_t queued = json_integer_value(json_object_get(before, "queued"));
-    const json_t *each;
-    for (size_t i = 0; (each = backfill_at(before, i)) != NULL; i++)
-        if (is_unfinished(each))
-            cli_complain(
-                common,
-                "warning: this ends the unfinished backfill from %s%s%s; repeat what the new one does not cover",
-                bound(each, "from"), *bound(each, "to") != '\0' ? " to " : "", bound(each, "to"));
-    if (queued > 0)
-        cli_complain(common, "warning: %lld events are waiting; those before the start of this backfill are skipped",
-                     queued);
-}
-
 static void tell_queued(const struct cli_common *common, const char *name)
 {
     json_auto_t *status = fetch_status(common, name);
     for (size_t i = 0; backfill_at(status, i + 1) != NULL; i++) {
         const json_t *each = backfill_at(status, i);
-        if (is_unfinished(each))
+        if (is_unfinished(each) && *bound(each, "to") != '\0')
             cli_complain(common, "this backfill waits for the one from %s to %s", bound(each, "from"),
                          bound(each, "to"));
     }

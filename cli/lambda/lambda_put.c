@@ -335,9 +335,8 @@ static void add_settings(const struct lambda *self, json_t *manifest)
         json_object_set(manifest, "pins", self->pins);
 }
 
-static void tell_waiting(const struct lambda *self, const char *name, const json_t *manifest, const json_t *before)
+static void tell_waiting(const struct lambda *self, const char *name, const json_t *manifest)
 {
-    cli_lambda_tell_replaced(&self->common, before);
     if (!self->from_now || self->to[0] != '\0')
         cli_lambda_tell_waiting(&self->common, name, manifest, "--to now");
 }
@@ -386,10 +385,9 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
             (self->common.timeout_ms + (long)(lambda_options_upload_ns(&self->options) / 1000000) + TRIAL_TIMEOUT_MS) /
             1000;
     json_auto_t *json = NULL;
-    json_auto_t *before = cli_lambda_before_backfill(&self->common, name, manifest);
     int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK)
-        tell_waiting(self, name, manifest, before);
+        tell_waiting(self, name, manifest);
     if (code == CLI_OK)
         code = show_upload(self, name, json);
     json_decref(manifest);
@@ -512,11 +510,10 @@ static int send_update(const struct lambda *self, const char *method, const char
                                    .repeatable = self->from[0] == '\0',
                                    .quiet = {405}};
     http_add_json(&self->common, &request, text);
-    json_auto_t *before = cli_lambda_before_backfill(&self->common, self->argument, self->given);
     int code = http_call(&self->common, &request, &answer);
     json_auto_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     if (code == CLI_OK)
-        tell_waiting(self, self->argument, self->given, before);
+        tell_waiting(self, self->argument, self->given);
     if (answer.status == 405)
         cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or upload the lambda again");
     if (code == CLI_OK)

@@ -11,10 +11,6 @@ int cli_lambda_upload(const struct cli_common *common, struct http_request *requ
  * `end_option` is how the command spells "to": "now". */
 void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, const json_t *manifest,
                              const char *end_option);
-/* The lambda's status if the manifest starts a backfill without "to", or NULL. The second function says what work that
- * ends. */
-json_t *cli_lambda_before_backfill(const struct cli_common *common, const char *name, const json_t *manifest);
-void cli_lambda_tell_replaced(const struct cli_common *common, const json_t *before);
 /* Like cli_sign_lambda, for the file itself. */
 bool cli_lambda_sign_file(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,
                           struct bytes *out);

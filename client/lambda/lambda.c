@@ -45,6 +45,7 @@ static void lambda_deinit(struct job *job)
     json_decref(self->reset);
     json_decref(self->permissions);
     json_decref(self->warning);
+    json_decref(self->drops);
     sluice_value_unref(self->file);
     sluice_value_unref(self->former);
     free(self->check_body);
@@ -110,11 +111,11 @@ static void statuses_known(struct gather *gather)
         notes_known(self, &(struct sluice_answer){.status = SLUICE_BUSY});
 }
 
-static void gather_statuses(struct lambda_job *self, void (*done)(struct gather *gather))
+void lambda_job__gather_statuses(struct lambda_job *self, void (*done)(struct gather *gather))
 {
-    size_t size = self->job.name == NULL ? 0 : strlen(self->job.name);
+    const char *name = self->renamed_from[0] == '\0' ? self->job.name : NULL;
     self->gather.prompt = true;
-    if (!gather__start(&self->gather, &self->job, WIRE_LAMBDA_STATUS, self->job.name, size, done))
+    if (!gather__start(&self->gather, &self->job, WIRE_LAMBDA_STATUS, name, name == NULL ? 0 : strlen(name), done))
         job__fail(&self->job, SLUICE_MEMORY, "no memory for the request");
 }
 
@@ -127,7 +128,7 @@ static void get_go(struct job *job)
     if (missing)
         job__fail(job, SLUICE_NOT_FOUND, "there is no such lambda");
     else
-        gather_statuses(self, statuses_known);
+        lambda_job__gather_statuses(self, statuses_known);
 }
 
 void sluice_lambda_get(struct sluice_client *client, const struct sluice_call *call, const char *name, sluice_done done,
@@ -149,7 +150,7 @@ static void subscriptions_known(struct gather *gather)
 
 static void gather_subscriptions(struct timer *timer)
 {
-    gather_statuses(LIST__OF(timer, struct lambda_job, again), subscriptions_known);
+    lambda_job__gather_statuses(LIST__OF(timer, struct lambda_job, again), subscriptions_known);
 }
 
 static void changed_shows(struct job *job)
@@ -166,10 +167,11 @@ static void changed_shows(struct job *job)
         timer__set(&job->client->timers, &self->again, clock_monotonic_ns() + SETTLE_EVERY_NS);
         return;
     }
-    job__answer_document(job, lambda == NULL ? json_pack("{s:s, s:b}", "name", self->job.name, "deleted", 1)
-                                             : json_pack("{s:s, s:I, s:s, s:b}", "name", self->job.name, "version",
-                                                         (json_int_t)lambda->version, "sha256", lambda->sha256,
-                                                         "enabled", lambda->enabled ? 1 : 0));
+    job__answer_document(job, lambda == NULL
+                                  ? json_pack("{s:s, s:b}", "name", self->job.name, "deleted", 1)
+                                  : json_pack("{s:s, s:I, s:s, s:b, s:O*}", "name", self->job.name, "version",
+                                              (json_int_t)lambda->version, "sha256", lambda->sha256, "enabled",
+                                              lambda->enabled ? 1 : 0, "warning", self->warning));
 }
 
 static void changed(struct ask *ask, const struct reply *reply)
@@ -235,8 +237,15 @@ static void disable_go(struct job *job)
 static void cancel_backfill_go(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
-    if (grants__admit(job, &self->change, cancel_backfill_go))
-        send_change(self, json_pack("{s:s, s:s}", "change", "lambda_cancel_backfill", "name", self->job.name));
+    if (change__renew(&self->change, job, cancel_backfill_go) || !grants__admit(job, &self->change, cancel_backfill_go))
+        return;
+    const struct map_lambda *lambda = map_lambda_find(job->client->map, job->name);
+    if (lambda != NULL && job->client->map->history.cause == MAP_HISTORY_RESTORED &&
+        !lambda_backfill__cancellable(lambda))
+        self->warning =
+            json_string("this has stopped nothing; if the backup had an unfinished backfill, its rest runs as "
+                        "waiting events, and a backfill from now skips all waiting events");
+    send_change(self, json_pack("{s:s, s:s}", "change", "lambda_cancel_backfill", "name", self->job.name));
 }
 
 static void crashed_go(struct job *job)
@@ -313,7 +322,7 @@ static void settling(struct gather *gather)
 
 static void settle_again(struct timer *timer)
 {
-    gather_statuses(LIST__OF(timer, struct lambda_job, again), settling);
+    lambda_job__gather_statuses(LIST__OF(timer, struct lambda_job, again), settling);
 }
 
 static bool is_bundle(const struct lambda_job *self)
@@ -333,7 +342,7 @@ static void named_shows(struct job *job)
     uint64_t by = clock_monotonic_ns() + SETTLE_NS + load_ns;
     self->again.fire = settle_again;
     self->settled_by_ns = by < job->deadline_ns ? by : job->deadline_ns - NS_PER_MS;
-    gather_statuses(self, settling);
+    lambda_job__gather_statuses(self, settling);
 }
 
 static void conflict_shows(struct job *job)
@@ -560,6 +569,31 @@ static void warn_if_leaving_sandbox(struct lambda_job *self)
                     "(\"isolation\": \"process\")");
 }
 
+static void validated(struct lambda_job *self)
+{
+    if (self->dry_run)
+        lambda_settings__respond(self);
+    else
+        keep_both(self);
+}
+
+/* A dry run reports it apart, because a site file names its backfill even if that is not to start again. */
+static void unfinished_work_known(struct gather *gather)
+{
+    struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
+    const struct map_lambda *former = lambda_job__replaced(self);
+    json_auto_t *status = former == NULL ? NULL : lambda__json(gather, former);
+    if (status != NULL)
+        self->drops = lambda_backfill__drops(status, former, self->from_ns);
+    if (self->drops != NULL && !self->dry_run) {
+        json_auto_t *other = self->warning;
+        self->warning = other == NULL
+                            ? json_incref(self->drops)
+                            : json_sprintf("%s; %s", json_string_value(other), json_string_value(self->drops));
+    }
+    validated(self);
+}
+
 static void upload_go(struct job *job);
 
 static void checked(struct ask *ask, const struct reply *reply)
@@ -605,10 +639,10 @@ static void checked(struct ask *ask, const struct reply *reply)
         job__fail(&self->job, SLUICE_UNPROCESSABLE,
                   "the nodes run lambdas only in sandboxes: use \"isolation\":\"process\" or omit it, or start the "
                   "nodes with allow-inprocess = yes");
-    else if (self->dry_run)
-        lambda_settings__respond(self);
+    else if (self->from_ns > 1 && self->to_ns == 0 && lambda_job__replaced(self) != NULL)
+        lambda_job__gather_statuses(self, unfinished_work_known);
     else
-        keep_both(self);
+        validated(self);
 }
 
 bool lambda_job__hash_file(struct lambda_job *self)
@@ -668,7 +702,7 @@ static void choose_validator(struct lambda_job *self)
     if (any)
         check_at(self, 0);
     else
-        gather_statuses(self, validators_known);
+        lambda_job__gather_statuses(self, validators_known);
 }
 
 /* A script that uploads the same file again must not change what it writes. A changed option or a rollback names the

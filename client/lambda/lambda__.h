@@ -38,6 +38,9 @@ struct job *lambda__prepare(const struct job *graph, const struct sluice_call *c
 void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda);
 /* By that status, has the backfill that is running finished? Logs its gap if so. */
 bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda);
+/* By that status: a text that names the work that a backfill without "to" drops. NULL: none. */
+struct json_t *lambda_backfill__drops(const void *document, const struct map_lambda *lambda, uint64_t from_ns);
+bool lambda_backfill__cancellable(const struct map_lambda *lambda);
 /* Reads the "from" of a manifest: RFC 3339, or nanoseconds since 1970 as a string or a number. Never gives 0. */
 bool lambda__read_from(const struct json_t *value, uint64_t *out);
 /* Reads notes of parked events in key order: those of one lambda with what they say, or the keys alone of all. Whoever

@@ -1,6 +1,9 @@
-/* The progress of a backfill, summed over the shards. */
+/* A lambda's backfills in its status: their progress, summed over the shards, and the work that a new one drops. */
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "client/lambda/lambda__.h"
 #include "core/base/log/log.h"
@@ -11,13 +14,13 @@
 
 /* While leadership moves, a shard may be reported twice or not at all. A node with an older map may report an earlier
  * backfill than that of `started_ns`; 0 accepts any. */
-static const json_t *progress_of(const json_t *cursors, uint32_t shard, uint64_t started_ns)
+static const json_t *progress_of(const json_t *cursors, uint32_t shard, const char *member, uint64_t started_ns)
 {
     const json_t *cursor;
     size_t i;
     json_array_foreach(cursors, i, cursor)
     {
-        const json_t *progress = json_object_get(cursor, "backfill");
+        const json_t *progress = json_object_get(cursor, member);
         const char *started = json_string_value(json_object_get(progress, "started_ns"));
         if (json_integer_value(json_object_get(cursor, "shard")) == shard && progress != NULL &&
             (started_ns == 0 || (started != NULL && strtoull(started, NULL, 10) == started_ns)))
@@ -32,17 +35,19 @@ struct progress {
     bool finished;
 };
 
-/* Of the backfill that is running. */
-static struct progress sum(const json_t *document, const struct map *map, const struct map_lambda *lambda)
+/* Of the backfill that is running. `beside`: of the one in order that runs beside it instead. */
+static struct progress sum(const json_t *document, const struct map *map, const struct map_lambda *lambda, bool beside)
 {
-    const uint64_t started_ns = map->level >= MAP_LEVEL_BACKFILL_QUEUE ? lambda->background.started_ns : 0;
+    const uint64_t started_ns = map->level >= MAP_LEVEL_BACKFILL_QUEUE && !beside ? lambda->background.started_ns : 0;
+    const char *member = beside ? BACKFILL_BESIDE : "backfill";
     struct progress self = {.finished = true};
     for (size_t i = 0; i < map->shard_count; i++) {
         const struct map_pool *pool = &map->pools[map->shards[i].pool];
         if (pool->kind == MAP_POOL_TRIGGER || large_pool_replicas(pool->prefix) != 0 ||
             !permissions_allow_pool(lambda->permissions, pool->prefix, true))
             continue;
-        const json_t *progress = progress_of(json_object_get(document, "cursors"), map->shards[i].id, started_ns);
+        const json_t *progress =
+            progress_of(json_object_get(document, "cursors"), map->shards[i].id, member, started_ns);
         const char *cause = json_string_value(json_object_get(progress, "gap"));
         self.finished = self.finished && (progress != NULL || pool->state != MAP_POOL_LIVE);
         self.done += json_integer_value(json_object_get(progress, "done"));
@@ -57,7 +62,7 @@ static struct progress sum(const json_t *document, const struct map *map, const 
 
 bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda)
 {
-    const struct progress progress = sum(document, map, lambda);
+    const struct progress progress = sum(document, map, lambda, false);
     if (progress.finished && progress.gap != NULL) /* the status will show the next one instead */
         LOG_WARN("client", "lambda %s: %s", lambda->name, json_string_value(progress.gap));
     json_decref(progress.gap);
@@ -77,17 +82,29 @@ static json_t *describe(const struct map_lambda *lambda, const struct map_backgr
                      lambda_pins_show(background != NULL ? background->pins : lambda->pins));
 }
 
+/* The backfill in order, if a later one with "to" has started beside it and it has not finished. Else NULL. */
+static json_t *describe_beside(const json_t *document, const struct map *map, const struct map_lambda *lambda)
+{
+    if (map->level < MAP_LEVEL_BACKFILL_QUEUE || lambda->background.started_ns == 0 || lambda->from_ns == 0 ||
+        lambda->from_cancelled)
+        return NULL;
+    json_auto_t *shown = describe(lambda, NULL, backfill_is_narrowed(lambda, false), sum(document, map, lambda, true));
+    return json_is_true(json_object_get(shown, "finished")) ? NULL : json_incref(shown);
+}
+
 void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda)
 {
     const struct map_background *background = lambda->background.started_ns != 0 ? &lambda->background : NULL;
     if (lambda->from_ns == 0 && background == NULL)
         return;
     const bool ended = background != NULL ? background->cancelled : lambda->from_cancelled;
-    const struct progress progress = ended ? (struct progress){.finished = true} : sum(document, map, lambda);
+    struct progress progress = ended ? (struct progress){.finished = true} : sum(document, map, lambda, false);
     if (progress.gap != NULL && !json_is_string(json_object_get(document, "last_error")))
         json_object_set(document, "last_error", progress.gap);
-    json_t *shown = describe(lambda, background, ended || backfill_is_narrowed(lambda, background != NULL), progress);
     json_auto_t *ahead = json_array();
+    if (json_array_append_new(ahead, describe_beside(document, map, lambda)) == 0 && lambda->background.next == NULL)
+        progress.finished = false; /* a script that waits for the latest one expects all old events to be handled */
+    json_t *shown = describe(lambda, background, ended || backfill_is_narrowed(lambda, background != NULL), progress);
     for (background = lambda->background.next; background != NULL; background = background->next) {
         json_array_append_new(ahead, shown);
         shown = describe(lambda, background, background->cancelled, (struct progress){0});
@@ -95,4 +112,55 @@ void lambda_backfill__show(void *document, const struct map *map, const struct m
     if (json_array_size(ahead) > 0)
         json_object_set(shown, "waits_for", ahead);
     json_object_set_new(document, "backfill", shown);
+}
+
+bool lambda_backfill__cancellable(const struct map_lambda *lambda)
+{
+    const struct map_background *last = map_background_last(&lambda->background);
+    return (lambda->from_ns != 0 && !lambda->from_cancelled) || (last->started_ns != 0 && !last->cancelled);
+}
+
+/* UINT64_MAX: no event waits. 0: a node is still reading the oldest. */
+static uint64_t oldest_waiting(const json_t *document)
+{
+    uint64_t oldest = UINT64_MAX;
+    const json_t *cursor;
+    size_t i;
+    json_array_foreach(json_object_get(document, "cursors"), i, cursor)
+    {
+        const char *text = json_string_value(json_object_get(cursor, "oldest_ns"));
+        if (text != NULL)
+            oldest = MIN(oldest, strtoull(text, NULL, 10));
+    }
+    return oldest;
+}
+
+/* How many unfinished backfills with "to" begin before that time. Such times compare as texts. */
+static size_t ranges_before(const json_t *document, const char *time)
+{
+    const json_t *last = json_object_get(document, "backfill"), *earlier = json_object_get(last, "waits_for");
+    size_t count = 0;
+    for (size_t i = 0; i <= json_array_size(earlier); i++) {
+        const json_t *each = i < json_array_size(earlier) ? json_array_get(earlier, i) : last;
+        count += json_is_false(json_object_get(each, "finished")) && json_object_get(each, "to") != NULL &&
+                 strcmp(json_string_value(json_object_get(each, "from")), time) < 0;
+    }
+    return count;
+}
+
+json_t *lambda_backfill__drops(const void *document, const struct map_lambda *lambda, uint64_t from_ns)
+{
+    char from[CLOCK_TEXT_BYTES], ranges[64] = "";
+    clock_format_rfc3339(from_ns, from);
+    const size_t count = ranges_before(document, from);
+    const bool paused = !lambda->enabled && lambda->watch_count > 0 && from_ns > map_lambda_after(lambda);
+    const bool events = paused || oldest_waiting(document) < from_ns;
+    if (count > 0)
+        (void)snprintf(ranges, sizeof(ranges), "%zu unfinished backfill%s", count, count > 1 ? "s" : "");
+    if (count == 0 && !events)
+        return NULL;
+    return json_sprintf(
+        "a backfill without an end starts the lambda again, which drops the events before %s of %s%s%s; "
+        "a backfill with \"to\" keeps other work, and can run them",
+        from, events ? "its backlog" : "", events && count > 0 ? " and of " : "", ranges);
 }

@@ -60,12 +60,15 @@ struct lambda_job {
     uint64_t settled_by_ns;
     uint64_t checked_ns; /* when validation began, and then how long it took */
     json_t *warning;     /* of the node that validated it; NULL: none */
+    json_t *drops;       /* see lambda_backfill__drops */
 };
 
 /* lambda.c. NULL: the call has been answered. */
 struct lambda_job *lambda_job__create(struct sluice_client *client, const struct sluice_call *call, const char *name,
                                       sluice_done done, void *arg);
 bool lambda_job__hash_file(struct lambda_job *self);
+/* Asks the nodes for the status of the job's lambda, or of all if it has no name. Fails the job if it cannot. */
+void lambda_job__gather_statuses(struct lambda_job *self, void (*done)(struct gather *gather));
 /* Continues the upload of a job that has its file, its hash and its manifest. */
 void lambda_job__validate(struct lambda_job *self);
 

@@ -99,12 +99,12 @@ static json_t *all_watches(const struct map_lambda *lambda)
 void lambda_settings__respond(struct lambda_job *self)
 {
     json_auto_t *current = lambda_job__replaced(self) != NULL ? current_settings(self) : json_null();
-    job__answer_document(&self->job, json_pack("{s:s, s:o, s:O, s:o, s:O*}", "name", self->job.name, "settings",
+    job__answer_document(&self->job, json_pack("{s:s, s:o, s:O, s:o, s:O*, s:O*}", "name", self->job.name, "settings",
                                                new_settings(self, current), "current", current, "registrations",
                                                self->watches != NULL ? json_incref(self->watches)
                                                : self->unchecked     ? json_array()
                                                                      : all_watches(lambda_job__replaced(self)),
-                                               "warning", self->warning));
+                                               "warning", self->warning, "drops", self->drops));
 }
 
 bool lambda_settings__patch(json_t *manifest, const struct map *map, const struct map_lambda *lambda, json_t *patch)

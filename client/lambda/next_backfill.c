@@ -36,9 +36,7 @@ static void advance_go(struct job *job)
     struct lambda_job *self = (struct lambda_job *)job;
     if (change__renew(&self->change, job, advance_go))
         return;
-    self->gather.prompt = true;
-    if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, NULL, 0, progress_known))
-        job__fail(job, SLUICE_MEMORY, "no memory for the request");
+    lambda_job__gather_statuses(self, progress_known);
 }
 
 void sluice__lambda_next_backfills(struct sluice_client *client, const struct sluice_call *call, sluice_done done,

@@ -7,6 +7,9 @@
 
 #define BACKFILL_FORMER_LEVEL 7U /* see struct map_former */
 
+/* In a cursor of a status: the progress of a backfill in order, while "backfill" has that of a background one. */
+#define BACKFILL_BESIDE "backfill_in_order"
+
 /* The cursor of a finished background backfill. The log cannot tell its end once retention has passed that. */
 #define BACKFILL_FINISHED (UINT64_C(1) << 43)
 

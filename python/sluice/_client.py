@@ -506,7 +506,10 @@ class Client:
 
         For "replay", `pins` maps the keys of resources to a version or to "latest"."""
         query = {"key": key, "version": version, "pins": json_module.dumps(dict(pins)) if pins else None}
-        return dict(self.request("POST", f"{_http.path('lambdas', name)}/{action}", query=query))
+        status = dict(self.request("POST", f"{_http.path('lambdas', name)}/{action}", query=query))
+        if action == "cancel-backfill" and "warning" in status:
+            warn(status["warning"])
+        return status
 
     def delete_lambda(self, name: str, *, force: bool = False) -> None:
         self.request("DELETE", _http.path("lambdas", name), query={"force": force})

@@ -76,9 +76,8 @@ void lambda__backfill_release(struct lambda__slot *slot, uint32_t shard)
                 lambda__result_take(event);
 }
 
-void lambda__backfill_show(struct lambda_feed *feed, json_t *entry)
+static void show(struct lambda_feed *feed, json_t *entry, const char *member)
 {
-    feed = backfilling(feed);
     if (feed == NULL || feed->backfill.first == 0)
         return;
     const struct lambda_backfill *backfill = &feed->backfill;
@@ -92,8 +91,16 @@ void lambda__backfill_show(struct lambda_feed *feed, json_t *entry)
     if (gap == NULL && behind != 0 && behind < backfill->end)
         gap = "retention dropped versions before the backfill reached them";
     json_object_set_new(
-        entry, "backfill",
+        entry, member,
         json_pack("{s:I, s:I, s:s*, s:o*}", "done", (json_int_t)(next - backfill->first), "total",
                   (json_int_t)(backfill->end - backfill->first + grown), "gap", gap, "started_ns",
                   feed->background != 0 ? json_sprintf("%llu", (unsigned long long)feed->background) : NULL));
+}
+
+void lambda__backfill_show(struct lambda_feed *feed, json_t *entry)
+{
+    struct lambda_feed *running = backfilling(feed);
+    show(running, entry, "backfill");
+    if (running != feed)
+        show(feed, entry, BACKFILL_BESIDE);
 }

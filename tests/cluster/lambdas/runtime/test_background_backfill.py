@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import sluice
 from delivery_kit import Feeder, kill_leader, pool, put, status, upload, wait_status
-from harness import Cluster
+from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from mixed import Mixed
 
@@ -156,10 +156,91 @@ def test_a_command_returns_when_its_own_backfill_has_finished(cluster, tmp_path)
     assert runs(cluster, 1, "own") == [1] and not status(cluster, "own")["backfill"]["finished"]
 
 
-def test_a_plain_backfill_names_each_one_that_it_ends(cluster, tmp_path):
+def test_a_plain_backfill_tells_every_client_what_it_drops(cluster, tmp_path):
     times = start_stuck_range(cluster, tmp_path, "ends")
     assert start_range(cluster, "ends", times[0], times[0]).status == 200
-    assert cluster.cli("lambda", "set", "ends", "--from", "now").stderr.count("this ends the unfinished backfill") == 2
+    assert "of 2 unfinished backfills" in cluster.cli("lambda", "set", "ends", "--from", "now").stderr
+
+    def start_at(time_ns):
+        response = cluster.http().call("PATCH", "/v1/lambdas/ends", json.dumps({"from": time_ns}), Content_Type="application/json")
+        assert response.status == 200
+        return response.json.get("warning", "")
+    finish(cluster, "ends")
+    stuck = put(cluster, "ends/a", b"old")["time_ns"]
+    for time_ns in stuck, str(int(stuck) + 1):
+        wait_status(cluster, "ends", lambda now: stuck in [each.get("oldest_ns") for each in now["cursors"]])
+        assert ("of its backlog" in start_at(time_ns)) == (time_ns != stuck)
+    wait_status(cluster, "ends", lambda now: now["backfill"]["finished"] and now["queued"] == 0)
+    assert start_at(str(time.time_ns())) == ""
+    cluster.cli("lambda", "disable", "ends")
+    with pytest.warns(Warning, match="of its backlog"):
+        sluice.Client(cluster.url).put_lambda(tmp_path / "ends.py", config={"edition": 1}, start=time.time_ns())
+
+
+def test_a_range_does_not_hide_an_unfinished_backfill_in_order(cluster, tmp_path):
+    times = [put(cluster, "hides/a", value)["time_ns"] for value in (b"fine", b"old", b"fine")]
+    install(cluster, tmp_path, "hides", 1, "--from", "0", "--no-wait", stuck="old")
+    assert runs(cluster, 1, "hides", 1) == [1]
+    assert start_range(cluster, "hides", times[2], times[2]).status == 200
+    assert runs(cluster, 1, "hides", 2) == [1, 3]
+    backfill = wait_status(cluster, "hides", lambda now: now["backfill"]["done"] == now["backfill"]["total"] > 0)["backfill"]
+    assert not backfill["finished"] and [("to" in each, each["finished"]) for each in backfill["waits_for"]] == [(False, False)]
+    install(cluster, tmp_path, "hides", 1)
+    assert "waits_for" not in finish(cluster, "hides")["backfill"]
+    assert runs(cluster, 1, "hides") == [1, 3, 2, 3]
+
+
+@pytest.mark.deep
+def test_after_a_restore_a_cancellation_says_how_to_stop_the_rest(tmp_path):
+    with Cluster(nodes=1) as source, Empty(nodes=1) as target:
+        start_stuck_range(source, tmp_path, "rest")
+        source.cli("backup", tmp_path / "backup")
+        assert source.cli("lambda", "cancel-backfill", "rest").stderr == ""
+        target.cli("restore", tmp_path / "backup")
+        wait_status(target, "rest", lambda now: now["queued"] == 1)
+        assert "stopped nothing" in target.cli("lambda", "cancel-backfill", "rest").stderr
+        assert "of its backlog" in target.cli("lambda", "set", "rest", "--from", "now").stderr
+        put(target, "rest/a", b"new")
+        assert runs(target, 1, "rest", 2) == [5, 7]
+
+
+PINNED = """
+import os
+from sluice_lambda import on_prefix, resource
+
+model = resource("model")(lambda load: str(load.value, "ascii"))
+
+@on_prefix("in/")
+def run(event, context):
+    assert not os.path.exists("GATE")
+    context.put("out/" + event.key, model.get(context))
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("elsewhere", [False, True])
+def test_overlapping_backfills_each_run_with_their_own_pins(tmp_path, elsewhere):
+    gate = tmp_path / "gate"
+    gate.touch()
+    with Cluster(nodes=3 if elsewhere else 1, sluiced_options=("--lambda-env", "LACKS")) as cluster:
+        for model in b"a", b"b", b"c":
+            put(cluster, "model", model)
+        times = [put(cluster, "in/k", b"")["time_ns"] for _ in range(3)]
+        source = PINNED.replace("GATE", str(gate)) + 'assert "LACKS" not in os.environ\n'
+        client = sluice.Client(cluster.url)
+        client.put_lambda(source=source, name="pinned", isolation="inprocess", retry_ms=3600000, pins={"model": 1}, **{"from": times[0], "to": times[2]})
+        assert start_range(cluster, "pinned", times[1], times[1], pins={"model": 2}).status == 200
+        if elsewhere:
+            cluster.wait_for_preferred_leaders()
+            leader = cluster.nodes[cluster.leader_of("in/k")]
+            leader.kill()
+            leader.env = {"LACKS": "1"}
+            leader.start()
+            wait_status(cluster, "pinned", lambda now: now["state"] == "failed")
+            cluster.wait_for_preferred_leaders()
+        gate.unlink()
+        finish(cluster, "pinned")
+        assert [each.value for each in sorted(client.history(prefix="out/", values=True), key=lambda each: each.time_ns)] == [b"a", b"a", b"a", b"b"]
 
 
 def test_waiting_backfills_have_a_limit_and_are_cancelled_together(cluster, tmp_path):

@@ -147,5 +147,5 @@ def test_a_file_says_which_backfills_its_own_would_end(store, apply):
     site = f"lambdas:\n  ends: {{file: {RELAY}, config: {{from: ends/in/, to: ends/out/}}, %s}}"
     apply(site % "from: 0, to: now")
     store.cli("lambda", "disable", "ends")
-    assert "this ends the unfinished backfill" in apply(site % "from: 1700000000000000000", "--diff").stderr
+    assert "of 1 unfinished backfill" in apply(site % "from: 1700000000000000000", "--diff").stderr
     apply("pools: {}", "--prune")
