@@ -30,12 +30,13 @@ static bool is_unfinished(const json_t *backfill)
 /* The backfill `own`, or one that has replaced it. NULL: it has finished, and a later one runs. */
 static const json_t *find_own(const json_t *status, const json_t *own)
 {
-    const json_t *each;
-    if (*bound(own, "to") == '\0') /* a later one hides it */
-        return json_object_get(status, "backfill");
+    const json_t *each, *last = json_object_get(status, "backfill");
+    if (*bound(own, "to") == '\0' || *bound(last, "to") == '\0') /* the last one finishes after those in order */
+        return last;
     for (size_t i = 0; (each = backfill_at(status, i)) != NULL; i++)
-        if (json_is_true(json_object_get(each, "cancelled")) || *bound(each, "to") == '\0' ||
-            (strcmp(bound(each, "from"), bound(own, "from")) <= 0 && strcmp(bound(each, "to"), bound(own, "to")) >= 0))
+        if (*bound(each, "to") != '\0' && (json_is_true(json_object_get(each, "cancelled")) ||
+                                           (strcmp(bound(each, "from"), bound(own, "from")) <= 0 &&
+                                            strcmp(bound(each, "to"), bound(own, "to")) >= 0)))
             break;
     return each;
 }

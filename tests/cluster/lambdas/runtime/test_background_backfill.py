@@ -204,6 +204,19 @@ def test_after_a_restore_a_cancellation_says_how_to_stop_the_rest(tmp_path):
         assert runs(target, 1, "rest", 2) == [5, 7]
 
 
+def test_a_command_does_not_take_an_earlier_cancellation_for_its_own(cluster, tmp_path):
+    install(cluster, tmp_path, "after", 1, stuck="old")
+    times = [put(cluster, "after/a", value)["time_ns"] for value in (b"old", b"fine")]
+    cluster.cli("lambda", "set", "after", "--from", "0", "--no-wait")
+    cluster.cli("lambda", "cancel-backfill", "after")  # the waiting events still have to run
+    with ThreadPoolExecutor() as threads:
+        command = threads.submit(cluster.cli, "lambda", "set", "after", "--from", times[1], "--to", times[1])
+        assert runs(cluster, 1, "after", 1) == [2]
+        install(cluster, tmp_path, "after", 1)
+        assert "backfill finished" in command.result().stdout
+    assert runs(cluster, 1, "after") == [2, 1, 2]
+
+
 PINNED = """
 import os
 from sluice_lambda import on_prefix, resource
