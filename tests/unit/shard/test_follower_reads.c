@@ -1,6 +1,8 @@
-/* A replica that starts empty serves follower reads only once it has caught up. */
+/* A replica that starts empty serves follower reads only once it has caught up, and one with a corrupt index leaves
+ * them to others. */
 #include <criterion/criterion.h>
 
+#include "core/shard/read/read__.h"
 #include "tests/unit/shard/small.h"
 
 #define VALUE_BYTES 100000u /* so that catching up takes several messages */
@@ -83,4 +85,25 @@ Test(follower_reads, wait_for_a_new_replica_to_catch_up)
     empty = 4;
     small.joined = paxos_mask(empty);
     read_during_the_refill();
+}
+
+static uint32_t read_corrupt_index(uint16_t id)
+{
+    struct small_link link = {0};
+    read__leave_it(small_replica(id), &link, &(struct wire_header){.type = WIRE_GET, .request_id = 1, .shard = 1},
+                   &(struct wire_query){.version = 1}, false);
+    cr_assert_eq(link.replies, 1);
+    return link.header.status;
+}
+
+Test(follower_reads, leave_a_corrupt_index_to_peers_that_were_not_heard_yet)
+{
+    fill(3, false);
+    const uint16_t restarted = (uint16_t)(small_wait_leader() % 3 + 1);
+    small_stop(restarted);
+    small_cut_off(restarted);
+    small_start(restarted);
+    cr_assert_eq(read_corrupt_index(restarted), SLUICE_UNAVAILABLE, "a client tries the other replicas");
+    small_run(5000 * SMALL_MS);
+    cr_assert_eq(read_corrupt_index(restarted), SLUICE_CORRUPT, "no other replica is left");
 }
