@@ -6,6 +6,7 @@
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
+#include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/waiting.h"
 
 #define PAGE_BYTES (256U << 10)
@@ -97,6 +98,46 @@ static bool store_backfill_ends(const struct restore_site *site, const struct ba
     return status == 200 || status == 409;
 }
 
+static void check_version(struct restore_site *site, const char *name, const char *key, json_int_t version)
+{
+    struct http_answer answer = {0};
+    struct bytes path = {0};
+    cli_key_path(&path, "/v1/objects/", key);
+    cli_must_status(bytes_printf(&path, "?version=%lld", (long long)version));
+    struct http_request request = {.method = "HEAD", .path = cli_text(&path), .what = key, .quiet = {404, 410}};
+    if (http_call(site->common, &request, &answer) != CLI_OK && answer.status == 410)
+        restore_site_omit(site,
+                          "version %lld of \"%s\", which a waiting event of the lambda %s needs; a chain that begins "
+                          "with --history has all retained versions",
+                          (long long)version, key, name);
+    http_answer_free(&answer);
+    bytes_free(&path);
+}
+
+/* An incremental backup cannot add versions from before its chain. This tries the oldest event, and each pin. */
+static void check_versions(struct restore_site *site, const char *name, const json_t *events)
+{
+    json_auto_t *tried = cli_must(json_object());
+    const json_t *oldest = NULL;
+    for (size_t i = 0; i < json_array_size(events); i++) {
+        const json_t *event = json_array_get(events, i);
+        json_t *pins = json_object_get(event, LAMBDA_PINS);
+        if (json_object_get(event, "outbox") != NULL)
+            continue;
+        if (oldest == NULL || number_of(event, "time_ns") < number_of(oldest, "time_ns"))
+            oldest = event;
+        for (void *at = json_object_iter(pins); at != NULL; at = json_object_iter_next(pins, at)) {
+            const json_int_t version = number_of(json_object_iter_value(at), "version");
+            json_auto_t *id = cli_must(json_sprintf("%lld %s", (long long)version, json_object_iter_key(at)));
+            if (json_object_get(tried, json_string_value(id)) == NULL)
+                check_version(site, name, json_object_iter_key(at), version);
+            json_object_set_new(tried, json_string_value(id), json_true());
+        }
+    }
+    if (number_of(oldest, "version") != 0)
+        check_version(site, name, backup_text(oldest, "key"), number_of(oldest, "version"));
+}
+
 /* The definition, if the lambda is to be enabled. */
 static const json_t *enabled_lambda(const struct backup_lambdas *backup, const char *name)
 {
@@ -124,6 +165,8 @@ int restore_waiting(struct restore_site *site, const struct backup_lambdas *back
         const size_t count = json_array_size(events);
         const long status = get_status(site, name, NULL) == 404 ? 404 : queue(site, backup, name, events);
         queued |= status == 200;
+        if (status == 200 && backup_text(backup->begin, "since")[0] != '\0')
+            check_versions(site, name, events);
         if (status == 200)
             fprintf(stderr, "queued %zu waiting event%s for the lambda %s\n", count, restore_plural(count), name);
         else if (status == 404 || status == 409)

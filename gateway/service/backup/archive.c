@@ -38,6 +38,7 @@ static void writer_free(struct archive_writer *self)
     sluice__pin_destroy(self->pin);
     json_decref(self->key_lists);
     json_decref(self->lost_keys);
+    json_decref(self->pins);
     emit_free(&self->notes);
     archive__free_waiting(self->waiting);
     archive__free_inventory(self->inventory);
@@ -95,8 +96,8 @@ bool archive__over(struct archive_writer *self, const struct sluice_answer *answ
 void archive__next_phase(struct archive_writer *self)
 {
     struct plan *plan = &self->plan;
-    if (plan->phase == PHASE_HELD) {
-        archive__next_hold(self);
+    if (plan->phase == PHASE_HELD || plan->phase == PHASE_PINNED) {
+        (plan->phase == PHASE_HELD ? archive__next_hold : archive__next_pinned)(self);
         return;
     }
     if (plan->phase == PHASE_CUT && (plan->ranges || (plan->site.wanted && plan->site.cut != plan->at))) {
@@ -166,7 +167,7 @@ static void send_listed(struct archive_writer *self, const struct sluice_answer 
     free(objects);
 }
 
-static void on_page(void *arg, const struct sluice_answer *answer)
+void archive__on_page(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     static const struct sluice_answer empty = {.status = SLUICE_OK};
@@ -184,7 +185,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         }
         in_parts = in_parts || object->large != NULL;
     }
-    (self->plan.phase == PHASE_RANGE ? send_page : send_listed)(self, answer, in_parts);
+    (archive__is_listing(&self->plan) ? send_listed : send_page)(self, answer, in_parts);
 }
 
 static void on_pool(void *arg, const struct sluice_answer *answer)
@@ -230,7 +231,11 @@ void archive__ask_page(struct archive_writer *self)
         ask_range(self, &all, on_pool);
         return;
     }
-    if (plan->phase == PHASE_CUT || plan->phase == PHASE_HELD) {
+    if (plan->phase == PHASE_PINNED) {
+        archive__ask_pinned(self);
+        return;
+    }
+    if (archive__is_listing(plan)) {
         const uint64_t cut = plan->site.wanted ? plan->site.cut : plan->cut;
         const struct sluice_list list = {.call = self->call,
                                          .prefix = "",
@@ -247,7 +252,7 @@ void archive__ask_page(struct archive_writer *self)
             site.written_from = plan->site.listed + 1;
             site.replaced_by = cut;
         }
-        sluice__site_list(self->client, &list, site, on_page, self);
+        sluice__site_list(self->client, &list, site, archive__on_page, self);
         return;
     }
     const struct sluice_range range = {.call = self->call,
@@ -260,7 +265,7 @@ void archive__ask_page(struct archive_writer *self)
                                        .truncate = true,
                                        .gaps = plan->by_pool,
                                        .pool = plan->pool};
-    ask_range(self, &range, on_page);
+    ask_range(self, &range, archive__on_page);
 }
 
 /* --- Lambdas: their waiting events, files, parked events, state and wheels --- */

@@ -8,15 +8,17 @@
 #include "gateway/service/backup/archive.h"
 #include "gateway/text/emit.h"
 
-#define MARK_BYTES_MAX 2048
+#define PINNED_TEXT_BYTES 1536
+#define MARK_BYTES_MAX    (2176 + PINNED_TEXT_BYTES)
 
 enum phase {
     PHASE_START,
     PHASE_CUT,
     PHASE_RANGE,
     PHASE_END,
-    PHASE_POOL, /* which of them begins the next pool? */
-    PHASE_HELD, /* the listing of a hold, before the pool's cut */
+    PHASE_POOL,   /* which of them begins the next pool? */
+    PHASE_HELD,   /* the listing of a hold, before the pool's cut */
+    PHASE_PINNED, /* a pinned key's earlier versions, likewise */
 };
 
 /* See archive_site.c. All zero unless it is wanted. */
@@ -29,7 +31,11 @@ struct site_plan {
     uint64_t waiting_pools;      /* a Bloom filter of the pools that their lambdas may read */
     uint64_t tags_from;          /* listings have origin tags from this time on, and ranges all; 0: neither */
     bool fans_in;                /* a lambda has a fan-in, so the writes of clients need tags too */
+    /* See archive_pinned.c: */
+    char pinned[PINNED_TEXT_BYTES];    /* the keys that come with their earlier versions */
+    uint64_t pinned_cut, pinned_pools; /* for the other keys: before the first replacement; a Bloom filter */
     /* Of the current pool: */
+    uint64_t pinned_at; /* the offset of the key that is being sent */
     uint64_t cut;
     uint64_t hold, listed; /* the time that is being listed, and the last one that was listed completely */
 };
@@ -84,6 +90,7 @@ struct archive_writer {
     json_t *key_lists; /* the current pool's prefixes whose keys are still to be listed; see archive_keys.c */
     json_t *lost_keys; /* the pools that may lack keys altogether; NULL: that is not known */
 
+    json_t *pins; /* not looked up yet, by key and commit timestamp; false: only parked events have the pin */
     struct archive_waiting *waiting;     /* NULL: the backup does not record waiting events */
     struct archive_inventory *inventory; /* NULL: it has none */
 
@@ -106,13 +113,14 @@ void archive__keep_cursor(struct archive_writer *self, const struct sluice_answe
 void archive__on_time(void *arg, const struct sluice_answer *answer);
 void archive__ask_pools(struct archive_writer *self);
 void archive__ask_page(struct archive_writer *self);
+void archive__on_page(void *arg, const struct sluice_answer *answer);
 void archive__begin_stream(struct archive_writer *self);
 
 /* archive_large.c. The first takes a page and sends its first part, and the second sends the next. */
 void archive__hold_page(struct archive_writer *self, const struct sluice_answer *answer);
 void archive__send_held(struct archive_writer *self);
 
-/* archive_waiting.c. The first continues with archive__pin, the second with archive__begin_stream. */
+/* archive_waiting.c. The first continues with archive__pin, the second with archive__find_pinned. */
 void archive__prepare_waiting(struct archive_writer *writer);
 void archive__find_waiting(struct archive_writer *writer);
 /* Keeps the history for the fan-in whose timeout has this key, and an origin of this time. */
@@ -122,6 +130,18 @@ bool archive__describe_waiting(const struct archive_waiting *self, json_t *conte
 /* Writes the next block of events. False: there is none. */
 bool archive__put_waiting(struct archive_writer *writer, struct emit *out);
 void archive__free_waiting(struct archive_waiting *self);
+
+/* archive_pinned.c */
+/* Takes the pins of an event that waits, or is parked. False: no memory. */
+bool archive__note_pins(struct archive_writer *self, const json_t *event, bool waits);
+/* Continues with archive__begin_stream. */
+void archive__find_pinned(struct archive_writer *self);
+/* Moves the plan to the pool's next pinned key, or to its cut. */
+void archive__next_pinned(struct archive_writer *self);
+/* Continues with archive__on_page. */
+void archive__ask_pinned(struct archive_writer *self);
+/* Do earlier versions of its key precede this listed one? */
+bool archive__is_pinned(const struct archive_writer *self, const struct sluice_object *object);
 
 /* archive_inventory.c. NULL and false from the first two: no memory. */
 struct archive_inventory *archive__create_inventory(const struct service_call *caller,
@@ -135,6 +155,9 @@ void archive__free_inventory(struct archive_inventory *self);
 void archive__pin(struct archive_writer *self);
 void archive__plan_pools(struct archive_writer *self);
 void archive__begin_pool(struct archive_writer *self);
+/* An incremental backup sends all that the pool retains. Continues with archive__ask_page. */
+void archive__replace_pool(struct archive_writer *self, const struct sluice_gap *gap);
+void archive__note_gap(struct archive_writer *self, const struct sluice_gap *gap, const char *kind);
 /* May the backup continue with the next pool after a page has failed so? */
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status);
 /* Takes the gap of a page. False: the backup has failed. */
@@ -163,7 +186,7 @@ void archive__plan_holds(struct archive_writer *self);
 bool archive__holds_changed(const struct archive_writer *self);
 /* Notes that the current pool lacks objects of the holds before that time, if there are any. */
 void archive__note_unheld(struct archive_writer *self, uint64_t before);
-/* Moves the plan to the pool's next hold, or to its cut. */
+/* Moves the plan to the pool's next hold, or past its holds. */
 void archive__next_hold(struct archive_writer *self);
 bool archive__has_windows(const struct archive_writer *self);
 /* Takes a page of the lambdas' state. */
@@ -188,9 +211,16 @@ static inline bool archive__pins_history(const struct plan *plan)
     return plan->ranges || plan->site.windows_cut != 0;
 }
 
+static inline bool archive__is_listing(const struct plan *plan)
+{
+    return plan->phase == PHASE_CUT || plan->phase == PHASE_HELD;
+}
+
 static inline uint8_t archive__record_flags(const struct plan *plan)
 {
-    return plan->phase == PHASE_HELD ? BACKUP_CUT | BACKUP_HELD : plan->phase == PHASE_CUT ? BACKUP_CUT : 0;
+    return plan->phase == PHASE_HELD                                 ? BACKUP_CUT | BACKUP_HELD
+           : plan->phase == PHASE_CUT || plan->phase == PHASE_PINNED ? BACKUP_CUT
+                                                                     : 0;
 }
 
 /* Takes the document; NULL stands for a failed allocation. Call it before the part's first block is written. */

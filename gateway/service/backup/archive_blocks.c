@@ -75,6 +75,8 @@ uint64_t archive__tag(const struct plan *plan, const struct sluice_object *objec
 {
     const bool needed = plan->site.fans_in || (object->epoch & ORIGIN_TAG_RUN) != 0;
     const uint64_t order = plan->format_9 ? ORDER_TAG_MASK : 0;
+    if (plan->phase == PHASE_PINNED) /* in a key's history, `epoch` is no tag */
+        return 0;
     return object->epoch & (order | (plan->site.tags_from != 0 && needed ? ~ORDER_TAG_MASK : 0));
 }
 

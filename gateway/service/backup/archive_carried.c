@@ -10,6 +10,12 @@ static bool is_carried(const struct sluice_answer *page, size_t index)
            memcmp(object->key, object[1].key, object->key_size) == 0;
 }
 
+/* If a hold or a pin keeps the version of that number, the backup has it already. */
+static bool is_sent(const struct archive_writer *self, const struct sluice_object *carried)
+{
+    return archive__has_hold(self, carried->time_ns, carried[1].time_ns) || archive__is_pinned(self, &carried[1]);
+}
+
 /* A restore begins a new command whenever a key repeats, so the carried versions come first if they can. */
 size_t archive__arrange_carried(const struct archive_writer *self, const struct sluice_answer *page, bool in_parts,
                                 struct sluice_object *out)
@@ -17,8 +23,7 @@ size_t archive__arrange_carried(const struct archive_writer *self, const struct 
     const struct sluice_object *objects = page->objects;
     size_t count = 0;
     for (size_t i = 0; i < page->object_count; i++)
-        /* If a hold keeps the version of that number, the backup has it already, with the reading before it. */
-        if (is_carried(page, i) ? !archive__has_hold(self, objects[i].time_ns, objects[i + 1].time_ns) : in_parts)
+        if (is_carried(page, i) ? !is_sent(self, &objects[i]) : in_parts)
             out[count++] = objects[i];
     for (size_t i = 0; !in_parts && i < page->object_count; i++)
         if (!is_carried(page, i))

@@ -95,7 +95,7 @@ void archive__send_held(struct archive_writer *self)
         bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
         page->chunk = whole ? 0 : page->chunk + 1;
         page->offset = whole ? next : page->offset;
-        const bool counts = self->plan.phase == PHASE_RANGE || !archive__is_carried(&page->records, &view, next);
+        const bool counts = !archive__is_listing(&self->plan) || !archive__is_carried(&page->records, &view, next);
         page->skip -= skipped && counts;
         counted += !skipped && counts;
         first = skipped ? page->offset : first;

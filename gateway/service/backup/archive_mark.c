@@ -52,6 +52,10 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
             (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "q%llx.%llx.%llx.%s",
                              (unsigned long long)plan->site.waiting_cut, (unsigned long long)plan->site.waiting_pools,
                              (unsigned long long)plan->site.tags_from, plan->site.fans_in ? "i" : "");
+    if (plan->site.pinned_pools != 0 || plan->site.pinned[0] != '\0')
+        size += (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "r%llx.%llx.%llx.%s",
+                                 (unsigned long long)plan->site.pinned_cut, (unsigned long long)plan->site.pinned_pools,
+                                 (unsigned long long)plan->site.pinned_at, plan->site.pinned);
     for (size_t i = 0; plan->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
         size += (size_t)snprintf(out + size, MARK_BYTES_MAX - size, "%s%llx.", i == 0 ? "w" : "",
                                  (unsigned long long)*site[i]);
@@ -80,6 +84,19 @@ static bool take_letter(const char **text, char letter)
     return there;
 }
 
+static bool take_pinned(const char **text, struct site_plan *out)
+{
+    if (!take_number(text, &out->pinned_cut) || !take_number(text, &out->pinned_pools) ||
+        !take_number(text, &out->pinned_at))
+        return false;
+    const size_t size = strspn(*text, "0123456789abcdef.");
+    if (size >= sizeof(out->pinned))
+        return false;
+    memcpy(out->pinned, *text, size);
+    *text += size;
+    return true;
+}
+
 /* `cursor` points to the phase's within the text. */
 static bool read_mark(const char *text, struct plan *out, const char **cursor)
 {
@@ -91,6 +108,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
           take_number(&text, &out->site.tags_from)))
         return false;
     out->site.fans_in = take_letter(&text, 'i');
+    if (take_letter(&text, 'r') && !take_pinned(&text, &out->site))
+        return false;
     out->site.wanted = take_letter(&text, 'w');
     uint64_t *const site[] = SITE_NUMBERS(out->site);
     for (size_t i = 0; out->site.wanted && i < sizeof(site) / sizeof(site[0]); i++)
@@ -114,8 +133,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
         if (!take_number(&text, numbers[i]))
             return false;
-    if (phase < PHASE_CUT || phase > (out->site.wanted ? PHASE_HELD : PHASE_POOL) || ranges > 1 || pool > UINT32_MAX ||
-        out->at == 0)
+    if (phase < PHASE_CUT || phase > (out->site.wanted ? PHASE_PINNED : PHASE_POOL) || ranges > 1 ||
+        pool > UINT32_MAX || out->at == 0)
         return false;
     out->phase = (enum phase)phase;
     out->ranges = ranges == 1;

@@ -73,7 +73,7 @@ void archive__next_hold(struct archive_writer *self)
             return;
         }
     }
-    plan->phase = PHASE_CUT;
+    archive__next_pinned(self);
 }
 
 /* --- Windows --- */
@@ -143,7 +143,9 @@ static uint64_t history_cut(const struct archive_writer *self)
         return UINT64_MAX;
     const uint64_t margin = pool->lateness_ns != 0 ? pool->lateness_ns + WINDOW_MARGIN_NS : 0;
     const bool is_read = (site->waiting_pools & archive__pool_bit(self->plan.pool)) != 0;
-    const uint64_t cut = is_read ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
+    uint64_t cut = is_read ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
+    if ((site->pinned_pools & archive__pool_bit(self->plan.pool)) != 0)
+        cut = MIN(cut, site->pinned_cut);
     return has_open_windows(self, pool) ? MIN(cut, site->windows_cut) : cut;
 }
 

@@ -263,6 +263,7 @@ static void write_event(struct archive_writer *writer, json_t *event)
     json_object_del(event, "skips");
     write_line(self, event);
     count(self, lambda_name(writer), "events");
+    self->broken |= !archive__note_pins(writer, event, true);
     keep_history(writer, origin_time(event));
     keep_tags(writer, origin_time(event));
 }
@@ -470,7 +471,7 @@ static void write_fan_ins(struct archive_writer *writer)
 
 static void list_parked(struct archive_writer *writer, const char *cursor);
 
-/* They are only counted: one forgotten event must not add history to every later backup. */
+/* They get only their pinned versions: one forgotten event must not add a pool's history to every later backup. */
 static void on_parked(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *writer = arg;
@@ -484,6 +485,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
                        record->key + strlen(PARKED_PREFIX));
         *strchrnul(name, '/') = '\0';
         keep_tags(writer, origin_time(event));
+        writer->waiting->broken |= !archive__note_pins(writer, event, false);
         const struct map_lambda *lambda = rename_find(sluice__map(writer->client), name);
         if (number_of(event, "version") != 0 && lambda != NULL)
             count(writer->waiting, lambda->name, "parked");
@@ -491,7 +493,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
     if (answer->cursor != NULL)
         list_parked(writer, answer->cursor);
     else
-        archive__begin_stream(writer);
+        archive__find_pinned(writer);
 }
 
 static void list_parked(struct archive_writer *writer, const char *cursor)
