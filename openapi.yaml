@@ -3532,6 +3532,7 @@ components:
               applied: {type: string}
               purged_keys: {description: "The keys that count toward the shard's limit of 32,768 purged keys, if any.", type: string}
               restored_ns: {description: "The commit timestamp that a restore has reached in this shard, if any.", type: string}
+              retention_epoch: {description: "In a restored shard's leader, the latest `map_epoch` whose retention it has applied to the restored versions.", type: string}
               cutoffs:
                 description: Retention's committed cutoffs, by the folder of each shared pool, and by the empty string for other keys. Of its versions up to `time_ns`, a key keeps the last `count`.
                 type: object

@@ -122,8 +122,12 @@ static void add_cutoffs(const struct node *self, json_t *groups)
         const uint64_t restored = host_group_restored_time(self->host, id);
         if (versions != NULL && versions_cutoffs(versions, UINT64_MAX).time != 0)
             json_object_set_new(group, "cutoffs", cutoffs_json(versions));
-        if (restored != 0)
-            json_object_set_new(group, "restored_ns", number_text(restored));
+        if (restored == 0)
+            continue;
+        const uint64_t known = node__map(self) != NULL ? node__map(self)->epoch : 0;
+        const uint64_t applied = host_group_retention_epoch(self->host, id);
+        json_object_set_new(group, "restored_ns", number_text(restored));
+        json_object_set_new(group, "retention_epoch", number_text(applied < known ? applied : known));
     }
 }
 

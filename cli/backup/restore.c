@@ -463,9 +463,18 @@ static void list_lambdas_omitted(struct restore *self)
         restore_site_omit(&self->site, "any runs of lambdas that were unfinished at the time of the backup");
 }
 
+/* The earlier backups of a chain have versions that the original store removed afterwards. */
+static void await_retention(struct restore *self)
+{
+    if (backup_text(restore_last(self->begins), "since")[0] != '\0')
+        restore_retention_await(&self->site);
+}
+
 /* Retention stays deferred until all lambdas are installed. */
 static int finish_lambdas(struct restore *self, bool deferred)
 {
+    if (!deferred)
+        await_retention(self);
     int code = self->no_lambdas ? CLI_OK : install_lambdas(self);
     if (code != CLI_OK)
         restore_timers_list_pending(&self->site, chosen_lambdas(self));
@@ -473,6 +482,8 @@ static int finish_lambdas(struct restore *self, bool deferred)
         restore_waiting_await(&self->site, chosen_lambdas(self), "retention");
         restore_timers_await(&self->site, chosen_lambdas(self));
         code = restore_pools_finish(&self->chain, self->begins, NULL);
+        if (code == CLI_OK)
+            await_retention(self);
     }
     self->site.lacks_retention = code != CLI_OK && deferred;
     if (self->site.lacks_retention)

@@ -27,6 +27,8 @@ int restore_pools_clear(const struct cli_common *common, const char *prefix, boo
  * BEGIN documents, oldest first. If `deferred` is not NULL, pools with a lateness, or all if events are waiting, get no
  * retention yet, and it says whether there are any. */
 int restore_pools_finish(const struct backup_chain *chain, const json_t *begins, bool *deferred);
+/* Waits until the pools' retention has removed the restored versions that it does not allow. */
+void restore_retention_await(struct restore_site *site);
 /* Follows changes of replica counts, and lists how the store's pools still differ from the backup's. */
 int restore_pools_compare(const struct backup_chain *chain, const json_t *begins, struct restore_site *site);
 

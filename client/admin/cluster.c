@@ -272,8 +272,8 @@ static json_t *replica_json(uint16_t node, bool wanted, const json_t *entry, con
     if (entry == NULL)
         return document;
     uint64_t stable = number_of(entry, "stable"), ahead = number_of(leader, "stable");
-    static const char *const numbers[] = {"stable",         "last",        "applied",    "persisted",
-                                          "snapshot_bytes", "purged_keys", "restored_ns"};
+    static const char *const numbers[] = {"stable",         "last",        "applied",     "persisted",
+                                          "snapshot_bytes", "purged_keys", "restored_ns", "retention_epoch"};
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
         if (i < 3 || json_object_get(entry, numbers[i]) != NULL)
             json_object_set_new(document, numbers[i], number_text(number_of(entry, numbers[i])));

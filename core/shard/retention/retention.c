@@ -15,6 +15,7 @@
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/restate.h"
+#include "core/shard/retention/restored.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/retention/samples.h"
 #include "core/shard/retention/scoped.h"
@@ -55,6 +56,13 @@ struct known_time {
     uint64_t epoch, revision, time;
 };
 
+/* The first decision that has applied a map's limits to all that a restore has brought. */
+struct catch_up {
+    uint64_t map_epoch, restored;
+    uint32_t scope;               /* of its last rule */
+    struct wire_retain_rule rule; /* time 0: it had none */
+};
+
 struct host__retain {
     struct versions_fetch *fetch;         /* of read_time_before */
     struct known_time known[KNOWN_TIMES]; /* the most recently used first */
@@ -88,6 +96,9 @@ struct host__retain {
     struct samples samples;
     uint64_t stepped;   /* the time from which a long age limit counts; see AGE_STEP_NS */
     uint64_t inherited; /* history of unknown event times was committed up to this time; 0: none */
+    struct catch_up catch_up;
+    bool held_briefly; /* the lambdas' hold ends by itself: it is not that of a parked event or a disabled lambda */
+    bool provisional;  /* the last decision lacked a size, or the cursor of a running lambda in the restored past */
     /* For retain__sample. */
     const char *held_by; /* the readers that kept the last cutoff back; NULL: none */
     uint64_t held_at;    /* at this time */
@@ -449,6 +460,15 @@ static uint64_t time_of_parked(const struct replica *self, const struct host__re
     return lower(own, backlog__parked(reader));
 }
 
+static bool has_disabled_lambda(const struct host *host)
+{
+    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++)
+        if (!map->lambdas[i].enabled)
+            return true;
+    return false;
+}
+
 /* What a lambda is not done with is held back, within bounds. One that has no feed, since it is being loaded or since
  * this replica has only begun to lead, may need everything. */
 static uint64_t time_of_feeds(struct replica *self, uint64_t now, uint64_t needed)
@@ -469,6 +489,7 @@ static uint64_t time_of_feeds(struct replica *self, uint64_t now, uint64_t neede
     if (!disk__overrules(self, &self->retain->unfed, 0, unfed && shortage.disks) && unfed)
         least = 0;
     self->retain->held_by_parked = parked < least;
+    self->retain->held_briefly = (parked == 0 || least < parked) && !(unfed && has_disabled_lambda(self->host));
     least = higher(lower(least, parked),
                    time_of_limits(self, limits->age_ns != 0 ? limits->age_ns : options->retain_lambda_ns,
                                   limits->bytes != 0 ? limits->bytes : options->retain_lambda_bytes));
@@ -576,6 +597,8 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
     const uint64_t imports = restate__cutoff(&retain->restate, self, wanted, memory != 0);
     const uint64_t feeds = lower(lower(lambdas, mirrors), lower(imports, backups));
     retain->held_at = feeds;
+    retain->provisional |=
+        lambdas < lower(wanted, host_group_restored_time(self->host, self->group)) && retain->held_briefly;
     if (feeds < wanted)
         retain->held_by = feeds == lambdas && retain->held_by_parked ? "parked events to be replayed or skipped"
                           : feeds == lambdas                         ? "a lambda to handle older events"
@@ -636,6 +659,37 @@ static void follow_scopes(struct replica *self)
     retain->due_ns = 0;
 }
 
+static void note_catch_up(struct replica *self, struct wire_retain_rule rules[][2], const uint32_t *counts)
+{
+    struct host__retain *retain = self->retain;
+    const uint64_t restored = host_group_restored_time(self->host, self->group);
+    if (restored == 0 || retain->provisional ||
+        (retain->catch_up.map_epoch == retain->map_epoch && retain->catch_up.restored == restored))
+        return;
+    struct catch_up next = {.map_epoch = retain->map_epoch, .restored = restored};
+    for (uint32_t scope = 0; scope < versions_scope_count(self->versions); scope++) {
+        if (scope < retain->scoped.count && scoped__size(&retain->scoped, self, scope).counting)
+            return;
+        if (counts[scope] > 0) {
+            next.scope = scope;
+            next.rule = rules[scope][counts[scope] - 1];
+        }
+    }
+    retain->catch_up = next;
+}
+
+uint64_t host_group_retention_epoch(const struct host *self, uint32_t group)
+{
+    const struct replica *replica = host__replica(self, group);
+    if (replica == NULL || replica->retain == NULL)
+        return UINT64_MAX;
+    const struct catch_up *last = &replica->retain->catch_up;
+    if (!replica->leading || last->restored != host_group_restored_time(self, group) ||
+        passes(versions_scope_rules(replica->versions, last->scope), last->rule.time, last->rule.keep))
+        return 0;
+    return last->map_epoch;
+}
+
 static void decide(struct replica *self)
 {
     struct host__retain *retain = self->retain;
@@ -644,6 +698,7 @@ static void decide(struct replica *self)
     uint64_t cutoff = 0;
     ASSERT(self->leading);
     retain->held_by = NULL;
+    retain->provisional = retain->scoped.incomplete;
     if (retain->scoped.incomplete)
         scoped__propose_missing(&retain->scoped, self);
     for (uint32_t scope = 0; !retain->scoped.incomplete && scope < versions_scope_count(self->versions); scope++) {
@@ -656,7 +711,9 @@ static void decide(struct replica *self)
     if (cutoff != 0 && !missed__prepare(self, cutoff)) {
         memset(counts, 0, sizeof(counts));
         retain->due_ns = host__now(self->host) + COUNT_ON_NS;
+        retain->provisional = true;
     }
+    note_catch_up(self, rules, counts);
     propose(self, rules[0], counts[0]);
     for (uint32_t scope = 1; scope < retain->scoped.count; scope++)
         if (counts[scope] > 0)

@@ -2,8 +2,9 @@
  * previous backup. Replacing that pool would copy the unchanged data of all its prefixes. The backup instead has the
  * versions that remain, and KEYS blocks from which a restore can tell which of its keys are outdated:
  *
- * 1. Ask which of the prefixes have a gap.
- * 2. For each, list the keys that have changed, with their first remaining version. If a delete may have vanished,
+ * 1. Check that the present limits will remove the same versions from a restored store. Otherwise replace the pool.
+ * 2. Ask which of the prefixes have a gap.
+ * 3. For each, list the keys that have changed, with their first remaining version. If a delete may have vanished,
  *    list its unchanged keys too, and say which of the changed ones still have an earlier version.
  *
  * The blocks have no marks between them, so a broken stream repeats them all. */
@@ -13,11 +14,14 @@
 
 #include "client/admin/mirror.h"
 #include "client/objects/reads.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "gateway/service/backup/archive__.h"
 #include "protocol/map/shared_pools.h"
 
-#define PAGE_VERSIONS 4096U
+#define PAGE_VERSIONS   4096U
+#define CLUSTER_WAIT_MS 5000U
+#define CLOCK_ERROR_NS  (60 * NS_PER_S) /* between the gateway and the nodes */
 
 /* The start of a pool's keys. */
 static json_t *folder_json(const char *pool)
@@ -146,8 +150,58 @@ bool archive__lists_keys(const struct archive_writer *self, const struct sluice_
            !gap->unheld;
 }
 
-void archive__begin_keys(struct archive_writer *self)
+/* A limit in bytes can arrive at any cutoff. */
+static bool repeats_cutoff(const struct map_limits *limits, const json_t *cutoff)
 {
+    const uint64_t age = map_limits_age(limits), now = clock_realtime_ns() + CLOCK_ERROR_NS;
+    return limits->bytes != 0 || limits->max_bytes != 0 ||
+           (limits->count != 0 && limits->count <= archive_time(cutoff, "count")) ||
+           (age != 0 && age < now && archive_time(cutoff, "time_ns") <= now - age);
+}
+
+/* Has a limit that was since lifted or loosened set a cutoff after the previous backup? */
+static bool has_former_cutoff(const struct archive_writer *self, const struct map_pool *host, const json_t *replica)
+{
+    json_t *scopes = json_object_get(replica, "cutoffs");
+    for (void *at = json_object_iter(scopes); at != NULL; at = json_object_iter_next(scopes, at)) {
+        const char *folder = json_object_iter_key(at);
+        const struct map_limits limits = map_key_limits(host, folder, strlen(folder));
+        const json_t *cutoffs = json_object_iter_value(at);
+        for (size_t i = 0; i < json_array_size(cutoffs); i++)
+            if (archive_time(json_array_get(cutoffs, i), "time_ns") > self->plan.since &&
+                !repeats_cutoff(&limits, json_array_get(cutoffs, i)))
+                return true;
+    }
+    return false;
+}
+
+static bool was_stricter(const struct archive_writer *self, const json_t *cluster)
+{
+    const struct map_pool *host = host_of(self);
+    const json_t *shards = json_object_get(cluster, "shards");
+    for (size_t i = 0; host != NULL && i < json_array_size(shards); i++) {
+        const char *pool = json_string_value(json_object_get(json_array_get(shards, i), "pool"));
+        const json_t *replicas = json_object_get(json_array_get(shards, i), "replicas");
+        for (size_t k = 0; pool != NULL && strcmp(pool, host->prefix) == 0 && k < json_array_size(replicas); k++)
+            if (has_former_cutoff(self, host, json_array_get(replicas, k)))
+                return true;
+    }
+    return false;
+}
+
+static void on_cluster(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    json_auto_t *cluster = answer->status == SLUICE_OK ? json_loads(answer->json, 0, NULL) : NULL;
+    if (archive__over(self, &(struct sluice_answer){.status = SLUICE_OK}))
+        return;
+    const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, self->plan.pool),
+                                   .until_ns = self->plan.gap};
+    if (cluster == NULL || was_stricter(self, cluster)) {
+        archive__replace_pool(self, &gap);
+        return;
+    }
+    archive__note_gap(self, &gap, "gap");
     const struct sluice_range range = {.call = self->call,
                                        .prefix = "",
                                        .time_from_ns = self->plan.since + 1,
@@ -157,4 +211,12 @@ void archive__begin_keys(struct archive_writer *self)
                                        .pool = self->plan.pool};
     self->asking = true;
     sluice__range_in(self->client, &range, &(struct read_cut){0}, on_named_gaps, self);
+}
+
+void archive__begin_keys(struct archive_writer *self)
+{
+    struct sluice_call call = self->call;
+    call.timeout_ms = MIN(call.timeout_ms, CLUSTER_WAIT_MS);
+    self->asking = true;
+    sluice_cluster(self->client, &call, on_cluster, self);
 }

@@ -26,7 +26,7 @@ static void refuse(struct archive_writer *self, const struct sluice_gap *gap, co
     (void)archive__over(self, &(struct sluice_answer){.status = SLUICE_GONE, .detail = detail});
 }
 
-static void note(struct archive_writer *self, const struct sluice_gap *gap, const char *kind)
+void archive__note_gap(struct archive_writer *self, const struct sluice_gap *gap, const char *kind)
 {
     archive__note(self, json_pack("{s:s, s:s, s:o}", "note", kind, "pool", gap->pool, "until_ns",
                                   json_sprintf("%llu", (unsigned long long)MIN(gap->until_ns, self->plan.at))));
@@ -34,7 +34,7 @@ static void note(struct archive_writer *self, const struct sluice_gap *gap, cons
 
 static void note_lacking(struct archive_writer *self, const struct sluice_gap *gap)
 {
-    note(self, gap, self->plan.past ? "incomplete" : "lost");
+    archive__note_gap(self, gap, self->plan.past ? "incomplete" : "lost");
 }
 
 /* Asks for the gaps of a pool, or with 0 of all. Purges count only since an earlier backup. */
@@ -192,23 +192,27 @@ static bool is_later(const struct archive_writer *self)
     return !self->plan.past && sluice__pool_created_ns(self->client, self->plan.pool) > self->plan.at;
 }
 
+void archive__replace_pool(struct archive_writer *self, const struct sluice_gap *gap)
+{
+    archive__note_gap(self, gap, "replaced");
+    self->plan.after = self->plan.gap = 0;
+    archive__ask_page(self);
+}
+
 /* Keys may have vanished in a gap. An incremental backup then lists the remaining ones, or has the whole pool. */
 static void on_pool_gap(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     if (archive__over(self, answer) || (answer->gap_count > 0 && ends_chain(self, answer->gaps)))
         return;
-    if (answer->gap_count > 0 && archive__lists_keys(self, answer->gaps)) {
-        note(self, answer->gaps, "gap");
+    if (answer->gap_count == 0) {
+        archive__ask_page(self);
+    } else if (archive__lists_keys(self, answer->gaps)) {
         self->plan.gap = answer->gaps->until_ns;
         archive__begin_keys(self);
-        return;
+    } else {
+        archive__replace_pool(self, answer->gaps);
     }
-    if (answer->gap_count > 0) {
-        note(self, answer->gaps, "replaced");
-        self->plan.after = 0;
-    }
-    archive__ask_page(self);
 }
 
 void archive__begin_pool(struct archive_writer *self)
@@ -229,7 +233,7 @@ void archive__begin_pool(struct archive_writer *self)
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
 {
     const struct plan *plan = &self->plan;
-    if (self->given_up || !plan->by_pool || (plan->phase != PHASE_CUT && plan->phase != PHASE_HELD) || plan->sent > 0 ||
+    if (self->given_up || !plan->by_pool || !archive__is_listing(plan) || plan->sent > 0 ||
         (status != SLUICE_EPOCH_LOST && status != SLUICE_GONE))
         return false;
     if (is_later(self))
@@ -281,6 +285,6 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
     if (lacks_state(plan, gap))
         note_lacking(self, gap);
     else if (plan->notes)
-        note(self, gap, overtaken ? "overtaken" : "gap");
+        archive__note_gap(self, gap, overtaken ? "overtaken" : "gap");
     return true;
 }

@@ -61,12 +61,10 @@ def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tm
         limit(site, "farm/short", count=1)
         site.ok("PATCH", "pools/farm", {"retention": {"count": 3}})
         write(site, "people/k", "farm/short/k")
-        limited = {"farm/short/k": 1, "farm/k": 3}
-        wait_until_trimmed(site, limited)
+        wait_until_trimmed(site, {"farm/short/k": 1, "farm/k": 3})
         site.cli("backup", "--since", tmp_path, tmp_path)
         for _ in range(2):
             assert "the pool" not in target.cli("restore", tmp_path).stderr
-            wait_until_trimmed(target, limited)  # the full backup has versions that the limits removed later
             assert retained(target, keys) == retained(site, keys)
             assert target.ok("GET", "pools") == site.ok("GET", "pools")
         assert target.values("farm/kept/", times[0]) == site.values("farm/kept/", times[0]) != {}
@@ -79,11 +77,48 @@ def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tm
         site.cli("backup", "--verify", tmp_path)
         with hasty("--root-shards", "1") as later:
             later.cli("restore", tmp_path)
-            wait_until_trimmed(later, limited)
             assert retained(later, keys) == retained(site, keys)
             assert later.ok("GET", "pools") == site.ok("GET", "pools")
             assert later.values("cows/", times[0]) == site.values("cows/", times[0]) != {}
             assert later.ask("GET", f"objects/gone/k?at={times[0]}").status == 410
+
+
+@pytest.mark.parametrize("waiting", [False, True])
+@pytest.mark.parametrize("policy", [{"count": 1}, {"age": "1ms"}, {"bytes": "1"}])
+def test_a_restored_chain_lacks_what_retention_removed_after_its_first_backup(tmp_path, policy, waiting):
+    options = "--history-ms-min", "3000", "--root-shards", "2"  # a leader commits its cutoffs with a delay
+    keys = "short/a", "short/b", "other/k"
+    with Site(*options) as site, Site(*options, nodes=1 if waiting else 3) as target:
+        write(site, *keys)
+        site.cli("backup", "--history", tmp_path)
+        limit(site, "short", **policy)
+        write(site, "short/b")
+        wait_until_trimmed(site, {"short/a": 1, "short/b": 1})
+        if waiting:  # then the restore starts retention last
+            broken = tmp_path / "broken"
+            broken.touch()
+            install_lambda(site, "live", (COPIER % "live" + f"    assert not __import__('os').path.exists('{broken}')").encode(), ".py", retry_ms=600_000)
+            site.put("live/k", b"")
+        site.cli("backup", "--since", tmp_path, tmp_path)
+        (tmp_path / "broken").unlink(missing_ok=True)
+        said = target.cli("restore", tmp_path).stderr
+        assert retained(target, keys) == retained(site, keys)
+        assert "perhaps" not in said and ("gets its retention once" in said) == waiting
+
+
+@pytest.mark.parametrize("later", [{}, {"count": 3}, {"age": "30d"}])
+def test_a_restored_chain_lacks_what_a_former_limit_removed(tmp_path, later):
+    keys = "short/a", "short/b", "other/k"
+    with hasty("--root-shards", "1") as site, hasty("--root-shards", "1") as target:
+        write(site, *keys)
+        site.cli("backup", "--history", tmp_path)
+        limit(site, "short", count=1)
+        write(site, "short/b")
+        wait_until_trimmed(site, {"short/a": 1, "short/b": 1})
+        limit(site, "short", **later)
+        site.cli("backup", "--since", tmp_path, tmp_path)
+        target.cli("restore", tmp_path)
+        assert retained(target, keys) == retained(site, keys)
 
 
 @pytest.mark.long
