@@ -288,8 +288,7 @@ def test_the_time_until_a_restore_does_not_count_toward_a_fan_ins_timeout(store,
     await_value(store, "out/a", "11-")
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "right")
-    await_handled(target, "join", 1)
-    assert values(target, "out/a") == ["111"]
+    assert target.wait_for(lambda: values(target, "out/a"), 60, "the fan-in does not run") == ["111"]
 
 
 @pytest.mark.long
