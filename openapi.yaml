@@ -3946,7 +3946,7 @@ components:
         first_name: {description: "For restores, with `identity`: the first name of a renamed lambda.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones, which is the default. If false, a running lambda's new events wait only if their results depend on the order.", type: boolean}
-        backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled.", type: object, additionalProperties: {type: string}}
+        backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled, and of their pins.", type: object, additionalProperties: true}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
         signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}
         enabled: {description: "If false, the lambda runs only as a stage of a graph. Validation loads it without initializing it, so it needs no configuration.", type: boolean, default: true}
@@ -3958,6 +3958,7 @@ components:
         description: {type: string}
         cut: {description: Overrides the `cut` of all its lambdas., allOf: [{$ref: "#/components/schemas/Cut"}]}
         identities: {description: "For restores: the stages' identities by vertex. It is not stored, and it suppresses `from`.", type: object, additionalProperties: {type: string}}
+        backfilled: {description: "For restores, with `identities`: by vertex, as in a lambda's manifest. It is not stored.", type: object, additionalProperties: {type: object}}
         vertices:
           type: array
           minItems: 1

@@ -250,13 +250,19 @@ static bool apply_graph(struct installer *self, const json_t *graph, const json_
     const char *name = backup_text(graph, "name");
     json_t *document = cli_must(json_loads(backup_text(graph, "document"), 0, NULL));
     json_t *identities = cli_must(json_object()), *stage;
+    json_auto_t *pinned = cli_must(json_object());
     size_t i;
     json_array_foreach(stages, i, stage)
     {
+        const char *vertex = backup_text(stage, "name") + strlen(name) + 1;
+        json_t *backfilled = json_object_get(stage, "backfilled");
         if (json_object_get(stage, "identity") != NULL)
-            json_object_set(identities, backup_text(stage, "name") + strlen(name) + 1,
-                            json_object_get(stage, "identity"));
+            json_object_set(identities, vertex, json_object_get(stage, "identity"));
+        if (json_object_get(backfilled, "pins") != NULL)
+            json_object_set(pinned, vertex, backfilled);
     }
+    if (json_object_size(pinned) > 0)
+        json_object_set(document, "backfilled", pinned);
     if (json_object_size(identities) > 0)
         json_object_set(document, "identities", identities);
     char *text = cli_must(json_dumps(document, JSON_COMPACT));

@@ -7,6 +7,7 @@
 #include "client/admin/restore_clock.h"
 #include "client/control__.h"
 #include "protocol/lambda/conventions.h"
+#include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/signature.h"
 #include "protocol/map/rename.h"
 
@@ -39,9 +40,12 @@ static bool add_backfills(json_t *version, const struct map *map, const struct m
     const struct map_background *range = map_background_last(&lambda->background);
     return map->level < MAP_LEVEL_BACKGROUND || (lambda->from_ns == 0 && range->started_ns == 0) ||
            json_object_set_new(version, "backfilled",
-                               json_pack("{s:o, s:o, s:o, s:o}", "from", time_json(lambda->from_ns), "range_from",
-                                         time_json(range->from_ns), "range_to", time_json(range->to_ns),
-                                         "range_started", time_json(range->started_ns))) == 0;
+                               json_pack("{s:o, s:o, s:o, s:o, s:O*, s:o*, s:O*}", "from", time_json(lambda->from_ns),
+                                         "range_from", time_json(range->from_ns), "range_to", time_json(range->to_ns),
+                                         "range_started", time_json(range->started_ns), LAMBDA_PINS, lambda->pins,
+                                         "pins_until",
+                                         lambda->pins != NULL ? time_json(map_lambda_pins_until(lambda)) : NULL,
+                                         "range_pins", range->pins)) == 0;
 }
 
 static json_t *version_json(const struct map *map, const struct map_lambda *lambda, json_t *canary)

@@ -26,6 +26,7 @@ struct graph_job {
     size_t at;          /* the vertex that is looked at */
     json_t *stages;     /* of the change */
     json_t *identities; /* of the stages by vertex, from a backup; NULL: the map chooses them */
+    json_t *backfilled; /* likewise the records of their backfills */
     struct graph_check check;
     uint64_t settled_by_ns;
 };
@@ -41,6 +42,7 @@ static void graph_deinit(struct job *job)
     graph_destroy(self->graph);
     json_decref(self->stages);
     json_decref(self->identities);
+    json_decref(self->backfilled);
 }
 
 /* --- What is there --- */
@@ -388,9 +390,10 @@ static json_t *overrides_of(const struct graph_job *self, const struct graph_ver
         from = pins = NULL;
     if (stage != NULL && json_is_string(identity) && strtoull(json_string_value(identity), NULL, 10) == stage->identity)
         identity = NULL;
-    json_t *overrides = json_pack("{s:o, s:O*, s:O*, s:O*}", "order",
+    json_t *overrides = json_pack("{s:o, s:O*, s:O*, s:O*, s:O*}", "order",
                                   order != NULL ? json_incref(order) : json_string(map_lambda_order(image)), "from",
-                                  from, LAMBDA_PINS, pins, "identity", identity);
+                                  from, LAMBDA_PINS, pins, "identity", identity, "backfilled",
+                                  identity != NULL ? json_object_get(self->backfilled, vertex->name) : NULL);
     if (lambda_options_write(options, true, overrides))
         return overrides;
     json_decref(overrides);
@@ -520,6 +523,8 @@ static enum sluice_status read_graph(struct graph_job *self, const char *name, c
     char *document = NULL;
     self->identities = json_incref(json_object_get(answer, "identities"));
     if (json_object_get(answer, "stages") != NULL || self->identities != NULL) {
+        self->backfilled = json_incref(json_object_get(answer, "backfilled"));
+        json_object_del(answer, "backfilled");
         json_object_del(answer, "identities");
         graph_strip(answer);
         document = json_dumps(answer, JSON_COMPACT);

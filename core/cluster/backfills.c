@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "protocol/lambda/backfill.h"
+#include "protocol/lambda/lambda_pins.h"
 
 void change__backfill_range(struct edit *edit, struct map_lambda *lambda)
 {
@@ -47,6 +48,20 @@ void change__backfill_split(const struct edit *edit, struct map_lambda *fresh, c
     fresh->from_cancelled = true;
 }
 
+/* They still apply to the results of old events that earlier stages have yet to write. */
+static void restore_pins(struct edit *edit, struct map_lambda *lambda, const json_t *record)
+{
+    json_t *pins = json_object_get(record, LAMBDA_PINS), *range_pins = json_object_get(record, "range_pins");
+    if ((pins != NULL && (!lambda_pins_resolved(pins) ||
+                          !change__number(json_object_get(record, "pins_until"), &lambda->pins_until_ns))) ||
+        (range_pins != NULL && (!lambda_pins_resolved(range_pins) || lambda->background.started_ns == 0))) {
+        change__refuse(edit, SLUICE_INVALID, "\"backfilled\" has malformed pins");
+        return;
+    }
+    lambda->pins = json_incref(pins);
+    lambda->background.pins = json_incref(range_pins);
+}
+
 void change__backfill_restore(struct edit *edit, struct map_lambda *lambda)
 {
     const json_t *record = json_object_get(edit->document, "backfilled");
@@ -66,6 +81,8 @@ void change__backfill_restore(struct edit *edit, struct map_lambda *lambda)
         lambda->from_cancelled = from != 0;
         if (range.from_ns != 0)
             lambda->background = range;
+        if (edit->next->level >= BACKFILL_FORMER_LEVEL)
+            restore_pins(edit, lambda, record);
     }
 }
 
@@ -103,6 +120,7 @@ enum sluice_status change__backfill_inherit(struct edit *edit, struct map_lambda
     fresh->former = former->former;
     json_decref(fresh->pins);
     fresh->pins = json_incref(former->pins);
+    fresh->pins_until_ns = former->pins_until_ns;
     if (fresh->background.started_ns == 0)
         return map_background_copy(&fresh->background, &former->background) ? SLUICE_OK : SLUICE_MEMORY;
     return edit->next->level >= MAP_LEVEL_BACKFILL_QUEUE ? queue_behind(edit, &fresh->background, former) : SLUICE_OK;

@@ -95,6 +95,7 @@ struct lambda {
     uint64_t identity;           /* under which its state is filed */
     uint64_t from_ns;            /* as in struct map_lambda */
     struct json_t *pins;         /* likewise */
+    uint64_t pins_until_ns;      /* see map_lambda_pins_until */
     struct map_background background;
     char first_name[LAMBDA_NAME_BYTES_MAX + 1];
     char cursor[LAMBDA_NAME_BYTES_MAX + 1];

@@ -5,7 +5,7 @@
 
 #include "protocol/map/map.h"
 
-#define BACKFILL_FORMER_LEVEL 7U /* see struct map_former */
+#define BACKFILL_FORMER_LEVEL 7U /* see struct map_former, and map_lambda.pins_until_ns */
 
 /* In a cursor of a status: the progress of a backfill in order, while "backfill" has that of a background one. */
 #define BACKFILL_BESIDE "backfill_in_order"

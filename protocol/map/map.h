@@ -167,9 +167,9 @@ void map_background_clear(struct map_background *self);
 const struct map_background *map_background_last(const struct map_background *self);
 const struct map_background *map_background_find(const struct map_background *self, uint64_t started_ns);
 /* The pins of an event with this origin and timestamp. `own`: the backfill whose cursor has it; NULL: the live one. The
- * lambda's `pins` and `registered_ns` follow. */
+ * lambda's `pins` and map_lambda_pins_until follow. */
 struct json_t *map_background_pins(const struct map_background *self, const struct map_background *own,
-                                   struct json_t *pins, uint64_t registered_ns, uint64_t origin_ns, uint64_t time);
+                                   struct json_t *pins, uint64_t until_ns, uint64_t origin_ns, uint64_t time);
 /* The last one whose range holds an event with this origin and timestamp, or NULL. */
 const struct map_background *map_background_at(const struct map_background *self, uint64_t origin_ns, uint64_t time);
 
@@ -211,6 +211,7 @@ struct map_lambda {
     } former;
     /* Of that backfill, resolved; see lambda_pins.h. NULL: none. */
     struct json_t *pins;
+    uint64_t pins_until_ns; /* after a restore, from BACKFILL_FORMER_LEVEL on; see map_lambda_pins_until */
     struct map_background background;
     /* The latest change of which events it runs: of its watches, label filter or order, or of a canary that differs in
      * those. 0: none since CALL_LEVEL. A canary has none of its own. */
@@ -340,6 +341,11 @@ enum sluice_status map_option_admit(const struct map *self, const char *name, ch
  * agree. */
 void map_cursor_name(const char *lambda, uint64_t from_ns, uint64_t registered_ns,
                      char out[MAP_LAMBDA_NAME_BYTES_MAX + 1]);
+/* Its `pins` apply to origins up to this time, which is that of its backfill's upload, also in a restored store. */
+static inline uint64_t map_lambda_pins_until(const struct map_lambda *self)
+{
+    return self->pins_until_ns != 0 ? self->pins_until_ns : self->registered_ns;
+}
 /* That name for one of its background backfills, or with NULL for its live events. */
 void map_lambda_cursor(const struct map_lambda *self, const struct map_background *backfill,
                        char out[MAP_LAMBDA_NAME_BYTES_MAX + 1]);

@@ -67,11 +67,11 @@ const struct map_background *map_background_at(const struct map_background *self
 
 /* For a new event the origin decides, because later stages of a pipeline get old footage as new writes. */
 json_t *map_background_pins(const struct map_background *self, const struct map_background *own, json_t *pins,
-                            uint64_t registered_ns, uint64_t origin_ns, uint64_t time)
+                            uint64_t until_ns, uint64_t origin_ns, uint64_t time)
 {
-    if (own == NULL && time > registered_ns)
+    if (own == NULL && time > until_ns)
         own = map_background_at(self, origin_ns, time);
-    return own != NULL ? own->pins : origin_ns <= registered_ns ? pins : NULL;
+    return own != NULL ? own->pins : origin_ns <= until_ns ? pins : NULL;
 }
 
 void map_lambda_cursor(const struct map_lambda *self, const struct map_background *backfill,

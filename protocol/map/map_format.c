@@ -268,6 +268,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
                              number_text(lambda->former.registered_ns), "narrowed", lambda->former.narrowed));
     if (good && lambda->pins != NULL)
         good = set(item, LAMBDA_PINS, json_deep_copy(lambda->pins));
+    if (good && lambda->pins_until_ns != 0)
+        good = set(item, "pins_until_ns", number_text(lambda->pins_until_ns));
     if (good && lambda->share != 0)
         good = set(item, "share", json_integer(lambda->share));
     if (good && lambda->canary != NULL)

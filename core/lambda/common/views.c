@@ -132,10 +132,12 @@ static const struct map_background *own_backfill(const struct lambda__event *eve
 
 json_t *lambda__backfill_pins(const struct lambda__event *event)
 {
+    if (lambda__event_resumed(event)) /* its record has those that applied in the original store */
+        return NULL;
     const struct lambda *lambda = event->lambda;
     const struct run_origin *origin = &event->origin;
     const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
-    return map_background_pins(&lambda->background, own_backfill(event, time), lambda->pins, lambda->registered_ns,
+    return map_background_pins(&lambda->background, own_backfill(event, time), lambda->pins, lambda->pins_until_ns,
                                time, event->time);
 }
 

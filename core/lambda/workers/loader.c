@@ -85,6 +85,7 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->identity = entry->identity;
     self->from_ns = entry->from_ns;
     self->pins = json_incref(entry->pins);
+    self->pins_until_ns = entry->pins_until_ns != 0 ? entry->pins_until_ns : self->registered_ns;
     (void)snprintf(self->first_name, sizeof(self->first_name), "%s", map_lambda_first_name(entry));
     map_cursor_name(self->first_name, entry->from_ns, self->registered_ns, self->cursor);
     self->latest = strcmp(map_lambda_order(entry), "latest") == 0;

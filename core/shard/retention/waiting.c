@@ -287,7 +287,7 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
     const struct run_place place = {self->replica->group, version->operation, version->time, version->object_time};
     const struct run_origin origin = run_origin_of(command, &place);
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
-    json_t *pins = map_background_pins(&lambda->background, background, lambda->pins, lambda->registered_ns,
+    json_t *pins = map_background_pins(&lambda->background, background, lambda->pins, map_lambda_pins_until(lambda),
                                        origin.time, version->time);
     json_t *event = json_pack("{s:s%, s:I, s:I, s:I, s:I, s:b, s:O*}", "key", version->key, (size_t)version->key_size,
                               "version", (json_int_t)version->version, "shard", (json_int_t)place.shard, "revision",

@@ -132,8 +132,8 @@ bool archive__put_waiting(struct archive_writer *writer, struct emit *out);
 void archive__free_waiting(struct archive_waiting *self);
 
 /* archive_pinned.c */
-/* Takes the pins of an event that waits, or is parked. False: no memory. */
-bool archive__note_pins(struct archive_writer *self, const json_t *event, bool waits);
+/* Takes the pins that a waiting or parked event needs; NULL: none. False: no memory. */
+bool archive__note_pins(struct archive_writer *self, json_t *pins, bool waits);
 /* Continues with archive__begin_stream. */
 void archive__find_pinned(struct archive_writer *self);
 /* Moves the plan to the pool's next pinned key, or to its cut. */

@@ -74,9 +74,8 @@ static uint32_t pool_of(const struct archive_writer *self, const char *key, size
 
 /* --- Before the stream --- */
 
-bool archive__note_pins(struct archive_writer *self, const json_t *event, bool waits)
+bool archive__note_pins(struct archive_writer *self, json_t *pins, bool waits)
 {
-    json_t *pins = json_object_get(event, LAMBDA_PINS);
     struct lambda_pin pin;
     for (void *at = json_object_iter(pins); at != NULL && !self->plan.ranges; at = json_object_iter_next(pins, at)) {
         const char *key = json_object_iter_key(at);

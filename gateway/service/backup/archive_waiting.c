@@ -10,6 +10,7 @@
 #include "gateway/service/backup/archive__.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/map/rename.h"
@@ -51,6 +52,7 @@ struct archive_waiting {
     bool incomplete;                         /* marks are missing, so any event may have run */
     uint64_t floor;                          /* earlier history exceeds a shard's backlog limit in bytes */
     uint64_t search_ends_ns, lambda_ends_ns; /* monotonic */
+    uint64_t pins_noted[2];                  /* the oldest origin so far of parked, and of waiting events */
 
     /* Of the current feed: */
     uint64_t after;   /* the backup has no history for events up to this time */
@@ -256,6 +258,27 @@ static void write_line(struct archive_waiting *self, const json_t *line)
     free(text);
 }
 
+/* Later stages handle the event's results with their own pins. */
+static void note_later_pins(struct archive_writer *writer, uint64_t origin, bool waits)
+{
+    struct archive_waiting *self = writer->waiting;
+    const struct map *map = sluice__map(writer->client);
+    if (origin == 0 || (self->pins_noted[waits] != 0 && origin >= self->pins_noted[waits]))
+        return;
+    self->pins_noted[waits] = origin;
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++) {
+        const struct map_background *range = map_background_last(&each->background);
+        self->broken |= !archive__note_pins(writer, origin <= map_lambda_pins_until(each) ? each->pins : NULL, waits) ||
+                        !archive__note_pins(writer, origin <= range->to_ns ? range->pins : NULL, waits);
+    }
+}
+
+static void note_pins(struct archive_writer *writer, const json_t *event, bool waits)
+{
+    writer->waiting->broken |= !archive__note_pins(writer, json_object_get(event, LAMBDA_PINS), waits);
+    note_later_pins(writer, origin_time(event), waits);
+}
+
 static void write_event(struct archive_writer *writer, json_t *event)
 {
     struct archive_waiting *self = writer->waiting;
@@ -263,7 +286,7 @@ static void write_event(struct archive_writer *writer, json_t *event)
     json_object_del(event, "skips");
     write_line(self, event);
     count(self, lambda_name(writer), "events");
-    self->broken |= !archive__note_pins(writer, event, true);
+    note_pins(writer, event, true);
     keep_history(writer, origin_time(event));
     keep_tags(writer, origin_time(event));
 }
@@ -485,7 +508,7 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
                        record->key + strlen(PARKED_PREFIX));
         *strchrnul(name, '/') = '\0';
         keep_tags(writer, origin_time(event));
-        writer->waiting->broken |= !archive__note_pins(writer, event, false);
+        note_pins(writer, event, false);
         const struct map_lambda *lambda = rename_find(sluice__map(writer->client), name);
         if (number_of(event, "version") != 0 && lambda != NULL)
             count(writer->waiting, lambda->name, "parked");
