@@ -1,6 +1,7 @@
 /* Reads: under a lease or by asking a quorum, at a closed time, or at the stable prefix. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
@@ -20,6 +21,7 @@
 #define REPAIR_TRIES 3u             /* entries that one read may wait for */
 #define SEARCH_STEPS 4096u          /* versions that a read by object time skips in one round */
 #define LEAVE_NS     (2 * NS_PER_S) /* so long a read waits for another leader */
+#define SILENCE_NS   (4 * NS_PER_S) /* so long a silent replica may still serve what this one cannot read */
 
 /* One record with its value, or with the part of it that was asked for; the value goes out of the entry's own buffer.
  */
@@ -141,15 +143,18 @@ bool read__wait_for_repair(struct replica *self, void *link, const struct wire_h
     return true;
 }
 
+/* Heartbeats may be yet to come after this node's start, and be late after a pause of either node. */
 static bool anybody_else(const struct replica *self)
 {
-    const struct host *host = self->host;
-    uint64_t others = self->paxos.members.voters & ~paxos_mask(host->options.pairs.node);
-    if (host__now(host) < host->pairs.started_ns + LEAVE_NS) /* their heartbeats may be yet to come */
-        return others != 0;
-    while (others != 0 && !pairs_alive(&host->pairs, (uint16_t)__builtin_ctzll(others), 0, host__now(host)))
-        others &= others - 1;
-    return others != 0;
+    const struct pairs *pairs = &self->host->pairs;
+    const uint64_t now = host__now(self->host);
+    for (uint64_t rest = self->paxos.members.voters & ~paxos_mask(pairs->options.node); rest != 0; rest &= rest - 1) {
+        const uint16_t node = (uint16_t)__builtin_ctzll(rest);
+        if (now < MAX(pairs->started_ns, pairs->peers[node].granted_ns) + SILENCE_NS ||
+            pairs_alive(pairs, node, 0, now))
+            return true;
+    }
+    return false;
 }
 
 void read__leave_it(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query,

@@ -107,3 +107,15 @@ Test(follower_reads, leave_a_corrupt_index_to_peers_that_were_not_heard_yet)
     small_run(5000 * SMALL_MS);
     cr_assert_eq(read_corrupt_index(restarted), SLUICE_CORRUPT, "no other replica is left");
 }
+
+Test(follower_reads, leave_a_corrupt_index_to_peers_whose_heartbeats_are_late)
+{
+    fill(3, false);
+    small_run(5000 * SMALL_MS);
+    const uint16_t paused = (uint16_t)(small_wait_leader() % 3 + 1);
+    small_cut_off(paused);
+    small_run(1500 * SMALL_MS);
+    cr_assert_eq(read_corrupt_index(paused), SLUICE_UNAVAILABLE, "a client tries the other replicas");
+    small_run(5000 * SMALL_MS);
+    cr_assert_eq(read_corrupt_index(paused), SLUICE_CORRUPT, "no other replica is left");
+}
