@@ -532,22 +532,34 @@ Test(dispatch, slow_commits_of_other_cursors_starve_no_cursor)
 static void commit_in_a_second(void *calls, uint32_t shard, uint64_t revision)
 {
     (void)shard;
-    (void)revision;
+    if (revision < 20000)
+        return;
     atomic_fetch_add((atomic_uint *)calls, 1);
     sleep(1);
+}
+
+static void one_cursor_an_hour(struct lambda_host_options *options)
+{
+    options->cursor_ns = 3600 * NS_PER_S;
 }
 
 Test(dispatch, a_host_that_stops_does_not_wait_for_every_slow_cursor)
 {
     struct record record = {.lock = PTHREAD_MUTEX_INITIALIZER};
     atomic_uint calls = 0;
-    struct bench bench = bench_create(record_and_fail, &record, NULL);
+    struct bench bench = bench_create(record_and_fail, &record, one_cursor_an_hour);
+    struct lambda_feed *feeds[20];
     bench.fake->on_cursor_arg = &calls;
     bench.fake->on_cursor = commit_in_a_second;
-    for (uint32_t shard = 2; shard < 22; shard++) {
-        struct lambda_feed *feed = feed_of(bench.host, bench.lambda, shard, 1);
-        lambda_feed_passed(feed, 10000);
-        lambda_feed_stop(feed);
+    /* After this first move, a cursor moves only at the stop. An earlier request would have a longer timeout. */
+    for (uint32_t i = 0; i < 20; i++) {
+        feeds[i] = feed_of(bench.host, bench.lambda, i + 2, 1);
+        lambda_feed_passed(feeds[i], 10000);
+        EVENTUALLY(fake_cursor(bench.fake, i + 2) == 10000, "the first move");
+    }
+    for (uint32_t i = 0; i < 20; i++) {
+        lambda_feed_passed(feeds[i], 20000);
+        lambda_feed_stop(feeds[i]);
     }
     bench_destroy(&bench);
     cr_assert(calls > 0 && calls < 10, "%u cursors were moved", calls);
