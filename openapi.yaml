@@ -3999,6 +3999,7 @@ components:
       required: [name, state, stages, times, flows]
       properties:
         name: {type: string}
+        warning: {description: "Only in the response to a put, if a vertex's `from` drops unfinished work.", type: string}
         state: {description: The worst state of its stages., enum: [active, loading, failed, waiting, disabled, behind, missing]}
         stages:
           type: array

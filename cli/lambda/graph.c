@@ -483,6 +483,8 @@ static int graph_apply(int argc, char **argv)
         code = CLI_ERROR;
     if (json != NULL && !self.common.json)
         show_errors(json);
+    if (json_is_string(json_object_get(json, "warning")))
+        cli_complain(&self.common, "warning: %s", json_string_value(json_object_get(json, "warning")));
     json_decref(json);
     http_answer_free(&answer);
     bytes_free(&document);

@@ -27,6 +27,7 @@ struct graph_job {
     json_t *stages;     /* of the change */
     json_t *identities; /* of the stages by vertex, from a backup; NULL: the map chooses them */
     json_t *backfilled; /* likewise the records of their backfills */
+    json_t *warning;    /* about the first stage whose backfill drops unfinished work; NULL: none */
     struct graph_check check;
     uint64_t settled_by_ns;
 };
@@ -43,6 +44,7 @@ static void graph_deinit(struct job *job)
     json_decref(self->stages);
     json_decref(self->identities);
     json_decref(self->backfilled);
+    json_decref(self->warning);
 }
 
 /* --- What is there --- */
@@ -291,6 +293,7 @@ static void settling(struct gather *gather)
     if (pending ? !triggers__can_wait(&self->job) : !loading || now >= self->settled_by_ns) {
         if (pending)
             json_object_set_new(answer, "state", json_string(lambda__worse_state(state, "loading")));
+        (void)json_object_set(answer, "warning", self->warning);
         job__answer_document(&self->job, answer);
         return;
     }
@@ -353,6 +356,10 @@ static void prepared(void *arg, const struct sluice_answer *answer)
         json_decref(stage);
         return;
     }
+    const char *drops = json_string_value(json_object_get(stage, "drops"));
+    if (drops != NULL && self->warning == NULL)
+        self->warning = json_sprintf("vertex %s: %s", vertex->name, drops);
+    (void)json_object_del(stage, "drops");
     bool good = json_object_set_new(stage, "image", json_string(vertex->lambda)) == 0 &&
                 json_array_append(self->stages, stage) == 0;
     json_decref(stage);

@@ -410,6 +410,7 @@ static void kept(void *arg, const struct sluice_answer *answer)
         document = NULL;
     }
     if (self->unnamed) {
+        (void)json_object_set(document, "drops", self->drops); /* the graph takes it out again */
         job__answer_document(&self->job, document);
         return;
     }

@@ -161,6 +161,6 @@ json_t *lambda_backfill__drops(const void *document, const struct map_lambda *la
         return NULL;
     return json_sprintf(
         "a backfill without an end starts the lambda again, which drops the events before %s of %s%s%s; "
-        "a backfill with \"to\" keeps other work, and can run them",
+        "to run them, start a backfill that covers them",
         from, events ? "its backlog" : "", events && count > 0 ? " and of " : "", ranges);
 }

@@ -295,7 +295,7 @@ bool graph_in_cycle(const struct graph *self, size_t vertex)
 
 void graph_strip(json_t *answer)
 {
-    static const char *const told[] = {"state", "stages", "times", "flows"};
+    static const char *const told[] = {"state", "stages", "times", "flows", "warning"};
     for (size_t i = 0; i < sizeof(told) / sizeof(told[0]); i++)
         json_object_del(answer, told[i]);
 }

@@ -177,6 +177,19 @@ def test_a_plain_backfill_tells_every_client_what_it_drops(cluster, tmp_path):
         sluice.Client(cluster.url).put_lambda(tmp_path / "ends.py", config={"edition": 1}, start=time.time_ns())
 
 
+def test_a_graph_says_when_the_backfill_of_a_vertex_drops_events(cluster, tmp_path):
+    install(cluster, tmp_path, "staged", 1, "--for-graphs")
+
+    def apply(**backfill):
+        vertex = {"name": "v", "prefix": "staged/", "lambda": "staged", "config": {"edition": 1, "stuck": "old"}, **backfill}
+        (tmp_path / "drops.json").write_text(json.dumps({"vertices": [vertex], "edges": []}))
+        return cluster.cli("graph", "apply", tmp_path / "drops.json").stderr
+    assert "warning" not in apply()
+    stuck = put(cluster, "staged/a", b"old")["time_ns"]
+    wait_status(cluster, "drops.v", lambda now: now["failures"] > 0)
+    assert "warning: vertex v: a backfill without an end" in apply(**{"from": str(int(stuck) + 1)})
+
+
 def test_a_range_does_not_hide_an_unfinished_backfill_in_order(cluster, tmp_path):
     times = [put(cluster, "hides/a", value)["time_ns"] for value in (b"fine", b"old", b"fine")]
     install(cluster, tmp_path, "hides", 1, "--from", "0", "--no-wait", stuck="old")
