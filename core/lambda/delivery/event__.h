@@ -155,6 +155,7 @@ struct lambda__event {
     uint64_t listed_ns;        /* when it became READY */
     uint64_t batch_end;        /* the number of the last event of the batch that it runs; 0: it runs alone */
     char *park_reason;         /* heap; if not NULL, its next worker parks it */
+    char *own_error;           /* heap, or NULL: of its last try that no signal has ended */
     struct {
         uint32_t attempts, conflicts;
         uint32_t results;      /* that it has had */

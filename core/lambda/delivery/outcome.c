@@ -27,6 +27,22 @@ void lambda__succeeded(struct lambda__event *event, struct lambda__outbox *outbo
     lambda__result_take(event);
 }
 
+/* A signal may come from outside, so it must not hide why the earlier tries failed. */
+static void note_error(struct lambda__event *event, const char *error, bool parks)
+{
+    const bool signaled = strncmp(error, LAMBDA__SIGNALED, strlen(LAMBDA__SIGNALED)) == 0;
+    char both[LAMBDA__ERROR_BYTES];
+    if (parks && signaled && event->own_error != NULL) {
+        (void)snprintf(both, sizeof(both), "%.500s; an earlier try failed with: %.1500s", error, event->own_error);
+        lambda__condemn(event, both);
+    } else if (parks) {
+        lambda__condemn(event, error);
+    } else if (!signaled) {
+        free(event->own_error);
+        event->own_error = strdup(error);
+    }
+}
+
 void lambda__failed(struct lambda__event *event, const char *error)
 {
     struct lambda__slot *slot = event->item.feed->slot;
@@ -46,8 +62,8 @@ void lambda__failed(struct lambda__event *event, const char *error)
         lambda__say(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text, event->attempts,
                     MAX(event->attempts, options->tries), error);
     /* Where the version went out of service meanwhile, another one tries. */
-    if (!lambda__batch_split(event) && exhausted && lambda__event_stays(event))
-        lambda__condemn(event, error);
+    if (!lambda__batch_split(event))
+        note_error(event, error, exhausted && lambda__event_stays(event));
     if (event->park_reason != NULL) {
         lambda__event_reconsider(event);
         return;
@@ -194,6 +210,7 @@ static struct lambda__event *stand_in(struct lambda__event *event)
     if (event->name != NULL)
         lambda__name_leave(event);
     memcpy(fresh, event, size);
+    event->own_error = NULL;
     fresh->lambda = lambda_ref(event->lambda);
     fresh->owner = event->owner == NULL ? NULL : buf_ref(event->owner);
     fresh->pooled = false;

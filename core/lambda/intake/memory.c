@@ -117,6 +117,8 @@ struct lambda *lambda__event_free(struct lambda__event *event)
     buf_unref(event->owner);
     if (event->park_reason != NULL)
         free(event->park_reason);
+    if (event->own_error != NULL)
+        free(event->own_error);
     give(lambda->slot->delivery, event);
     return lambda;
 }

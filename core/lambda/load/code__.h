@@ -10,7 +10,8 @@
 #include "core/lambda/lambda.h"
 #include "core/lambda/sandbox/sandbox.h"
 
-#define LAMBDA__ERROR_BYTES 2048u /* room for a traceback */
+#define LAMBDA__ERROR_BYTES 2048u              /* room for a traceback */
+#define LAMBDA__SIGNALED    "killed by signal" /* begins the error of a run whose sandbox a signal has ended */
 
 /* --- source.c: uploads that are text --------------------------------------------------------------------------------
  */

@@ -88,9 +88,9 @@ static void bury(struct lambda__process *self, char words[LAMBDA__ERROR_BYTES])
     if (exceeded != NULL)
         snprintf(words, LAMBDA__ERROR_BYTES, "killed for exceeding %s", exceeded);
     else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
-        snprintf(words, LAMBDA__ERROR_BYTES, "killed by signal 9 (SIGKILL, perhaps out of memory)");
+        snprintf(words, LAMBDA__ERROR_BYTES, LAMBDA__SIGNALED " 9 (SIGKILL, perhaps out of memory)");
     else if (WIFSIGNALED(status))
-        snprintf(words, LAMBDA__ERROR_BYTES, "killed by signal %d (SIG%s)", WTERMSIG(status),
+        snprintf(words, LAMBDA__ERROR_BYTES, LAMBDA__SIGNALED " %d (SIG%s)", WTERMSIG(status),
                  lambda__signal_name(WTERMSIG(status)));
     else
         snprintf(words, LAMBDA__ERROR_BYTES, "ended by a call to exit (exit code %d)", WEXITSTATUS(status));
