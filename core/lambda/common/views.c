@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/delivery/feed__.h"
+#include "core/lambda/delivery/remote__.h"
 #include "protocol/lambda/run_load.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/lambda/window_origin.h"
@@ -123,9 +124,9 @@ static const struct map_background *own_backfill(const struct lambda__event *eve
     const struct map_background *each = &event->lambda->background;
     if (feed->guest == NULL)
         return map_background_find(each, feed->background);
-    if ((feed->source_terms & RUN_TERMS_SOURCE) == 0)
+    if ((feed->guest->terms.flags & RUN_TERMS_SOURCE) == 0)
         return map_background_at(each, origin_ns, event->time);
-    for (uint32_t place = place_of(each); place > feed->source_terms >> RUN_TERMS_PLACE_SHIFT; place--)
+    for (uint32_t place = place_of(each); place > feed->guest->terms.flags >> RUN_TERMS_PLACE_SHIFT; place--)
         each = each->next;
     return each;
 }

@@ -56,7 +56,6 @@ struct lambda_feed {
     uint32_t shard;
     uint64_t registered_ns; /* of the lambda, as in struct lambda */
     uint64_t backfill_to;   /* as in struct event_rule */
-    uint32_t source_terms;  /* of a guest: see lambda__backfill_terms */
     uint64_t background;    /* the started_ns of the backfill that it runs beside the live feed; 0: it is that feed */
     uint64_t epoch, tag, client;
     uint64_t parked_client;               /* who sends the records of parked events below RUN_LEVEL */

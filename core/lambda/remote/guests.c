@@ -50,7 +50,6 @@ static enum sluice_status guest_begin(struct lambda__guest *self, struct lambda 
     }
     self->event = event;
     self->terms = *terms;
-    self->feed.source_terms = terms->flags;
     self->done = done;
     self->arg = arg;
     pthread_mutex_lock(&host->lock);
