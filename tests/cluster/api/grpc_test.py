@@ -872,17 +872,24 @@ def test_messages_that_stop_half_way_hold_no_more_memory_than_is_allowed():
 
         def rss():
             return int(re.search(r"VmRSS:\s+(\d+)", pathlib.Path(f"/proc/{process.child.pid}/status").read_text()).group(1)) >> 10
+
+        def is_idle():
+            threads = pathlib.Path(f"/proc/{process.child.pid}/task").glob("*/stat")
+            return all(path.read_text().rpartition(")")[2].split()[0] == "S" for path in threads)
         before, most, sent, still = rss(), 0, 0, 0
         attackers = [Stalled(port, 10) for _ in range(2)]
         while still < 20:
             now = sum(each.turn() for each in attackers)
             still = still + 1 if now == sent else 0
+            # gRPC cancels messages in another thread than the one that reads them. Without this wait, the peak would
+            # measure how long that thread waited for a processor.
+            Cluster.wait_for(is_idle, 90, "the gateway does not become idle", interval=0.001)
             sent, most = now, max(most, rss())
             if still:
                 time.sleep(0.02)
         assert sent > 200 << 20, f"only {sent >> 20} MiB were sent"
         # A sanitizer keeps what was freed for a while, so it tells nothing here.
-        assert most - before < 128 + 48 or BUILD.name == "asan", f"{most - before} MiB are held of {sent >> 20} MiB that were sent"
+        assert most - before < 128 + 32 or BUILD.name == "asan", f"{most - before} MiB are held of {sent >> 20} MiB that were sent"
 
         def put():
             # A connection that was idle may have been closed to make room; the next one works.
