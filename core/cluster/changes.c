@@ -212,6 +212,7 @@ static enum sluice_status finish(struct edit *edit)
     edit->next->epoch++;
     change__history_found(edit);
     change__stamp_selections(edit);
+    change__stamp_loosenings(edit);
     change->text = map_format(edit->next);
     if (change->text == NULL)
         return SLUICE_MEMORY;

@@ -38,6 +38,9 @@ bool change__retention(struct edit *edit, const json_t *policy, struct map_limit
 bool change__backlog(struct edit *edit, const json_t *policy, struct map_backlog *out);
 enum sluice_status change__hold(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 
+/* loosening.c: after any change, sets each pool's loosened_ns. */
+void change__stamp_loosenings(struct edit *edit);
+
 /* history.c: the changes named "history_*", and what other changes mean for histories. The pool functions are called
  * before the pool is changed. */
 enum sluice_status change__history(struct edit *edit, const char *name) SLUICE_MUST_CHECK;

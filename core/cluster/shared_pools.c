@@ -99,11 +99,6 @@ enum sluice_status shared__put(struct edit *edit, struct map_pool *host, const c
     return SLUICE_OK;
 }
 
-static bool is_stricter(uint64_t limit, uint64_t other)
-{
-    return limit != 0 && (other == 0 || limit < other);
-}
-
 /* The keys return to the enclosing pool's limits, which must not delete them by surprise. */
 enum sluice_status shared__remove(struct edit *edit)
 {
@@ -120,9 +115,7 @@ enum sluice_status shared__remove(struct edit *edit)
         change__refuse(edit, SLUICE_CONFLICT,
                        "force cannot delete the versions of a shared pool; remove it without force to keep them, or "
                        "first give it a short TTL and wait until they are gone");
-    else if (is_stricter(outer.count, own->count) || is_stricter(map_limits_age(&outer), map_limits_age(own)) ||
-             is_stricter(outer.bytes, own->bytes) || is_stricter(outer.ttl_ns, own->ttl_ns) ||
-             is_stricter(outer.max_bytes, own->max_bytes))
+    else if (map_limits_stricter(&outer, own))
         change__refuse(edit, SLUICE_CONFLICT,
                        "the keys would return to the stricter retention of the pool %.200s; if you want that, give "
                        "this pool the same limits, and then remove it",

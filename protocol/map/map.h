@@ -135,7 +135,9 @@ struct map_pool {
     uint32_t former_replicas;
     struct map_shared_pool *shared; /* sorted by prefix; see shared_pools.h */
     size_t shared_count;
+    uint64_t loosened_ns; /* when the limits of some keys in its shards were last raised or lifted; 0: not known */
 };
+#define MAP_LEVEL_LOOSENED 7u /* from here on the map records that time */
 
 struct map_watch {
     int kind; /* enum wire_pattern_kind, MAP_WATCH_DELTAS or MAP_WATCH_TIMED */
@@ -275,6 +277,8 @@ struct map {
     size_t mirror_count;
     struct map_history history;
     struct map_recovery recovery;
+    /* When the cluster was upgraded to MAP_LEVEL_LOOSENED. Until then, any pool's limits may have been loosened. */
+    uint64_t loosened_known_ns;
     bool heals_by_default; /* it was founded at MAP_LEVEL_HEALING or later */
     bool balancing;        /* see core/cluster/balance */
 };

@@ -121,7 +121,7 @@ static bool set_time(json_t *object, const char *name, uint64_t time)
 static bool write_pool(const struct map_pool *pool, json_t *item)
 {
     return set_time(item, "live_ns", pool->live_ns) && set_time(item, "history", pool->history) &&
-           set_time(item, "removed_ns", pool->removed_ns) &&
+           set_time(item, "removed_ns", pool->removed_ns) && set_time(item, "loosened_ns", pool->loosened_ns) &&
            (!pool->had_retention || json_object_set_new(item, "had_retention", json_true()) == 0);
 }
 
@@ -167,6 +167,8 @@ enum sluice_status map__read_pool_history(const struct map__reading *reading, co
     enum sluice_status status = read_time(reading, item, "live_ns", &pool->live_ns);
     if (status == SLUICE_OK)
         status = read_time(reading, item, "removed_ns", &pool->removed_ns);
+    if (status == SLUICE_OK)
+        status = read_time(reading, item, "loosened_ns", &pool->loosened_ns);
     return status == SLUICE_OK ? read_time(reading, item, "history", &pool->history) : status;
 }
 

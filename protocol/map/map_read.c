@@ -560,6 +560,8 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
     reading->map->heals_by_default = json_is_true(json_object_get(document, "heals_by_default"));
     reading->map->balancing = json_is_true(json_object_get(document, "balancing"));
     if (status == SLUICE_OK)
+        status = optional_number(reading, document, "it", "loosened_known_ns", &reading->map->loosened_known_ns);
+    if (status == SLUICE_OK)
         status = read_cluster(reading, document);
     if (status == SLUICE_OK)
         status = read_nodes(reading, document);

@@ -12,6 +12,18 @@ struct map_limits map_pool_limits(const struct map_pool *pool)
                                pool->max_bytes};
 }
 
+static bool is_stricter(uint64_t limit, uint64_t other)
+{
+    return limit != 0 && (other == 0 || limit < other);
+}
+
+bool map_limits_stricter(const struct map_limits *self, const struct map_limits *other)
+{
+    return is_stricter(self->count, other->count) || is_stricter(map_limits_age(self), map_limits_age(other)) ||
+           is_stricter(self->bytes, other->bytes) || is_stricter(self->ttl_ns, other->ttl_ns) ||
+           is_stricter(self->max_bytes, other->max_bytes);
+}
+
 json_t *map_limits_json(const struct map_limits *self)
 {
     const unsigned long long values[] = {self->count, self->age_ns, self->bytes, self->ttl_ns, self->max_bytes};

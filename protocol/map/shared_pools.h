@@ -38,6 +38,8 @@ static inline uint64_t map_limits_age(const struct map_limits *self)
 {
     return self->age_ns != 0 ? self->age_ns : self->ttl_ns;
 }
+/* Is one of its limits lower than the other's, or one that the other lacks? */
+bool map_limits_stricter(const struct map_limits *self, const struct map_limits *other);
 /* The "retention" of a policy, without the limits that are 0. NULL: no memory. */
 struct json_t *map_limits_json(const struct map_limits *self);
 

@@ -166,8 +166,9 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
 /* archive_keys.c */
 /* Can an incremental backup continue the current pool past this gap? */
 bool archive__lists_keys(const struct archive_writer *self, const struct sluice_gap *gap);
-/* Continues with archive__ask_page. */
+/* Both continue with archive__ask_page. The second is for a pool without a gap since the previous backup. */
 void archive__begin_keys(struct archive_writer *self);
+void archive__begin_gapless(struct archive_writer *self);
 /* Asks for the next KEYS block. False: there is none. */
 bool archive__ask_keys(struct archive_writer *self);
 

@@ -2,7 +2,8 @@
  * previous backup. Replacing that pool would copy the unchanged data of all its prefixes. The backup instead has the
  * versions that remain, and KEYS blocks from which a restore can tell which of its keys are outdated:
  *
- * 1. Check that the present limits will remove the same versions from a restored store. Otherwise replace the pool.
+ * 1. Rely on the present limits to remove the same versions from a restored store. If a limit was loosened since the
+ *    previous backup, replace the pool instead, even for an earlier gap: the chain may have relied on the old limit.
  * 2. Ask which of the prefixes have a gap.
  * 3. For each, list the keys that have changed, with their first remaining version. If a delete may have vanished,
  *    list its unchanged keys too, and say which of the changed ones still have an earlier version.
@@ -12,6 +13,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "client/objects/reads.h"
 #include "core/base/clock.h"
@@ -19,9 +21,8 @@
 #include "gateway/service/backup/archive__.h"
 #include "protocol/map/shared_pools.h"
 
-#define PAGE_VERSIONS   4096U
-#define CLUSTER_WAIT_MS 5000U
-#define CLOCK_ERROR_NS  (60 * NS_PER_S) /* between the gateway and the nodes */
+#define PAGE_VERSIONS  4096U
+#define CLOCK_ERROR_NS (2 * HLC_AHEAD_MAX_NS) /* between the leaders of the map and of a shard */
 
 /* The start of a pool's keys. */
 static json_t *folder_json(const char *pool)
@@ -142,81 +143,69 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
     archive__ask_page(self);
 }
 
+/* Only such a pool can continue past a gap. A volatile one also loses history to its memory, whatever its limits. */
+static const struct map_pool *continuing_host(const struct archive_writer *self)
+{
+    const struct map_pool *host = host_of(self);
+    return self->plan.format_9 && host != NULL && host->shared_count > 0 && host->kind == MAP_POOL_PERSISTENT ? host
+                                                                                                              : NULL;
+}
+
+/* May this time of the map be after the previous backup? */
+static bool is_recent(const struct archive_writer *self, uint64_t time)
+{
+    return time != 0 && time + CLOCK_ERROR_NS > self->plan.since;
+}
+
 bool archive__lists_keys(const struct archive_writer *self, const struct sluice_gap *gap)
 {
-    const struct map_pool *host = host_of(self);
+    const struct map_pool *host = continuing_host(self);
     /* Without the pin, a delete could vanish after its key has been listed. */
-    return self->plan.format_9 && host != NULL && host->shared_count > 0 && gap->cause == SLUICE_GAP_RETENTION &&
-           !gap->unheld;
+    return host != NULL && gap->cause == SLUICE_GAP_RETENTION && !gap->unheld && !is_recent(self, host->loosened_ns) &&
+           !is_recent(self, sluice__map(self->client)->loosened_known_ns);
 }
 
-/* A limit in bytes can arrive at any cutoff. */
-static bool repeats_cutoff(const struct map_limits *limits, const json_t *cutoff)
+/* Asks for the pool's gaps after that time. */
+static struct sluice_range gap_range(const struct archive_writer *self, uint64_t after)
 {
-    const uint64_t age = map_limits_age(limits), now = clock_realtime_ns() + CLOCK_ERROR_NS;
-    return limits->bytes != 0 || limits->max_bytes != 0 ||
-           (limits->count != 0 && limits->count <= archive_time(cutoff, "count")) ||
-           (age != 0 && age < now && archive_time(cutoff, "time_ns") <= now - age);
-}
-
-/* Has a limit that was since lifted or loosened set a cutoff after the previous backup? */
-static bool has_former_cutoff(const struct archive_writer *self, const struct map_pool *host, const json_t *replica)
-{
-    json_t *scopes = json_object_get(replica, "cutoffs");
-    for (void *at = json_object_iter(scopes); at != NULL; at = json_object_iter_next(scopes, at)) {
-        const char *folder = json_object_iter_key(at);
-        const struct map_limits limits = map_key_limits(host, folder, strlen(folder));
-        const json_t *cutoffs = json_object_iter_value(at);
-        for (size_t i = 0; i < json_array_size(cutoffs); i++)
-            if (archive_time(json_array_get(cutoffs, i), "time_ns") > self->plan.since &&
-                !repeats_cutoff(&limits, json_array_get(cutoffs, i)))
-                return true;
-    }
-    return false;
-}
-
-static bool was_stricter(const struct archive_writer *self, const json_t *cluster)
-{
-    const struct map_pool *host = host_of(self);
-    const json_t *shards = json_object_get(cluster, "shards");
-    for (size_t i = 0; host != NULL && i < json_array_size(shards); i++) {
-        const char *pool = json_string_value(json_object_get(json_array_get(shards, i), "pool"));
-        const json_t *replicas = json_object_get(json_array_get(shards, i), "replicas");
-        for (size_t k = 0; pool != NULL && strcmp(pool, host->prefix) == 0 && k < json_array_size(replicas); k++)
-            if (has_former_cutoff(self, host, json_array_get(replicas, k)))
-                return true;
-    }
-    return false;
-}
-
-static void on_cluster(void *arg, const struct sluice_answer *answer)
-{
-    struct archive_writer *self = arg;
-    json_auto_t *cluster = answer->status == SLUICE_OK ? json_loads(answer->json, 0, NULL) : NULL;
-    if (archive__over(self, &(struct sluice_answer){.status = SLUICE_OK}))
-        return;
-    const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, self->plan.pool),
-                                   .until_ns = self->plan.gap};
-    if (cluster == NULL || was_stricter(self, cluster)) {
-        archive__replace_pool(self, &gap);
-        return;
-    }
-    archive__note_gap(self, &gap, "gap");
-    const struct sluice_range range = {.call = self->call,
-                                       .prefix = "",
-                                       .time_from_ns = self->plan.since + 1,
-                                       .time_to_ns = self->plan.at,
-                                       .limit = 1,
-                                       .gaps = true,
-                                       .pool = self->plan.pool};
-    self->asking = true;
-    sluice__range_in(self->client, &range, &(struct read_cut){0}, on_named_gaps, self);
+    return (struct sluice_range){.call = self->call,
+                                 .prefix = "",
+                                 .time_from_ns = after + 1,
+                                 .time_to_ns = self->plan.at,
+                                 .limit = 1,
+                                 .gaps = true,
+                                 .pool = self->plan.pool};
 }
 
 void archive__begin_keys(struct archive_writer *self)
 {
-    struct sluice_call call = self->call;
-    call.timeout_ms = MIN(call.timeout_ms, CLUSTER_WAIT_MS);
+    const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, self->plan.pool),
+                                   .until_ns = self->plan.gap};
+    const struct sluice_range range = gap_range(self, self->plan.since);
+    archive__note_gap(self, &gap, "gap");
     self->asking = true;
-    sluice_cluster(self->client, &call, on_cluster, self);
+    sluice__range_in(self->client, &range, &(struct read_cut){0}, on_named_gaps, self);
+}
+
+static void on_earlier_gap(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    if (archive__over(self, answer))
+        return;
+    if (answer->gap_count > 0)
+        archive__replace_pool(self, answer->gaps);
+    else
+        archive__ask_page(self);
+}
+
+void archive__begin_gapless(struct archive_writer *self)
+{
+    const struct map_pool *host = continuing_host(self);
+    if (host == NULL || !is_recent(self, host->loosened_ns)) {
+        archive__ask_page(self);
+        return;
+    }
+    const struct sluice_range range = gap_range(self, 0);
+    self->asking = true;
+    sluice_backup_range(self->client, &range, on_earlier_gap, self);
 }

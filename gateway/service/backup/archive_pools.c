@@ -206,7 +206,7 @@ static void on_pool_gap(void *arg, const struct sluice_answer *answer)
     if (archive__over(self, answer) || (answer->gap_count > 0 && ends_chain(self, answer->gaps)))
         return;
     if (answer->gap_count == 0) {
-        archive__ask_page(self);
+        archive__begin_gapless(self);
     } else if (archive__lists_keys(self, answer->gaps)) {
         self->plan.gap = answer->gaps->until_ns;
         archive__begin_keys(self);

@@ -4,8 +4,10 @@ import os
 
 import pytest
 import sluice
-from history_kit import hasty, history, pool, retained, wait_until_forgotten, wait_until_trimmed
+from harness import BUILD
+from history_kit import hasty, history, pool, retained, use_programs, wait_until_forgotten, wait_until_trimmed
 from shared_kit import limit, numbers, write
+from waiting import wait_for
 
 PHOTO_BYTES = 200_000
 
@@ -122,6 +124,81 @@ def test_many_keys_vanish_and_a_hold_keeps_others(source, tmp_path):
         assert [each["key"] for each in target.pages("objects?limit=10000")] == sorted([*stay, "status/held"])
         assert numbers(target, "status/held") == numbers(source, "status/held")
         assert target.ask("GET", f"objects/status/held?at={held}").body == b"v1"
+
+
+def trim_what_the_full_backup_has(site, folder):
+    """The shared pool has a limit in bytes throughout, which could have set any cutoff."""
+    write(site, "status/quiet", "status/busy")
+    limit(site, "status", bytes="1MB")
+    site.cli("backup", "--history", folder)
+    write(site, "status/busy", rounds=2)
+    limit(site, "status", bytes="1MB", count=1)
+    wait_until_trimmed(site, {"status/quiet": 1, "status/busy": 1})
+
+
+def assert_restores_no_trimmed_version(folder):
+    with store() as target:
+        target.cli("restore", folder)
+        assert (numbers(target, "status/quiet"), numbers(target, "status/busy")) == ([4], [6])
+
+
+@pytest.mark.parametrize("between", [False, pytest.param(True, marks=pytest.mark.deep)], ids=["gap", "earlier_gap"])
+def test_a_loosened_limit_brings_no_version_back(source, tmp_path, between):
+    trim_what_the_full_backup_has(source, tmp_path)
+    if between:
+        source.cli("backup", "--since", tmp_path, tmp_path)
+    limit(source, "status", bytes="1MB")
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    assert_restores_no_trimmed_version(tmp_path)
+
+
+@pytest.mark.deep
+def test_a_limit_that_was_loosened_at_level_6_brings_no_version_back(released_6, tmp_path):
+    with use_programs(store(), released_6) as source:
+        trim_what_the_full_backup_has(source, tmp_path)
+        limit(source, "status", bytes="1MB")
+        source.nodes[1].kill()
+        use_programs(source, BUILD).nodes[1].start()
+        wait_for(lambda: source.status().get("level", 0) >= 7)
+        source.gateway.kill()
+        source.gateway.start()
+        source.wait_ready(60)
+        source.cli("backup", "--since", tmp_path, tmp_path)
+    assert_restores_no_trimmed_version(tmp_path)
+
+
+@pytest.mark.deep
+def test_a_loosened_limit_costs_one_copy_and_only_after_a_removal(source, tmp_path):
+    source.put("photos/a", os.urandom(PHOTO_BYTES))
+    write(source, "status/k", rounds=1)
+    limit(source, "status", count=1)
+    source.cli("backup", tmp_path)
+    limit(source, "status", count=2)
+    increment(source, tmp_path)
+    write(source, "status/k")
+    wait_until_trimmed(source, {"status/k": 2})
+    limit(source, "status", count=3)
+    certain = int(source.now()) + 2 * 10**9  # beyond the error of clocks
+    wait_for(lambda: int(source.now()) > certain)
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    assert max(tmp_path.glob("*.sluice")).stat().st_size > PHOTO_BYTES
+    write(source, "status/k")
+    wait_until_trimmed(source, {"status/k": 3})
+    increment(source, tmp_path)
+
+
+@pytest.mark.deep
+def test_a_volatile_pool_is_replaced_after_a_gap(source, tmp_path):
+    """Its memory may have removed versions that its limits allow."""
+    pool(source, "live", kind="volatile")
+    source.put("live/photo", os.urandom(PHOTO_BYTES))
+    write(source, "live/status/k", rounds=1)
+    limit(source, "live/status", count=1)
+    source.cli("backup", tmp_path)
+    write(source, "live/status/k")
+    wait_until_trimmed(source, {"live/status/k": 1})
+    source.cli("backup", "--since", tmp_path, tmp_path)
+    assert max(tmp_path.glob("*.sluice")).stat().st_size > PHOTO_BYTES
 
 
 def test_level_6_still_gets_a_replacement_and_refuses_the_new_increment(source, released_6, tmp_path):

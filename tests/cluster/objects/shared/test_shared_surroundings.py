@@ -165,7 +165,8 @@ def test_a_released_gateway_finds_the_keys_and_cannot_change_the_pool(release):
     with hasty() as site:
         keys = [f"people/{number}" for number in range(6)]
         write(site, *keys, rounds=3)
-        limit(site, "people", count=2)
+        limit(site, "people", count=2, age="30d")
+        limit(site, "people", count=2)  # the map records that a limit was lifted
         site.gateway.kill()
         site.gateway.command[0] = str(release.build / "sluice-gateway")
         site.gateway.start()
