@@ -58,14 +58,22 @@ static void retry(struct check *self, uint64_t wait_ns)
     destroy(self);
 }
 
-/* Ends the check, and shows its verdict. */
-static void conclude(struct check *self, uint64_t wait_ns)
+static void show_verdict(struct check *self)
 {
     struct input_table *table = self->monitor->table;
     const bool has_error = self->record.status.state == INPUT_SILENT && self->evidence.activity.error[0] != '\0';
     pthread_mutex_lock(&table->lock);
     input_table__update(table, self->entry, &self->record,
                         has_error ? self->evidence.activity.error : self->record.error);
+    pthread_mutex_unlock(&table->lock);
+}
+
+/* Ends the check, and shows its verdict. */
+static void conclude(struct check *self, uint64_t wait_ns)
+{
+    struct input_table *table = self->monitor->table;
+    show_verdict(self);
+    pthread_mutex_lock(&table->lock);
     free(self->entry->warning);
     self->entry->warning = self->warning;
     self->warning = NULL;
@@ -212,12 +220,14 @@ static void next_notice(struct check *self)
 
 static void follow_up(struct check *self)
 {
-    if (self->record.status.unannounced)
+    if (self->record.status.unannounced) {
+        show_verdict(self); /* whoever gets the notice may ask for the state */
         next_notice(self);
-    else if (self->verdict.forgotten)
+    } else if (self->verdict.forgotten) {
         forget(self);
-    else
+    } else {
         conclude(self, self->verdict.wait_ns);
+    }
 }
 
 static void on_saved(void *arg, const struct sluice_answer *answer)
