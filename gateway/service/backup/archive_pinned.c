@@ -15,6 +15,7 @@
 #include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
 #include "protocol/backdated.h"
+#include "protocol/hex.h"
 #include "protocol/lambda/lambda_pins.h"
 
 #define SEARCHED_VERSIONS 10000U /* of a key, from its latest one back */
@@ -37,10 +38,9 @@ static bool read_key(const struct site_plan *site, uint64_t offset, struct pinne
     const char *end = *at == '.' ? strchr(++at, '.') : NULL;
     if (end == NULL)
         return false;
-    for (out->key_size = 0; at + 1 < end; at += 2)
-        out->key[out->key_size++] = (char)strtoul((char[]){at[0], at[1], '\0'}, NULL, 16);
+    out->key_size = (size_t)(end - at) / 2;
     out->end = (uint64_t)(end + 1 - site->pinned);
-    return true;
+    return hex_read(at, (uint8_t *)out->key, out->key_size);
 }
 
 /* False: a mark has no room for it. */
@@ -50,9 +50,8 @@ static bool append_key(struct site_plan *site, const char *key, uint64_t version
     if (sizeof("ffffffffffffffff..") + 2 * strlen(key) > (size_t)(site->pinned + sizeof(site->pinned) - at))
         return false;
     at += sprintf(at, "%llx.", (unsigned long long)version);
-    for (; *key != '\0'; key++)
-        at += sprintf(at, "%02x", (unsigned char)*key);
-    memcpy(at, ".", sizeof("."));
+    hex_write((const uint8_t *)key, strlen(key), at);
+    memcpy(at + 2 * strlen(key), ".", sizeof("."));
     return true;
 }
 
