@@ -7,7 +7,9 @@
  * A listed version that is late or out of order is not its key's last reading, so a backup *carries* that reading with
  * it. A key's numbers have no gaps. Unless the reading directly precedes the listed version, the backup therefore has a
  * *renumbered copy*: it takes the preceding version's number and commit timestamp, and is backdated, so that it is
- * never the key's current value. If a hold keeps the preceding version, that one carries the reading instead. */
+ * never the key's current value. If a hold keeps the preceding version, that one carries the reading instead.
+ *
+ * If that is not enough for the reads at and after the backup's time, a pool with a lateness gets an earlier cut. */
 #ifndef PROTOCOL_RESTORED_ORDER_H
 #define PROTOCOL_RESTORED_ORDER_H
 
@@ -20,6 +22,9 @@
 
 /* In the `length` of a backup's listing: a key's record can follow a carried one, which is always in the same page. */
 #define LIST_CARRIES_READINGS 1U
+/* Also there: the listing has only the keys that need an earlier cut than `at` in a backup of the time `time_to`. A
+ * record's `epoch` is the cut to try next. */
+#define LIST_LACKING_READINGS 2U
 /* In the `from` of a get by version: the number comes from a read by event time, so a renumbered copy is wanted. */
 #define GET_TAKES_RENUMBERED 1U
 /* The value of a renumbered copy's BACKDATED_LABEL is this letter and the original's number. */

@@ -100,8 +100,8 @@ struct scan {
     uint32_t page_limit;
     bool broken; /* a page ended in the middle of a record */
     bool values, tombstones, carries;
-    uint64_t written_from, replaced_by, tags_from; /* see struct site_list */
-    struct slice filter;                           /* of labels, borrowed */
+    uint64_t written_from, replaced_by, tags_from, readings_at; /* see struct site_list */
+    struct slice filter;                                        /* of labels, borrowed */
     uint64_t step_ns; /* 0: the job's deadline holds; else so long may pass without an answer of any shard */
     uint64_t known;   /* not 0: by the object clock, as of this platform time */
     bool changing;    /* then: what is still to come may change what a shard said */

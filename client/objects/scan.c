@@ -201,6 +201,10 @@ bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, siz
         shard->query->epoch = self->tags_from;
         if (self->carries)
             shard->query->length = LIST_CARRIES_READINGS;
+        if (self->readings_at != 0) {
+            shard->query->length = LIST_LACKING_READINGS;
+            shard->query->time_to = self->readings_at;
+        }
         if (self->known != 0) {
             shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
             shard->query->to = self->known;

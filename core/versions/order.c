@@ -6,8 +6,13 @@
 
 #include "core/versions/backdated.h"
 #include "core/versions/corrections.h"
+#include "core/versions/retention.h"
 #include "core/versions/step.h"
 #include "core/versions/ties.h"
+#include "core/versions/versions__.h"
+
+/* An event time that leads by this class, which is over a year, is not worth the history since it was written. */
+#define CLASS_OF_WRONG_CLOCK 55U
 
 /* --- Orders --- */
 
@@ -174,4 +179,84 @@ enum sluice_status versions_find_carried(struct versions *self, const struct ver
     if (!is_unavailable(status))
         return status;
     return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_NOT_FOUND;
+}
+
+/* --- Cuts --- */
+
+/* A held version before the listed one has to carry the reading itself. If it has the same event time, a restore cannot
+ * tell whether the listed one stands for a withdrawal. */
+static bool survives_hold(const struct version *carried, const struct version *before, const struct version *listed)
+{
+    return !version_is_backdated(before) && before->object_time != listed->object_time && fits(carried, before);
+}
+
+/* The latest event time that a restored store must presume for the versions that the backup lacks. */
+static enum sluice_status find_bound(struct versions *self, const struct version *before, const struct version *listed,
+                                     uint64_t cut, uint64_t *out)
+{
+    struct carried carried;
+    uint32_t order;
+    enum sluice_status status = versions_order_of(self, listed, true, &order);
+    if (status != SLUICE_OK || order == ORDER_AFTER || order == ORDER_TIED) {
+        *out = is_reading(listed) ? listed->object_time : 0;
+        return status;
+    }
+    const bool leads = order != ORDER_UNKNOWN && ((order & ORDER_NEAR) != 0 || order < CLASS_OF_WRONG_CLOCK);
+    *out = leads ? UINT64_MAX : listed->time;
+    status = versions_find_carried(self, listed, cut, &carried);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    if (!retention__holds_between(&self->retention, before->time, listed->time) ||
+        survives_hold(&carried.version, before, listed))
+        *out = carried.version.object_time;
+    version_release(&carried.version);
+    return SLUICE_OK;
+}
+
+static enum sluice_status find_cut(struct versions *self, const struct version *listed, uint64_t at, uint64_t *cut)
+{
+    const struct slice key = {listed->key, listed->key_size};
+    struct order_reach present;
+    struct version other;
+    uint64_t bound;
+    enum sluice_status status = order__reach(self, key, at, at, &present);
+    if (status != SLUICE_OK || present.time < present.gone || (present.number == 0 && present.time != 0))
+        return status;
+    status = versions_by_version(self, key, listed->version - 1, false, &other);
+    if (status != SLUICE_OK)
+        return status;
+    status = find_bound(self, &other, listed, *cut, &bound);
+    version_release(&other);
+    if (status != SLUICE_OK || bound <= present.time)
+        return status;
+    *cut = listed->time - 1;
+    if (present.number == 0)
+        return SLUICE_OK;
+    status = versions_by_version(self, key, present.number, false, &other);
+    if (status == SLUICE_OK) {
+        *cut = MIN(*cut, other.time);
+        version_release(&other);
+    }
+    return status;
+}
+
+enum sluice_status versions_cut_for_readings(struct versions *self, const struct version *latest, uint64_t cut,
+                                             uint64_t at, uint64_t *out)
+{
+    struct version current;
+    enum sluice_status status;
+    const bool in_order = (latest->flags & VERSION_OBJECT_TIME) == 0 || version_is_in_order(latest->flags);
+    *out = cut;
+    if (latest->version == 1 ||
+        (cut == at && in_order && is_reading(latest) && !version_is_backdated(latest) && latest->object_time <= at))
+        return SLUICE_OK;
+    if (!version_is_backdated(latest)) {
+        status = find_cut(self, latest, at, out);
+    } else if ((status = versions_current_as(self, latest, false, &current)) == SLUICE_OK) {
+        status = find_cut(self, &current, at, out);
+        version_release(&current);
+    }
+    if (!is_unavailable(status))
+        return status;
+    return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_OK;
 }

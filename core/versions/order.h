@@ -25,6 +25,13 @@ enum sluice_status versions_find_carried(struct versions *self, const struct ver
                                          struct carried *out) SLUICE_MUST_CHECK;
 bool version_is_renumbered(const struct version *version);
 
+/* --- Cuts --- */
+
+/* A backup lists `latest` at `cut`, and has all later versions up to `at`. Could a restored store then read the key by
+ * event time from `at` on? `*out` is `cut` if so, or if nothing would help, and otherwise an earlier cut to try. */
+enum sluice_status versions_cut_for_readings(struct versions *self, const struct version *latest, uint64_t cut,
+                                             uint64_t at, uint64_t *out) SLUICE_MUST_CHECK;
+
 /* --- Between order.c and object_time.c --- */
 
 /* How far a key's readings reach, up to an event time. */

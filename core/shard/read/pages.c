@@ -270,6 +270,23 @@ static bool current_visit(void *arg, const struct version *latest)
     return more;
 }
 
+/* For LIST_LACKING_READINGS. */
+static bool lacking_visit(void *arg, const struct version *latest)
+{
+    struct page *page = arg;
+    const struct wire_query *query = page->query;
+    uint64_t cut;
+    if (page_omits(page, latest))
+        return true;
+    page->status = versions_cut_for_readings(page->replica->versions, latest, query->at, query->time_to, &cut);
+    if (page->status != SLUICE_OK || cut == query->at)
+        return page->status == SLUICE_OK && page_hide(page, latest);
+    page->status = append_tagged(page, latest, cut);
+    page->more =
+        --page->left == 0 || page->body.size >= WIRE_PAGE_BYTES / 2 || host__now(page->replica->host) >= page->until_ns;
+    return page->status == SLUICE_OK && !page->more;
+}
+
 /* Does a history ask for one state of its key: by number, by commit timestamp, or as the latest up to a time? */
 static bool asks_for_state(const struct wire_query *query)
 {
@@ -419,13 +436,14 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
     };
     versions_read_as(self->versions, &versions_patient);
     uint32_t lost_scope = 0;
-    enum sluice_status status = list_scopes__walk(self, query, &range, current_visit, &page, &lost_scope);
+    const versions_visit visit = query->length == LIST_LACKING_READINGS ? lacking_visit : current_visit;
+    enum sluice_status status = list_scopes__walk(self, query, &range, visit, &page, &lost_scope);
     if ((status == SLUICE_CORRUPT || page.status == SLUICE_CORRUPT) && range.values) {
         page_restart(&page);
         range.values = false;
         page.status = SLUICE_OK;
         page.visit = sparse_visit;
-        status = list_scopes__walk(self, query, &range, current_visit, &page, &lost_scope);
+        status = list_scopes__walk(self, query, &range, visit, &page, &lost_scope);
     }
     entry_reader__close(&log);
     if (status == SLUICE_OK)

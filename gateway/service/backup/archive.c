@@ -40,6 +40,7 @@ static void writer_free(struct archive_writer *self)
     json_decref(self->lost_keys);
     json_decref(self->pins);
     emit_free(&self->notes);
+    archive__free_search(&self->readings);
     archive__free_waiting(self->waiting);
     archive__free_inventory(self->inventory);
     json_decref(self->definitions);
@@ -222,7 +223,8 @@ void archive__ask_page(struct archive_writer *self)
     if (archive__ask_keys(self))
         return;
     if (plan->phase == PHASE_POOL && plan->by_pool) {
-        archive__begin_pool(self);
+        if (!archive__search_readings(self))
+            archive__begin_pool(self);
         return;
     }
     if (plan->phase == PHASE_POOL) {

@@ -71,6 +71,15 @@ struct held_page {
     char *cursor;         /* behind it; NULL: the phase ends */
 };
 
+/* See archive_readings.c. It is not part of a mark, so a resumed stream begins it again. */
+struct readings_search {
+    uint32_t pool; /* the others are about this pool */
+    bool ended;
+    uint64_t cut, next; /* the one that is being tried; the earliest that its keys have asked for */
+    char *cursor;
+    json_t *key; /* the one that has asked for it; NULL: no key needs an earlier cut */
+};
+
 struct archive_writer {
     struct sluice_client *client;
     struct sluice_call call;
@@ -82,6 +91,7 @@ struct archive_writer {
     char *cursor;                     /* of the phase; NULL: its beginning */
     bool unchecked;                   /* resumed from a mark: the history may have changed meanwhile */
     struct held_page page;
+    struct readings_search readings;
     struct sluice__pin *pin;
     uint32_t release_pool; /* the pools before it are released once the stream has `release_bytes` */
     uint64_t release_bytes;
@@ -180,7 +190,17 @@ size_t archive__arrange_carried(const struct archive_writer *self, const struct 
 /* Is this record carried by the one at the offset `next`? */
 bool archive__is_carried(const struct bytes *records, const struct backup_view *view, size_t next);
 
+/* archive_readings.c */
+bool archive__has_lateness(const struct archive_writer *self);
+/* Asks for the next page of the current pool's search, and continues with archive__ask_page. False: it has ended. */
+bool archive__search_readings(struct archive_writer *self);
+void archive__free_search(struct readings_search *self);
+
 /* archive_site.c */
+/* NULL: it has been removed. */
+const struct map_pool *archive__current_pool(const struct archive_writer *self);
+/* Where the current pool's history starts; UINT64_MAX: it needs none. */
+uint64_t archive__history_cut(const struct archive_writer *self);
 bool archive__has_hold(const struct archive_writer *self, uint64_t from, uint64_t before);
 void archive__plan_holds(struct archive_writer *self);
 /* Without its hold, a key's delete can vanish after the backup has read the held value. */

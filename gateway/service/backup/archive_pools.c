@@ -178,8 +178,8 @@ void archive__pin(struct archive_writer *self)
 {
     self->plan.by_pool = true;
     self->plan.past = self->plan.at != 0;
-    if (self->plan.site.wanted && self->lambdas && !self->plan.ranges &&
-        (self->waiting != NULL || archive__has_windows(self)))
+    if (self->plan.site.wanted && !self->plan.ranges &&
+        (archive__has_lateness(self) || (self->lambdas && (self->waiting != NULL || archive__has_windows(self)))))
         self->plan.site.windows_cut = UINT64_MAX;
     ask_time(self, self->plan.at, on_time);
 }

@@ -12,7 +12,8 @@
 #include "gateway/service/backup/archive__.h"
 #include "protocol/lambda/timer_head.h"
 
-#define WINDOW_MARGIN_NS (60 * NS_PER_S)
+#define WINDOW_MARGIN_NS   (60 * NS_PER_S)
+#define NOTABLE_HISTORY_NS (600 * NS_PER_S) /* from there on, the user learns which key's readings need it */
 
 /* --- Holds --- */
 
@@ -120,8 +121,7 @@ void archive__find_windows(struct archive_writer *self, const struct sluice_answ
     }
 }
 
-/* NULL: it has been removed. */
-static const struct map_pool *current_pool(const struct archive_writer *self)
+const struct map_pool *archive__current_pool(const struct archive_writer *self)
 {
     const struct map *map = sluice__map(self->client);
     const struct map_shard *shard = map_shard_find(map, self->plan.pool);
@@ -134,11 +134,10 @@ static bool has_open_windows(const struct archive_writer *self, const struct map
            (self->plan.site.window_pools & archive__pool_bit(self->plan.pool)) != 0;
 }
 
-/* Where the current pool's history starts; UINT64_MAX: it needs none. */
-static uint64_t history_cut(const struct archive_writer *self)
+uint64_t archive__history_cut(const struct archive_writer *self)
 {
     const struct site_plan *site = &self->plan.site;
-    const struct map_pool *pool = current_pool(self);
+    const struct map_pool *pool = archive__current_pool(self);
     if (pool == NULL)
         return UINT64_MAX;
     const uint64_t margin = pool->lateness_ns != 0 ? pool->lateness_ns + WINDOW_MARGIN_NS : 0;
@@ -146,6 +145,8 @@ static uint64_t history_cut(const struct archive_writer *self)
     uint64_t cut = is_read ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
     if ((site->pinned_pools & archive__pool_bit(self->plan.pool)) != 0)
         cut = MIN(cut, site->pinned_cut);
+    if (self->readings.key != NULL)
+        cut = MIN(cut, self->readings.cut);
     return has_open_windows(self, pool) ? MIN(cut, site->windows_cut) : cut;
 }
 
@@ -153,8 +154,10 @@ static uint64_t history_cut(const struct archive_writer *self)
 static void begin_windows(struct archive_writer *self, uint64_t cut)
 {
     struct plan *plan = &self->plan;
-    archive__note(self, json_pack("{s:s, s:s, s:o}", "note", "windows", "pool",
-                                  sluice__pool_prefix(self->client, plan->pool), "until_ns", archive__time_json(cut)));
+    json_t *cause = plan->at - cut > NOTABLE_HISTORY_NS ? self->readings.key : NULL;
+    archive__note(self, json_pack("{s:s, s:s, s:o, s:O*}", "note", "windows", "pool",
+                                  sluice__pool_prefix(self->client, plan->pool), "until_ns", archive__time_json(cut),
+                                  "readings_of", cause));
     plan->after = plan->site.cut = cut;
     plan->phase = PHASE_RANGE;
     if (cut != 0)
@@ -177,10 +180,10 @@ static void on_probed(void *arg, const struct sluice_answer *answer)
     if (archive__over(self, answer))
         return;
     struct plan *plan = &self->plan;
-    const struct map_pool *pool = current_pool(self);
+    const struct map_pool *pool = archive__current_pool(self);
     /* One prefix's retention does not bound the history of the keys that share its shards. */
-    const bool skips_gaps =
-        pool != NULL && pool->kind == MAP_POOL_PERSISTENT && pool->shared_count > 0 && !has_open_windows(self, pool);
+    const bool skips_gaps = pool != NULL && pool->kind == MAP_POOL_PERSISTENT && pool->shared_count > 0 &&
+                            !has_open_windows(self, pool) && self->readings.key == NULL;
     for (size_t i = 0; skips_gaps && i < answer->gap_count; i++)
         plan->site.cut = MAX(plan->site.cut, MIN(answer->gaps[i].until_ns, plan->at));
     const struct sluice_list list = {
@@ -197,7 +200,7 @@ void archive__begin_site_pool(struct archive_writer *self)
     struct plan *plan = &self->plan;
     const struct sluice_range range = {.call = self->call,
                                        .prefix = "",
-                                       .time_from_ns = history_cut(self),
+                                       .time_from_ns = archive__history_cut(self),
                                        .time_to_ns = plan->at,
                                        .limit = 1,
                                        .gaps = true,

@@ -11,6 +11,7 @@ from backup_tools import blocks
 from history_kit import hasty, pool, use_programs, wait_until_trimmed
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
+from reading_kit import check_present, listing, read, reading, report, restored
 from waiting import wait_for
 
 SECOND = 10**9
@@ -29,35 +30,6 @@ def join(frame, context):
     found = [context.get("late/door", event_time=at), context.nearest("late/door", at, 48 * 3600 * 10**9)]
     context.put("pairs/" + bytes(frame.value).decode(), json.dumps([bytes(each.value).decode() for each in found]))
 """
-
-
-def report(site, key, *times):
-    """Writes a distinct value for each event time; None gives it none. Returns the commit timestamps."""
-    return [site.put(key, str(random.getrandbits(48)), **({"Sluice_Object_Time": str(at)} if at else {})) for at in times]
-
-
-def read(site, key, query="", **headers):
-    answer = site.ask("GET", f"objects/{key}?{query}", **headers)
-    assert answer.status in (200, 206, 404, 410), answer.body
-    return answer.body if answer.status < 400 else answer.status
-
-
-def reading(site, key, at):
-    return read(site, key, f"clock=event&at={at}")
-
-
-def listing(site, prefix, at):
-    return [(each["key"], each["object_time_ns"]) for each in site.pages(f"objects?prefix={prefix}&clock=event&at={at}")]
-
-
-def check_present(source, target, keys):
-    now = target.now()
-    for key in keys:
-        assert (read(target, key), reading(target, key, now)) == (read(source, key), reading(source, key, now)), key
-
-
-def restored(site, *arguments):
-    return int(site.cli("restore", *arguments).stdout.split()[0])
 
 
 @pytest.fixture
@@ -145,20 +117,17 @@ def test_a_join_reads_a_door_after_its_bridge_has_flushed_a_queue(stores, tmp_pa
 @pytest.mark.deep
 def test_a_restore_names_the_joins_that_lack_a_reading(stores, tmp_path):
     source, target = stores
+    pool(source, "late", lateness="1h", retention={"count": 2})
     with sluice.Client(source.url) as client:
         client.put_many([(f"late/a/{number}", 0) for number in range(1100)])  # more than a page
-    report(source, "late/door", source.now(), PAST)
-    source.put("late/door", bytes(65 << 20), Sluice_Object_Time=str(PAST + 1))
+    report(source, "late/door", source.now(), PAST, PAST + 1)
+    wait_until_trimmed(source, {"late/door": 2})
     install_lambda(source, "doors", JOIN, "py", wait_for=["late/"])
     install_lambda(source, "others", JOIN, "py", wait_for=["late/a/"])
-    source.cli("backup", tmp_path / "latest")
-    said = target.cli("restore", tmp_path / "latest").stderr
+    source.cli("backup", tmp_path)
+    said = target.cli("restore", tmp_path).stderr
     assert 'under "late/": the lambda doors gets 410' in said and "others" not in said
-    assert reading(target, "late/door", target.now()) == 410
-    source.cli("backup", "--history", tmp_path / "history")
-    with Site() as second:
-        assert "gets 410" not in second.cli("restore", tmp_path / "history").stderr
-        check_present(source, second, ["late/door"])
+    assert reading(target, "late/door", target.now()) == reading(source, "late/door", source.now()) == 410
 
 
 @pytest.mark.deep
@@ -362,7 +331,7 @@ def test_random_histories_have_their_readings_and_no_wrong_past(stores, tmp_path
     source.cli("backup", tmp_path)
     target.cli("restore", tmp_path)
     compare()
-    check_present(source, target, [key for key in keys if not repeats_held_time(source, key, held)])
+    check_present(source, target, [key for key in keys if key.startswith("late/") or not repeats_held_time(source, key, held)])
     if not holds:
         assert listing(target, "", times[-1]) == listing(source, "", times[-1])
     write(2)
