@@ -4259,6 +4259,7 @@ components:
             finished: {type: boolean}
             gap: {description: "Why some of that history is missing, if any is.", type: [string, "null"]}
             waits_for: {description: "The unfinished backfills that were started before it, with the same fields. It is not `finished` before them.", type: array, items: {type: object}}
+            incomplete: {description: "The earlier backfills that finished with a gap, with `from`, `to` and `gap`. One is listed until a later backfill covers its range or has no `to`. Only the last 64 with `to` are kept.", type: array, items: {type: object}}
             pins: {$ref: "#/components/schemas/PinnedVersions"}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}

@@ -41,6 +41,18 @@ static const json_t *find_own(const json_t *status, const json_t *own)
     return each;
 }
 
+/* Once `own` has finished, a later backfill can take its place in the status. */
+static const char *gap_of(const json_t *status, const json_t *own, const json_t *backfill)
+{
+    const json_t *incomplete = json_object_get(json_object_get(status, "backfill"), "incomplete");
+    for (size_t i = 0; i < json_array_size(incomplete); i++) {
+        const json_t *each = json_array_get(incomplete, i);
+        if (strcmp(bound(each, "from"), bound(own, "from")) == 0 && strcmp(bound(each, "to"), bound(own, "to")) == 0)
+            backfill = each;
+    }
+    return json_string_value(json_object_get(backfill, "gap"));
+}
+
 static void show_progress(const char *name, const json_t *backfill, bool is_own, unsigned poll)
 {
     json_int_t done = json_integer_value(json_object_get(backfill, "done"));
@@ -64,9 +76,8 @@ static void show_stall(const struct cli_common *common, const char *name, const 
 
 /* An exit code, or -1 while the backfill goes on. */
 static int outcome_of(const struct cli_common *common, const char *name, const json_t *status, const json_t *backfill,
-                      bool *gap_shown)
+                      const char *gap, bool *gap_shown)
 {
-    const char *gap = json_string_value(json_object_get(backfill, "gap"));
     const char *state = json_string_value(json_object_get(status, "state"));
     const char *error = json_string_value(json_object_get(status, "error"));
     if (gap != NULL && !*gap_shown)
@@ -145,8 +156,12 @@ int cli_follow_backfill(const struct cli_common *common, const char *name, const
         code = http_get_json(common, path, name, &status);
         own = own != NULL ? own : json_incref(json_object_get(status, "backfill"));
         const json_t *backfill = find_own(status, own), *running = backfill_at(status, 0);
+        if (backfill != NULL && *bound(own, "to") != '\0') { /* it may have been replaced */
+            json_decref(own);
+            own = json_deep_copy(backfill);
+        }
         if (code == CLI_OK)
-            code = outcome_of(common, name, status, backfill, &gap_shown);
+            code = outcome_of(common, name, status, backfill, gap_of(status, own, backfill), &gap_shown);
         if (code < 0) {
             show_stall(common, name, status, &stall_shown);
             show_progress(name, running, running == backfill, poll);

@@ -36,8 +36,9 @@ struct job *lambda__prepare(const struct job *graph, const struct sluice_call *c
                             void *arg);
 /* Adds "backfill" to a lambda's status, from the cursors in it. */
 void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda);
-/* By that status, has the backfill that is running finished? Logs its gap if so. */
-bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda);
+/* By that status, has the backfill that is running finished? If so, adds its gap to `gaps`, by the lambda's name. */
+bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda,
+                                     struct json_t *gaps);
 /* By that status: a text that names the work that a backfill without "to" drops. NULL: none. */
 struct json_t *lambda_backfill__drops(const void *document, const struct map_lambda *lambda, uint64_t from_ns);
 bool lambda_backfill__cancellable(const struct map_lambda *lambda);

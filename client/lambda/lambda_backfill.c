@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "client/lambda/lambda__.h"
-#include "core/base/log/log.h"
 #include "protocol/lambda/backfill.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
@@ -60,13 +59,12 @@ static struct progress sum(const json_t *document, const struct map *map, const 
     return self;
 }
 
-bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda)
+bool lambda_backfill__first_finished(const void *document, const struct map *map, const struct map_lambda *lambda,
+                                     json_t *gaps)
 {
     const struct progress progress = sum(document, map, lambda, false);
-    if (progress.finished && progress.gap != NULL) /* the status will show the next one instead */
-        LOG_WARN("client", "lambda %s: %s", lambda->name, json_string_value(progress.gap));
-    json_decref(progress.gap);
-    return progress.finished;
+    json_auto_t *gap = progress.gap;
+    return progress.finished && (gap == NULL || json_object_set(gaps, lambda->name, gap) == 0);
 }
 
 /* Takes the progress's `gap`. */
@@ -82,14 +80,13 @@ static json_t *describe(const struct map_lambda *lambda, const struct map_backgr
                      lambda_pins_show(background != NULL ? background->pins : lambda->pins));
 }
 
-/* The backfill in order, if a later one with "to" has started beside it and it has not finished. Else NULL. */
+/* The backfill in order, if a later one with "to" has started beside it. Else NULL. */
 static json_t *describe_beside(const json_t *document, const struct map *map, const struct map_lambda *lambda)
 {
     if (map->level < MAP_LEVEL_BACKFILL_QUEUE || lambda->background.started_ns == 0 || lambda->from_ns == 0 ||
         lambda->from_cancelled)
         return NULL;
-    json_auto_t *shown = describe(lambda, NULL, backfill_is_narrowed(lambda, false), sum(document, map, lambda, true));
-    return json_is_true(json_object_get(shown, "finished")) ? NULL : json_incref(shown);
+    return describe(lambda, NULL, backfill_is_narrowed(lambda, false), sum(document, map, lambda, true));
 }
 
 void lambda_backfill__show(void *document, const struct map *map, const struct map_lambda *lambda)
@@ -101,9 +98,17 @@ void lambda_backfill__show(void *document, const struct map *map, const struct m
     struct progress progress = ended ? (struct progress){.finished = true} : sum(document, map, lambda, false);
     if (progress.gap != NULL && !json_is_string(json_object_get(document, "last_error")))
         json_object_set(document, "last_error", progress.gap);
-    json_auto_t *ahead = json_array();
-    if (json_array_append_new(ahead, describe_beside(document, map, lambda)) == 0 && lambda->background.next == NULL)
-        progress.finished = false; /* a script that waits for the latest one expects all old events to be handled */
+    json_auto_t *ahead = json_array(), *beside = describe_beside(document, map, lambda);
+    json_auto_t *incomplete = json_deep_copy(lambda->incomplete) ?: json_array();
+    if (json_is_false(json_object_get(beside, "finished"))) {
+        json_array_append(ahead, beside);
+        if (lambda->background.next == NULL)
+            progress.finished = false; /* a script that waits for the latest one expects all old events to be handled */
+    } else if (json_is_string(json_object_get(beside, "gap"))) {
+        json_array_insert_new(
+            incomplete, 0,
+            json_pack("{s:O, s:O}", "from", json_object_get(beside, "from"), "gap", json_object_get(beside, "gap")));
+    }
     json_t *shown = describe(lambda, background, ended || backfill_is_narrowed(lambda, background != NULL), progress);
     for (background = lambda->background.next; background != NULL; background = background->next) {
         json_array_append_new(ahead, shown);
@@ -111,6 +116,8 @@ void lambda_backfill__show(void *document, const struct map *map, const struct m
     }
     if (json_array_size(ahead) > 0)
         json_object_set(shown, "waits_for", ahead);
+    if (json_array_size(incomplete) > 0)
+        json_object_set(shown, "incomplete", incomplete);
     json_object_set_new(document, "backfill", shown);
 }
 

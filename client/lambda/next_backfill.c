@@ -17,17 +17,19 @@ static void progress_known(struct gather *gather)
 {
     struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
     const struct map *map = self->job.client->map;
-    json_auto_t *finished = json_object();
+    json_auto_t *finished = json_object(), *gaps = json_object();
     for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++) {
         json_auto_t *status = each->background.next != NULL ? lambda__json(gather, each) : NULL;
-        if (status != NULL && lambda_backfill__first_finished(status, map, each))
+        if (status != NULL && lambda_backfill__first_finished(status, map, each, gaps))
             json_object_set_new(finished, each->name,
                                 json_sprintf("%llu", (unsigned long long)each->background.started_ns));
     }
     if (json_object_size(finished) == 0)
         job__answer_document(&self->job, json_object());
-    else if (!change__send(&self->change, &self->job,
-                           json_pack("{s:s, s:O}", "change", "lambda_next_backfill", "finished", finished), advanced))
+    else if (!change__send(
+                 &self->change, &self->job,
+                 json_pack("{s:s, s:O, s:O}", "change", "lambda_next_backfill", "finished", finished, "gaps", gaps),
+                 advanced))
         job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 

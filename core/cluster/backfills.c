@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "core/base/clock.h"
 #include "protocol/lambda/backfill.h"
 #include "protocol/lambda/lambda_pins.h"
 
@@ -112,6 +113,24 @@ static enum sluice_status queue_behind(struct edit *edit, struct map_background 
     return good ? SLUICE_OK : SLUICE_MEMORY;
 }
 
+/* Keeps those that the new version's own range does not run again. Such times compare as texts. */
+static bool inherit_incomplete(struct map_lambda *fresh, const struct map_lambda *former)
+{
+    char from[CLOCK_TEXT_BYTES], to[CLOCK_TEXT_BYTES];
+    clock_format_rfc3339(fresh->background.from_ns, from);
+    clock_format_rfc3339(fresh->background.to_ns, to);
+    json_decref(fresh->incomplete);
+    fresh->incomplete = json_array();
+    bool good = true;
+    for (size_t i = 0; good && i < json_array_size(former->incomplete); i++) {
+        json_t *each = json_array_get(former->incomplete, i);
+        if (strcmp(json_string_value(json_object_get(each, "from")), from) < 0 ||
+            strcmp(json_string_value(json_object_get(each, "to")), to) > 0)
+            good = json_array_append(fresh->incomplete, each) == 0;
+    }
+    return good;
+}
+
 enum sluice_status change__backfill_inherit(struct edit *edit, struct map_lambda *fresh,
                                             const struct map_lambda *former)
 {
@@ -121,6 +140,8 @@ enum sluice_status change__backfill_inherit(struct edit *edit, struct map_lambda
     json_decref(fresh->pins);
     fresh->pins = json_incref(former->pins);
     fresh->pins_until_ns = former->pins_until_ns;
+    if (!inherit_incomplete(fresh, former))
+        return SLUICE_MEMORY;
     if (fresh->background.started_ns == 0)
         return map_background_copy(&fresh->background, &former->background) ? SLUICE_OK : SLUICE_MEMORY;
     return edit->next->level >= MAP_LEVEL_BACKFILL_QUEUE ? queue_behind(edit, &fresh->background, former) : SLUICE_OK;
@@ -133,6 +154,20 @@ static void drop_ended(struct map_background *list, uint64_t finished)
         map_background_pop(list);
 }
 
+/* Shards report only on the backfill that they run, so the map keeps the gap of one that makes way for the next. */
+static bool record_gap(struct map_lambda *lambda, const char *gap)
+{
+    char from[CLOCK_TEXT_BYTES], to[CLOCK_TEXT_BYTES];
+    clock_format_rfc3339(lambda->background.from_ns, from);
+    clock_format_rfc3339(lambda->background.to_ns, to);
+    if (lambda->incomplete == NULL)
+        lambda->incomplete = json_array();
+    if (json_array_size(lambda->incomplete) == MAP_BACKFILLS_MAX)
+        (void)json_array_remove(lambda->incomplete, 0);
+    json_t *entry = json_pack("{s:s, s:s, s:s}", "from", from, "to", to, "gap", gap);
+    return json_array_append_new(lambda->incomplete, entry) == 0;
+}
+
 enum sluice_status change__backfill_next(struct edit *edit)
 {
     const json_t *finished = json_object_get(edit->document, "finished");
@@ -140,8 +175,13 @@ enum sluice_status change__backfill_next(struct edit *edit)
         struct map_lambda *lambda = &edit->next->lambdas[i];
         uint64_t started_ns = 0;
         (void)change__number(json_object_get(finished, lambda->name), &started_ns);
-        for (; lambda != NULL; lambda = lambda->canary)
+        const char *gap = json_string_value(json_object_get(json_object_get(edit->document, "gaps"), lambda->name));
+        for (; lambda != NULL; lambda = lambda->canary) {
+            const bool leaves = lambda->background.next != NULL && lambda->background.started_ns == started_ns;
+            if (leaves && gap != NULL && !record_gap(lambda, gap))
+                return SLUICE_MEMORY;
             drop_ended(&lambda->background, started_ns);
+        }
     }
     return SLUICE_OK;
 }

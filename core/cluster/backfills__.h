@@ -11,7 +11,8 @@ void change__backfill_restore(struct edit *edit, struct map_lambda *lambda);
 /* A new version continues the backfills of the former one. Its own range follows those that it does not cover. */
 enum sluice_status change__backfill_inherit(struct edit *edit, struct map_lambda *fresh,
                                             const struct map_lambda *former) SLUICE_MUST_CHECK;
-/* The change "lambda_next_backfill": "finished" has, by lambda, the `started_ns` of a backfill that has ended. */
+/* The change "lambda_next_backfill": "finished" has, by lambda, the `started_ns` of a backfill that has ended, and
+ * "gaps" why it is incomplete. */
 enum sluice_status change__backfill_next(struct edit *edit) SLUICE_MUST_CHECK;
 /* The change "lambda_cancel_backfill". */
 enum sluice_status change__backfill_cancel(struct edit *edit) SLUICE_MUST_CHECK;

@@ -27,6 +27,7 @@ void map_lambda_clear(struct map_lambda *self)
     json_decref(self->permissions);
     json_decref(self->pins);
     map_background_clear(&self->background);
+    json_decref(self->incomplete);
     if (self->canary != NULL)
         map_lambda_clear(self->canary);
     free(self->canary);

@@ -215,6 +215,9 @@ struct map_lambda {
     struct json_t *pins;
     uint64_t pins_until_ns; /* after a restore, from BACKFILL_FORMER_LEVEL on; see map_lambda_pins_until */
     struct map_background background;
+    /* The last MAP_BACKFILLS_MAX backfills that have left that list with a gap, each with the texts "from", "to" and
+     * "gap" of its status. NULL: none. */
+    struct json_t *incomplete;
     /* The latest change of which events it runs: of its watches, label filter or order, or of a canary that differs in
      * those. 0: none since CALL_LEVEL. A canary has none of its own. */
     uint64_t selection_ns;

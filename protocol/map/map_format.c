@@ -260,6 +260,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "background", format_background(&lambda->background));
     if (good && lambda->background.next != NULL)
         good = set(item, "next_backfills", format_backgrounds(lambda->background.next));
+    if (good && json_array_size(lambda->incomplete) > 0)
+        good = set(item, "incomplete_backfills", json_deep_copy(lambda->incomplete));
     if (good && lambda->from_cancelled)
         good = set(item, "from_cancelled", json_true());
     if (good && lambda->former.registered_ns != 0)

@@ -159,6 +159,18 @@ static enum sluice_status read_backgrounds(const struct map__reading *reading, c
     return status;
 }
 
+static enum sluice_status read_incomplete(const struct map__reading *reading, json_t *list, struct map_lambda *lambda)
+{
+    const char *from, *to, *gap;
+    bool good = json_is_array(list) && json_array_size(list) <= MAP_BACKFILLS_MAX;
+    for (size_t i = 0; good && i < json_array_size(list); i++)
+        good = json_unpack(json_array_get(list, i), "{s:s, s:s, s:s}", "from", &from, "to", &to, "gap", &gap) == 0;
+    if (!good)
+        return map__refuse(reading, "cluster map: lambda %.64s has malformed incomplete backfills", lambda->name);
+    lambda->incomplete = json_incref(list);
+    return SLUICE_OK;
+}
+
 static enum sluice_status read_canary(const struct map__reading *reading, const json_t *item, struct map_lambda *lambda)
 {
     uint64_t share = 0;
@@ -229,6 +241,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__number_of(reading, item, "a lambda", "from", 0, UINT64_MAX, &lambda->from_ns);
     if (status == SLUICE_OK && json_object_get(item, "background") != NULL)
         status = read_backgrounds(reading, item, &lambda->background);
+    if (status == SLUICE_OK && json_object_get(item, "incomplete_backfills") != NULL)
+        status = read_incomplete(reading, json_object_get(item, "incomplete_backfills"), lambda);
     const json_t *former = json_object_get(item, "former");
     if (status == SLUICE_OK && former != NULL)
         status = map__number_of(reading, former, "a backfill", "from_ns", 0, UINT64_MAX, &lambda->former.from_ns);

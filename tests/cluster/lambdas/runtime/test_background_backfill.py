@@ -2,8 +2,10 @@
 
 import base64
 import json
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from subprocess import PIPE
 
 import pytest
 import sluice
@@ -11,6 +13,7 @@ from delivery_kit import Feeder, kill_leader, pool, put, status, upload, wait_st
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from mixed import Mixed
+from sluice_cli import start_cli
 
 # Each run is one version of out/EDITION/KEY. Events with the value in `stuck` fail, and so stand still.
 SOURCE = """
@@ -154,6 +157,33 @@ def test_a_command_returns_when_its_own_backfill_has_finished(cluster, tmp_path)
         assert start_range(cluster, "own", times[1], times[1]).status == 200
         assert "backfill finished" in first.result().stdout
     assert runs(cluster, 1, "own") == [1] and not status(cluster, "own")["backfill"]["finished"]
+
+
+def test_the_gap_of_a_backfill_outlasts_its_turn(tmp_path):
+    with Cluster(nodes=1, sluiced_options=("--root-shards", 1)) as cluster:
+        pool(cluster, "gaps/memory", kind="volatile")
+        lost = put(cluster, "gaps/memory/a")["time_ns"]
+        cluster.nodes[1].kill()
+        cluster.nodes[1].start()
+        cluster.wait_ready(PATIENCE_S)
+        put(cluster, "gaps/memory/a")
+        times = start_stuck_range(cluster, tmp_path, "gaps")
+        command = start_cli("lambda", "set", "gaps", "--from", lost, "--to", lost, url=cluster.url, stdout=PIPE, stderr=PIPE, text=True)
+        with command:
+            try:
+                assert any("earlier backfill" in line for line in command.stderr)
+                command.send_signal(signal.SIGSTOP)  # it misses its own turn
+                assert start_range(cluster, "gaps", times[0], times[0], config={"edition": 1}).status == 200
+                backfill = finish(cluster, "gaps")["backfill"]
+                command.send_signal(signal.SIGCONT)
+                assert "finished with gaps" in command.stdout.read() and "lost its memory" in command.stderr.read()
+            finally:
+                command.kill()
+        [earlier] = backfill["incomplete"]
+        assert backfill["gap"] is None and earlier["from"] == earlier["to"] < backfill["from"] and "lost its memory" in earlier["gap"]
+        assert "1 earlier" in cluster.cli("lambda", "get", "gaps", "--summary").stdout
+        assert start_range(cluster, "gaps", lost, times[0]).status == 200
+        assert "incomplete" not in status(cluster, "gaps")["backfill"]
 
 
 def test_a_plain_backfill_tells_every_client_what_it_drops(cluster, tmp_path):
