@@ -33,13 +33,24 @@ static uint32_t class_of(uint64_t lead)
     return 63 - (uint32_t)__builtin_clzll(lead | UINT64_C(1) << ORDER_CLASS_MIN);
 }
 
-static enum sluice_status search(struct versions *self, const struct version *version, uint32_t *out)
+/* A version that only a hold keeps is not on its key's event clock, but its flags still bound the earlier ones. */
+static enum sluice_status reach_of(struct versions *self, const struct version *version, uint64_t until,
+                                   struct order_reach *out)
 {
     const struct slice key = {version->key, version->key_size};
+    const enum sluice_status status = order__reach(self, key, until, version->time, out);
+    if (!is_unavailable(status))
+        return status;
+    *out = (struct order_reach){.gone = retention__dropped_until(self, version, until)};
+    return SLUICE_OK;
+}
+
+static enum sluice_status search(struct versions *self, const struct version *version, uint32_t *out)
+{
     const uint64_t own = MAX(version->time, version->object_time);
     struct order_reach all;
     struct order_reach near;
-    enum sluice_status status = order__reach(self, key, UINT64_MAX, version->time, &all);
+    enum sluice_status status = reach_of(self, version, UINT64_MAX, &all);
     if (status != SLUICE_OK)
         return status;
     const uint64_t highest = MAX(all.time, all.gone);
@@ -52,7 +63,7 @@ static enum sluice_status search(struct versions *self, const struct version *ve
     if (highest <= own || (all.number == 0 && version_ahead_class(version->flags) == 0))
         return SLUICE_OK;
     const uint32_t class = class_of(highest - version->time);
-    status = order__reach(self, key, version->time + (UINT64_C(1) << class) - 1, version->time, &near);
+    status = reach_of(self, version, version->time + (UINT64_C(1) << class) - 1, &near);
     if (status == SLUICE_OK)
         *out = class | (MAX(near.time, near.gone) > own ? ORDER_NEAR : 0);
     return status;
@@ -73,8 +84,7 @@ enum sluice_status versions_order_of(struct versions *self, const struct version
         *out = (version->flags & VERSION_TIED) != 0 ? ORDER_TIED : ORDER_AFTER;
         return SLUICE_OK;
     }
-    const enum sluice_status status = is_first ? search(self, version, out) : SLUICE_OK;
-    return is_unavailable(status) ? SLUICE_OK : status;
+    return is_first ? search(self, version, out) : SLUICE_OK;
 }
 
 enum sluice_status versions_restore_order(struct versions *self, const struct version *latest, struct version *next,

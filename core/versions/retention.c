@@ -211,8 +211,7 @@ static enum sluice_status first_there(struct versions *self, struct slice key, u
     return status;
 }
 
-/* The latest object time that a version before this one can have had, ignoring those that lie beyond `until`. */
-static uint64_t dropped_until(const struct versions *self, const struct version *version, uint64_t until)
+uint64_t retention__dropped_until(const struct versions *self, const struct version *version, uint64_t until)
 {
     uint64_t bound = later(version->time, self->retention.ahead);
     for (uint32_t class = version_ahead_class(version->flags); class > 0; class --) {
@@ -242,7 +241,7 @@ enum sluice_status versions__kept_from(struct versions *self, struct slice key, 
         return status;
     /* Whatever went before it came no later. */
     if (*first > 1)
-        *gone_until = dropped_until(self, &version, until);
+        *gone_until = retention__dropped_until(self, &version, until);
     version_release(&version);
     return SLUICE_OK;
 }

@@ -39,6 +39,9 @@ static inline uint64_t retention__ahead_max(uint32_t class)
     return class == 0 ? 0 : (UINT64_C(2) << class) - 1;
 }
 
+/* The latest object time that a version before this one can have had, ignoring those that lie beyond `until`. */
+uint64_t retention__dropped_until(const struct versions *self, const struct version *version, uint64_t until);
+
 /* By how much purged_time must have passed a tombstone with these flags. */
 static inline uint64_t retention__tombstone_wait(uint32_t flags)
 {

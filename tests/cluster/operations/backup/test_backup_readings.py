@@ -126,6 +126,20 @@ def test_a_backup_names_the_key_for_which_it_has_a_whole_pool(stores, tmp_path):
     check_future(source, target, ["late/k", "late/busy/k"])
 
 
+@pytest.mark.parametrize("lateness", ["1h", pytest.param(0, marks=pytest.mark.deep)])
+def test_a_held_version_does_not_hide_that_a_forecast_is_gone(stores, tmp_path, lateness):
+    source, target = stores
+    pool(source, "short", lateness=lateness, retention={"count": 1})
+    now = source.now()
+    report(source, "short/k", now + 2 * HOUR, now)
+    source.ok("PUT", "holds/audit", {})
+    report(source, "short/k", source.now())
+    wait_until_trimmed(source, {"short/k": 1})
+    source.cli("backup", tmp_path)
+    target.cli("restore", tmp_path)
+    assert reading(target, "short/k", now + 3 * HOUR) == reading(source, "short/k", now + 3 * HOUR) == 410
+
+
 @pytest.mark.deep
 def test_a_join_reads_a_forecast_after_a_chain(stores, tmp_path):
     source, target = stores
