@@ -46,13 +46,15 @@ def test_runs_share_syncs_and_keep_their_order(cluster, name, keys, body):
 def test_the_writes_of_a_run_to_one_shard_share_syncs(cluster):
     pool(cluster, "tiles")
     install_lambda(cluster, "tile", SOURCE.format(name="tile", body="[context.put(f'tiles/{n}', 'x') for n in range(100)]"))
+    put(cluster, "tile/a")  # a feed's first commit in a shard waits for a fence, so the other writes overtake it and repeat
+    wait_idle(cluster, "tile", 1)
     cluster.disk.set(50)
     before = cluster.syncs()
     put(cluster, "tile/a")
-    wait_idle(cluster, "tile", 1)
-    assert cluster.syncs() - before < 20
+    wait_idle(cluster, "tile", 2)
+    assert cluster.syncs() - before < 15
     cluster.disk.set(0)
-    assert cluster.written("tiles/") == 100
+    assert cluster.written("tiles/") == 200
 
 
 def test_no_result_shows_before_it_is_durable_and_no_worker_waits_for_it(cluster):
