@@ -152,7 +152,7 @@ def test_sluice_up_restarts_after_a_flush_without_space(disk, tmp_path_factory, 
     try:
         wait_for(lambda: "Sluice is running" in up.log.read_text() and put(), 60, "it does not start", show=up.log.read_text)
         (folder / "full").touch()
-        wait_for(lambda: "had to stop" in up.log.read_text() or (put() and False), 60, "no flush fails", show=up.log.read_text)
+        wait_for(lambda: "had to stop" in up.log.read_text() or (all(put() for _ in range(20)) and False), 60, "no flush fails", show=up.log.read_text)
         (folder / "full").unlink()
         wait_for(lambda: up.log.read_text().count("Sluice is running") > 1 and put(), 60, "it does not restart", show=up.log.read_text)
 
