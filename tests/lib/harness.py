@@ -83,6 +83,9 @@ class Http:
 
     def call(self, method, path, body=None, **headers):
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        # Beside other tests, writing this much can take longer than the gateway's default timeout.
+        if isinstance(body, bytes) and len(body) >= 16 << 20 and not any(name.lower().endswith("-timeout") for name in headers):
+            headers["Sluice-Processing-Timeout"] = "25s"
         if self.connection is None:
             self.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)
         try:
