@@ -19,7 +19,8 @@ struct machine_usage {
     uint64_t history; /* the sum of the points */
     /* The count. */
     struct versions *versions;
-    uint64_t applied; /* when it began; later entries report what they supersede */
+    uint64_t applied;    /* when it began; later entries report what they supersede */
+    uint64_t superseded; /* the machine's sum then */
     bool complete;
     uint32_t steps;
     enum sluice_status status;
@@ -72,9 +73,8 @@ static void add_history(struct machine_usage *self, uint64_t time, uint64_t byte
         merge_lightest(self);
 }
 
-uint64_t machine_usage_cutoff(const struct machine *self, uint64_t scopes, uint64_t bytes)
+static uint64_t cutoff_of(const struct machine_usage *usage, uint64_t bytes)
 {
-    const struct machine_usage *usage = self->scopes.items[scope_first(scopes)].usage;
     uint64_t sum = 0;
     for (uint32_t i = usage == NULL ? 0 : usage->point_count; i-- > 0;) {
         sum += usage->points[i].bytes;
@@ -82,6 +82,18 @@ uint64_t machine_usage_cutoff(const struct machine *self, uint64_t scopes, uint6
             return usage->points[i].time;
     }
     return 0;
+}
+
+uint64_t machine_usage_cutoff(const struct machine *self, uint64_t scopes, uint64_t bytes)
+{
+    return cutoff_of(self->scopes.items[scope_first(scopes)].usage, bytes);
+}
+
+uint64_t machine_usage_whole_cutoff(const struct machine *self, const struct machine_usage *usage, uint64_t bytes,
+                                    uint64_t otherwise)
+{
+    const uint64_t since = self->superseded - usage->superseded;
+    return since < bytes ? cutoff_of(usage, bytes - since) : otherwise;
 }
 
 struct machine_sample machine_usage_history(const struct machine *self, uint64_t scopes, uint64_t after)
@@ -175,17 +187,27 @@ static bool count_object(void *arg, const struct version *latest)
     return count_history(self);
 }
 
+static struct machine_usage *create(struct machine *self, const struct machine_usage_wanted *wanted)
+{
+    struct machine_usage *usage = malloc(sizeof(*usage));
+    const uint64_t applied = versions_applied(self->versions, NULL);
+    if (usage != NULL)
+        *usage = (struct machine_usage){.wanted = *wanted,
+                                        .objects.revision = applied + 1,
+                                        .versions = self->versions,
+                                        .applied = applied,
+                                        .superseded = self->superseded};
+    return usage;
+}
+
 static struct machine_usage *usage_of(struct machine *self, const struct machine_usage_wanted *wanted)
 {
     struct machine_usage *usage = self->scopes.items[scope_first(wanted->scopes)].usage;
     if (usage != NULL)
         return usage;
-    usage = malloc(sizeof(*usage));
+    usage = create(self, wanted);
     if (usage == NULL)
         return NULL;
-    const uint64_t applied = versions_applied(self->versions, NULL);
-    *usage = (struct machine_usage){
-        .wanted = *wanted, .objects.revision = applied + 1, .versions = self->versions, .applied = applied};
     self->scopes.items[scope_first(wanted->scopes)].usage = usage;
     for (uint64_t rest = wanted->scopes & (wanted->scopes - 1); rest != 0; rest &= rest - 1) {
         ASSERT(self->scopes.items[scope_first(rest)].usage == NULL);
@@ -194,10 +216,10 @@ static struct machine_usage *usage_of(struct machine *self, const struct machine
     return usage;
 }
 
-enum sluice_status machine_usage_count(struct machine *self, const struct machine_usage_wanted *wanted, uint32_t steps)
+static enum sluice_status count(struct machine *self, struct machine_usage *usage,
+                                const struct machine_usage_wanted *wanted, uint32_t steps)
 {
     char after[KEY_BYTES_MAX];
-    struct machine_usage *usage = usage_of(self, wanted);
     if (usage == NULL || usage->complete)
         return usage == NULL ? SLUICE_MEMORY : SLUICE_OK;
     ASSERT(usage->wanted.scopes == wanted->scopes && usage->wanted.history_bytes == wanted->history_bytes);
@@ -214,6 +236,20 @@ enum sluice_status machine_usage_count(struct machine *self, const struct machin
         return status != SLUICE_OK ? status : usage->status;
     usage->complete = usage->steps > 0;
     return usage->complete ? SLUICE_OK : SLUICE_AGAIN;
+}
+
+enum sluice_status machine_usage_count(struct machine *self, const struct machine_usage_wanted *wanted, uint32_t steps)
+{
+    return count(self, usage_of(self, wanted), wanted, steps);
+}
+
+enum sluice_status machine_usage_count_whole(struct machine *self, struct machine_usage **usage, uint64_t history_bytes,
+                                             uint32_t steps)
+{
+    const struct machine_usage_wanted wanted = {.scopes = UINT64_MAX, .history_bytes = history_bytes};
+    if (*usage == NULL)
+        *usage = create(self, &wanted);
+    return count(self, *usage, &wanted, steps);
 }
 
 const struct machine_objects *machine_usage_objects(const struct machine *self, uint64_t scopes)

@@ -16,6 +16,7 @@
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/restate.h"
 #include "core/shard/retention/restored.h"
+#include "core/shard/retention/restored_bytes.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/retention/samples.h"
 #include "core/shard/retention/scoped.h"
@@ -94,6 +95,7 @@ struct host__retain {
     uint64_t unseen_bytes; /* of the entries that were applied since the last look */
     struct tail_bytes tail_bytes;
     struct samples samples;
+    struct restored_bytes restored_bytes;
     uint64_t stepped;   /* the time from which a long age limit counts; see AGE_STEP_NS */
     uint64_t inherited; /* history of unknown event times was committed up to this time; 0: none */
     struct catch_up catch_up;
@@ -121,6 +123,7 @@ void retain__count_anew(struct replica *self)
     if (retain == NULL)
         return;
     samples__init(&retain->samples, self, every_ns(self));
+    restored_bytes__forget(&retain->restored_bytes);
     retain->share = budget__share(self);
     retain->inherited = machine_superseded(self->machine) > 0 ? host_time(self->host) : 0;
     uint64_t applied = versions_applied(self->versions, NULL);
@@ -158,6 +161,7 @@ void retain__deinit(struct replica *self)
         expiry__deinit(&self->retain->expiry);
         scoped__deinit(&self->retain->scoped);
         restate__deinit(&self->retain->restate);
+        restored_bytes__forget(&self->retain->restored_bytes);
         backfills__deinit(&self->retain->backfills);
         versions_fetch_release(self->retain->fetch);
         free(self->retain->mirrors);
@@ -297,15 +301,20 @@ static uint64_t time_of_bytes(const struct replica *self, uint64_t most)
 /* History before this time exceeds the pool's limits in bytes. It gets what the objects leave of the size limit. */
 static uint64_t time_of_size(const struct replica *self, uint64_t now)
 {
-    const struct host__retain *retain = self->retain;
-    uint64_t most = retain->bytes == 0 ? UINT64_MAX : retain->bytes, size = retain->expiry.max_bytes, live = 0;
-    if (size == 0)
-        return time_of_bytes(self, most);
-    (void)machine_live_bytes(self->machine, &live);
-    uint64_t time = time_of_bytes(self, lower(most, size - lower(size, live)));
+    struct host__retain *retain = self->retain;
+    uint64_t limit = retain->bytes == 0 ? UINT64_MAX : retain->bytes, most = limit;
+    uint64_t size = retain->expiry.max_bytes, live = 0;
+    if (size != 0) {
+        (void)machine_live_bytes(self->machine, &live);
+        limit = lower(limit, size);
+        most = lower(most, size - lower(size, live));
+    }
+    uint64_t time = time_of_bytes(self, most);
     const struct machine_sample *last = samples__last(&retain->samples);
     /* If no history is left, a later cutoff costs none, and lets the last tombstones go. */
-    return time == last->time && last->bytes == machine_superseded(self->machine) ? now : time;
+    if (size != 0 && time == last->time && last->bytes == machine_superseded(self->machine))
+        time = now;
+    return restored_bytes__cutoff(&retain->restored_bytes, self, limit, most, time);
 }
 
 /* Superseded, and not said to go yet, as far as that is known. */
@@ -655,6 +664,7 @@ static void follow_scopes(struct replica *self)
     if (!scoped__follow(&retain->scoped, self))
         return;
     expiry__deinit(&retain->expiry);
+    restored_bytes__forget(&retain->restored_bytes);
     retain->expiry_epoch = retain->map_epoch;
     retain->due_ns = 0;
 }
@@ -707,6 +717,7 @@ static void decide(struct replica *self)
         if (counts[scope] > 0)
             cutoff = higher(cutoff, rules[scope][counts[scope] - 1].time);
     }
+    retain->provisional |= retain->restored_bytes.counting;
     retain->proposing = cutoff != 0 || retain->scoped.incomplete;
     if (cutoff != 0 && !missed__prepare(self, cutoff)) {
         memset(counts, 0, sizeof(counts));
@@ -855,6 +866,7 @@ void retain__turn(struct replica *self, uint64_t now)
     }
     if (due || restate__has_work(&retain->restate))
         restate__turn(&retain->restate, self, now);
+    restored_bytes__turn(&retain->restored_bytes, self, now);
     const bool current = retain->map_epoch >= machine_retention_epoch(self->machine);
     if (retain->scoped.count == 0 && !retain->scoped.incomplete)
         expiry__turn(&retain->expiry, self, current, now);
