@@ -181,7 +181,7 @@ def test_the_gap_of_a_backfill_outlasts_its_turn(tmp_path):
                 command.kill()
         [earlier] = backfill["incomplete"]
         assert backfill["gap"] is None and earlier["from"] == earlier["to"] < backfill["from"] and "lost its memory" in earlier["gap"]
-        assert "1 earlier" in cluster.cli("lambda", "get", "gaps", "--summary").stdout
+        assert "backfill gaps 1 earlier" in cluster.cli("lambda", "get", "gaps", "--summary").stdout
         assert start_range(cluster, "gaps", lost, times[0]).status == 200
         assert "incomplete" not in status(cluster, "gaps")["backfill"]
 
