@@ -10,7 +10,7 @@ from harness import BUILD
 from sluice_cli import environment, run_cli
 from waiting import wait_for
 
-WAIT_S = 40
+WAIT_S = 90  # a paused conversion alone waits 30 s before it tries again
 
 
 class Report:
