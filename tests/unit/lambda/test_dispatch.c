@@ -260,9 +260,12 @@ Test(dispatch, each_of_many_slow_lambdas_gets_all_of_its_workers)
 /* --- Deadlines ------------------------------------------------------------------------------------------------------
  */
 
+/* A run is abandoned after two deadlines, so this is also the longest pause of the machine that these tests survive. */
+#define SHORT_DEADLINE_MS 1000
+
 static void short_deadline(struct lambda_host_options *options)
 {
-    options->deadline_ns = 100 * NS_PER_MS;
+    options->deadline_ns = SHORT_DEADLINE_MS * NS_PER_MS;
 }
 
 static int slow_at_first(const struct sluice_host *host, struct sluice_context *context,
@@ -271,7 +274,7 @@ static int slow_at_first(const struct sluice_host *host, struct sluice_context *
     (void)closure;
     host->put(context, "out/x", "x", 1, NULL);
     if (event->attempt == 1)
-        usleep(150 * 1000);
+        usleep((SHORT_DEADLINE_MS + 10) * 1000);
     return 0;
 }
 
