@@ -30,13 +30,6 @@ static json_t *folder_json(const char *pool)
     return json_sprintf("%s%s", pool, pool[0] != '\0' ? "/" : "");
 }
 
-static const struct map_pool *host_of(const struct archive_writer *self)
-{
-    const struct map *map = sluice__map(self->client);
-    const struct map_shard *shard = map_shard_find(map, self->plan.pool);
-    return shard != NULL ? &map->pools[shard->pool] : NULL;
-}
-
 static bool add_if_inside(json_t *folders, const char *outer, const char *pool)
 {
     return strcmp(outer, pool) == 0 || !text_prefix_holds(outer, strlen(outer), pool, strlen(pool)) ||
@@ -134,10 +127,11 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
     self->key_lists = json_array();
     for (size_t i = 0; i < answer->gap_count; i++) {
         const struct sluice_gap *gap = &answer->gaps[i];
-        json_t *list = json_pack(
-            "{s:s, s:o, s:o, s:o, s:o, s:b}", "pool", sluice__pool_prefix(self->client, plan->pool), "since_ns",
-            archive__time_json(plan->since), "until_ns", archive__time_json(MIN(plan->gap, plan->at)), "prefix",
-            folder_json(gap->pool), "except", shared_inside(host_of(self), gap->pool), "complete", gap->deletes);
+        json_t *list =
+            json_pack("{s:s, s:o, s:o, s:o, s:o, s:b}", "pool", sluice__pool_prefix(self->client, plan->pool),
+                      "since_ns", archive__time_json(plan->since), "until_ns",
+                      archive__time_json(MIN(plan->gap, plan->at)), "prefix", folder_json(gap->pool), "except",
+                      shared_inside(archive__current_pool(self), gap->pool), "complete", gap->deletes);
         self->notes.failed |= json_array_append_new(self->key_lists, list) != 0;
     }
     archive__ask_page(self);
@@ -146,7 +140,7 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
 /* Only such a pool can continue past a gap. A volatile one also loses history to its memory, whatever its limits. */
 static const struct map_pool *continuing_host(const struct archive_writer *self)
 {
-    const struct map_pool *host = host_of(self);
+    const struct map_pool *host = archive__current_pool(self);
     return self->plan.format_9 && host != NULL && host->shared_count > 0 && host->kind == MAP_POOL_PERSISTENT ? host
                                                                                                               : NULL;
 }
