@@ -468,6 +468,8 @@ void task__refuse(struct task *self, enum sluice_status status, const char *why)
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
                     struct sluice_object *out);
+/* For a backup: puts the label of a result's origin before the object's labels, which can then exceed their limit. */
+void record__show_origin(const struct wire_record_view *view, struct sluice_object *object);
 /* A wire_query with its texts, in one piece of memory. NULL: no memory. */
 struct wire_query *query__create(const char *key, size_t key_size, size_t after_room, size_t *size);
 /* The same with a label filter, which the caller has checked. */

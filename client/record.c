@@ -44,6 +44,15 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
     };
 }
 
+void record__show_origin(const struct wire_record_view *view, struct sluice_object *object)
+{
+    const struct stored_type type = stored_type_read(view->content_type, view->record->content_type_size);
+    if (type.origin != NULL) {
+        object->labels = type.origin;
+        object->labels_size += type.origin_size;
+    }
+}
+
 struct wire_query *query__create(const char *key, size_t key_size, size_t after_room, size_t *size)
 {
     struct wire_query *query = malloc(sizeof(*query) + key_size + after_room);

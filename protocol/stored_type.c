@@ -2,7 +2,9 @@
 
 #include "protocol/lambda/result_origin.h"
 
-_Static_assert(WIRE_STORED_TYPE_BYTES_MAX == WIRE_CONTENT_TYPE_BYTES_MAX + 1 + SLUICE_LABELS_TEXT_MAX, "all parts");
+_Static_assert(WIRE_STORED_TYPE_BYTES_MAX ==
+                   WIRE_CONTENT_TYPE_BYTES_MAX + 1 + RESULT_ORIGIN_LINE_BYTES_MAX + SLUICE_LABELS_TEXT_MAX,
+               "all parts");
 
 struct stored_type stored_type_read(const char *field, size_t size)
 {
@@ -17,10 +19,12 @@ struct stored_type stored_type_read(const char *field, size_t size)
         self.labels = mark + 1 + (mark[1] == '\n');
         self.labels_size = (size_t)(field + end - self.labels);
     }
-    if (mark != NULL && self.labels_size >= RESULT_ORIGIN_LINE_BYTES && mark[1] == RESULT_ORIGIN_LINE_MARK) {
+    if (mark != NULL && mark[1] == RESULT_ORIGIN_LINE_MARK) {
+        const char *next = (const char *)memchr(self.labels, '\n', self.labels_size) + 1;
         self.origin = self.labels + 1;
-        self.labels_size -= RESULT_ORIGIN_LINE_BYTES;
-        self.labels = self.labels_size > 0 ? self.labels + RESULT_ORIGIN_LINE_BYTES : NULL;
+        self.origin_size = (size_t)(next - self.origin);
+        self.labels_size -= 1 + self.origin_size;
+        self.labels = self.labels_size > 0 ? next : NULL;
     }
     return self;
 }
@@ -105,7 +109,7 @@ static const char *without_origin(const char *field, size_t *size, char scratch[
     if (!stored_type_may_have_labels(field, *size))
         return field;
     const struct stored_type self = stored_type_read(field, *size);
-    if (self.origin == NULL || *size > WIRE_STORED_TYPE_BYTES_MAX)
+    if (1 + self.origin_size != RESULT_ORIGIN_LINE_BYTES || *size > WIRE_STORED_TYPE_BYTES_MAX)
         return field;
     /* Without labels, their NUL goes too. Labels that are as long as a trace context get their newline back. */
     const size_t rest = self.type_size + 1 + RESULT_ORIGIN_LINE_BYTES;

@@ -5,8 +5,8 @@
  * Each part starts with a NUL, and is recognized from the end of the field. The labels are a canonical text of
  * api/sluice_labels.h, so they end with a newline and contain no NUL. Where they would be as long as a trace context,
  * a newline precedes them. Labels do not count toward the 255 bytes of the other parts. Frozen, from
- * WIRE_LABELS_LEVEL on. In a restored result, a hidden line can precede the labels or take their place
- * (lambda/result_origin.h). */
+ * WIRE_LABELS_LEVEL on. In a result that is restored or being backed up, a hidden line can precede the labels or take
+ * their place (lambda/result_origin.h). */
 #ifndef PROTOCOL_STORED_TYPE_H
 #define PROTOCOL_STORED_TYPE_H
 
@@ -23,7 +23,8 @@ struct stored_type {
     size_t labels_size;
     const struct sluice_large *large; /* NULL: none */
     const struct sluice_trace *trace; /* NULL: none */
-    const char *origin;               /* the hidden line's text, or NULL; stored_type_put leaves it out */
+    const char *origin;               /* the hidden line after its mark, or NULL; stored_type_put leaves it out */
+    size_t origin_size;               /* with the newline */
 };
 
 /* The parts borrow from the field. */
@@ -55,7 +56,7 @@ size_t stored_type_size(const struct stored_type *self);
 void stored_type_put(const struct stored_type *self, void *field);
 
 /* The field for a client whose request has these flags: without the parts that it would take for the content type,
- * and without a hidden line. Updates `*size`, and returns `field` or `scratch`. */
+ * and without a restored origin. Updates `*size`, and returns `field` or `scratch`. */
 const char *stored_type_shown(const char *field, size_t *size, uint32_t flags,
                               char scratch[WIRE_STORED_TYPE_BYTES_MAX]);
 

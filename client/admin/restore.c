@@ -432,7 +432,9 @@ static const char *version_error(const struct sluice_version *version)
     if (version->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || version->data_size > WIRE_VALUE_BYTES_MAX)
         return "a version's content type has at most 255 bytes, and its value 64 MiB";
     struct sluice_labels labels;
-    why = sluice_labels_read(version->labels, version->labels_size, &labels);
+    const size_t origin = result_origin_label_size(version->labels, version->labels_size);
+    why = sluice_labels_read(origin > 0 ? version->labels + origin : version->labels, version->labels_size - origin,
+                             &labels);
     if (why != NULL)
         return why;
     if (version->version == 0 || version->time_ns == 0 || version->object_time_ns == 0)

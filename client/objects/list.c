@@ -227,6 +227,8 @@ static bool take(struct list_job *self, struct scan_shard *shard)
     }
     struct sluice_object object;
     record__object(&view, self->scan.values, shard->page, &object);
+    if (self->scan.origins)
+        record__show_origin(&view, &object);
     if (!hidden && !pages__holds(&self->pages, shard->page) && !pages__hold(&self->pages, shard->page))
         return false;
     if (!hidden && !pages__add(&self->pages, &object))

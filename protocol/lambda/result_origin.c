@@ -35,82 +35,85 @@ static bool parse(const char *text, struct result_origin *out)
     return parse_time(text, &out->time) && parse_time(text + TIME_DIGITS, &out->object_time);
 }
 
-/* False: there is none, or it is a user's label of that name. */
-static bool find_label(const char *labels, size_t size, struct sluice_label *out, uint64_t *replaced_at)
+/* Returns the label's size with its newline. 0: there is none, or it is a user's label of that name. */
+static size_t find_label(const char *labels, size_t size, struct sluice_label *out, uint64_t *replaced_at)
 {
     struct result_origin origin;
+    size_t end = 0;
     *replaced_at = 0;
-    return sluice_labels_find(labels, size, RESULT_ORIGIN_LABEL, out) &&
-           (out->value_size == RESULT_ORIGIN_TEXT_BYTES ||
-            (out->value_size == RESULT_ORIGIN_TEXT_BYTES + TIME_DIGITS &&
-             parse_time(out->value + RESULT_ORIGIN_TEXT_BYTES, replaced_at))) &&
-           parse(out->value, &origin);
+    const bool found = sluice_labels_next(labels, size, &end, out) && end <= size &&
+                       out->name_size == strlen(RESULT_ORIGIN_LABEL) &&
+                       memcmp(out->name, RESULT_ORIGIN_LABEL, out->name_size) == 0 &&
+                       (out->value_size == RESULT_ORIGIN_TEXT_BYTES ||
+                        (out->value_size == RESULT_ORIGIN_TEXT_BYTES + TIME_DIGITS &&
+                         parse_time(out->value + RESULT_ORIGIN_TEXT_BYTES, replaced_at))) &&
+                       parse(out->value, &origin);
+    return found ? end : 0;
 }
 
 bool result_origin_read(const char *field, size_t size, struct result_origin *out)
 {
-    const char *text = stored_type_may_have_labels(field, size) ? stored_type_read(field, size).origin : NULL;
-    return text != NULL && parse(text, out);
+    if (!stored_type_may_have_labels(field, size))
+        return false;
+    const struct stored_type type = stored_type_read(field, size);
+    return 1 + type.origin_size == RESULT_ORIGIN_LINE_BYTES && parse(type.origin, out);
+}
+
+/* Writes the stored type with this text as its hidden line, and returns its size. */
+static size_t put_with_line(const struct stored_type *own, const char *text, size_t text_size, char *field)
+{
+    const size_t size = stored_type_size(own), line_size = text_size + 2;
+    stored_type_put(own, field);
+    const struct stored_type type = stored_type_read(field, size);
+    char *line = field + type.type_size + 1;
+    const char *rest = type.labels != NULL ? type.labels : field + type.type_size;
+    const size_t rest_size = (size_t)(field + size - rest);
+    memmove(line + line_size, rest, rest_size);
+    line[-1] = '\0';
+    line[0] = RESULT_ORIGIN_LINE_MARK;
+    *(char *)mempcpy(line + 1, text, text_size) = '\n';
+    return type.type_size + 1 + line_size + rest_size;
 }
 
 size_t result_origin_label(const char *field, size_t size, const struct result_origin *origin, uint64_t replaced_at,
                            char out[WIRE_STORED_TYPE_BYTES_MAX])
 {
-    char text[RESULT_ORIGIN_TEXT_BYTES + TIME_DIGITS + 1];
-    struct sluice_labels labels;
-    struct stored_type type = stored_type_read(field, size);
-    const struct sluice_label label = {RESULT_ORIGIN_LABEL, strlen(RESULT_ORIGIN_LABEL), text,
-                                       replaced_at != 0 ? sizeof(text) - 1 : RESULT_ORIGIN_TEXT_BYTES};
-    (void)snprintf(text, sizeof(text), "%016" PRIx64 "%016" PRIx64 "%02x%016" PRIx64, origin->time, origin->object_time,
+    char label[RESULT_ORIGIN_LINE_BYTES_MAX];
+    const struct stored_type type = stored_type_read(field, size);
+    (void)snprintf(label, sizeof(label), RESULT_ORIGIN_LABEL "=%016" PRIx64 "%016" PRIx64 "%02x%016" PRIx64,
+                   origin->time, origin->object_time,
                    (uint8_t)(origin->marks >> MARKS_SHIFT | (origin->patches ? PATCHES : 0)), replaced_at);
-    if (sluice_labels_read(type.labels, type.labels_size, &labels) != NULL ||
-        sluice_labels_add(&labels, &label) != NULL)
-        return 0;
-    type.labels = labels.text;
-    type.labels_size = labels.size;
-    stored_type_put(&type, out);
-    return stored_type_size(&type);
+    return put_with_line(&type, label, strlen(label) - (replaced_at == 0 ? TIME_DIGITS : 0), out);
+}
+
+size_t result_origin_label_size(const char *labels, size_t size)
+{
+    struct sluice_label label;
+    uint64_t replaced_at;
+    return find_label(labels, size, &label, &replaced_at);
 }
 
 bool result_origin_rewind(char *labels, size_t size, uint64_t time)
 {
     struct sluice_label label;
     uint64_t replaced_at;
-    if (!find_label(labels, size, &label, &replaced_at) || replaced_at <= time)
+    if (find_label(labels, size, &label, &replaced_at) == 0 || replaced_at <= time)
         return false;
     memset(labels + (label.value - labels) + RESULT_ORIGIN_TEXT_BYTES, '0', TIME_DIGITS);
     return true;
 }
 
-/* The line is shorter than the label that it replaces, so it fits. */
-static size_t insert_line(char *field, size_t size, const char *text)
-{
-    const struct stored_type type = stored_type_read(field, size);
-    char *line = field + type.type_size + 1;
-    const char *rest = type.labels != NULL ? type.labels : field + type.type_size;
-    const size_t rest_size = (size_t)(field + size - rest);
-    memmove(line + RESULT_ORIGIN_LINE_BYTES, rest, rest_size);
-    line[-1] = '\0';
-    line[0] = RESULT_ORIGIN_LINE_MARK;
-    *(char *)mempcpy(line + 1, text, RESULT_ORIGIN_TEXT_BYTES) = '\n';
-    return type.type_size + 1 + RESULT_ORIGIN_LINE_BYTES + rest_size;
-}
-
 size_t result_origin_restore(struct stored_type type, bool keeps, char out[WIRE_STORED_TYPE_BYTES_MAX])
 {
-    struct sluice_labels others;
-    struct sluice_label label, other;
+    struct sluice_label label;
     uint64_t replaced_at;
-    const bool found = find_label(type.labels, type.labels_size, &label, &replaced_at);
-    if (found) {
-        others.size = 0;
-        for (size_t offset = 0; sluice_labels_next(type.labels, type.labels_size, &offset, &other);)
-            if (other.name != label.name)
-                (void)sluice_labels_add(&others, &other);
-        type.labels = others.text;
-        type.labels_size = others.size;
+    const size_t label_size = find_label(type.labels, type.labels_size, &label, &replaced_at);
+    if (label_size > 0) {
+        type.labels += label_size;
+        type.labels_size -= label_size;
+        if (keeps && replaced_at == 0)
+            return put_with_line(&type, label.value, RESULT_ORIGIN_TEXT_BYTES, out);
     }
     stored_type_put(&type, out);
-    return found && keeps && replaced_at == 0 ? insert_line(out, stored_type_size(&type), label.value)
-                                              : stored_type_size(&type);
+    return stored_type_size(&type);
 }

@@ -1,9 +1,10 @@
 /* The origin of a result through a backup and its restore, if the result has no event time of its own.
  * Frozen from RESULT_ORIGIN_LEVEL on. See docs/design/results.md.
  *
- * Its text is the two times as 16 hexadecimal digits each, and two digits of flags. A backup has that text as the label
- * RESULT_ORIGIN_LABEL, which earlier releases can restore too. A restored version has it as a hidden line before the
- * labels of its stored type (protocol/stored_type.h).
+ * Its text is the two times as 16 hexadecimal digits each, and two digits of flags. A restored version has that text as
+ * a hidden line before the labels of its stored type (protocol/stored_type.h). A backup has it as the label
+ * RESULT_ORIGIN_LABEL, which comes before the version's own labels and does not count toward their limits. A shard
+ * sends that label to the backup as a hidden line too.
  *
  * If the backup also has the key's next value, the label ends with that one's timestamp, as 16 more digits. A restore
  * keeps only the origins of current results, because differing types would keep a series from being packed. */
@@ -12,11 +13,12 @@
 
 #include "protocol/stored_type.h"
 
-#define RESULT_ORIGIN_LEVEL      7U
-#define RESULT_ORIGIN_LABEL      "sluice/result-origin"
-#define RESULT_ORIGIN_TEXT_BYTES 34U
-#define RESULT_ORIGIN_LINE_MARK  '\1'
-#define RESULT_ORIGIN_LINE_BYTES (RESULT_ORIGIN_TEXT_BYTES + 2) /* with the mark and a newline */
+#define RESULT_ORIGIN_LEVEL          7U
+#define RESULT_ORIGIN_LABEL          "sluice/result-origin"
+#define RESULT_ORIGIN_TEXT_BYTES     34U
+#define RESULT_ORIGIN_LINE_MARK      '\1'
+#define RESULT_ORIGIN_LINE_BYTES     (RESULT_ORIGIN_TEXT_BYTES + 2) /* with the mark and a newline */
+#define RESULT_ORIGIN_LINE_BYTES_MAX (RESULT_ORIGIN_LINE_BYTES + sizeof(RESULT_ORIGIN_LABEL) + 16) /* as a label */
 
 /* These ask for the labels: the first in `kind` of a backup's listing, the second in `epoch` of its range. */
 #define LIST_WITH_ORIGINS  2U
@@ -30,10 +32,12 @@ struct result_origin {
 
 /* False: the stored type has no hidden line. */
 bool result_origin_read(const char *field, size_t size, struct result_origin *out);
-/* Writes the stored type with the label, and returns its size. 0: the labels have no room for it. `replaced_at` 0: the
- * result may be current. */
+/* Writes the stored type with the label as its hidden line, and returns its size. `replaced_at` 0: the result may be
+ * current. */
 size_t result_origin_label(const char *field, size_t size, const struct result_origin *origin, uint64_t replaced_at,
                            char out[WIRE_STORED_TYPE_BYTES_MAX]);
+/* The size of the label that a backup's labels start with; 0: there is none. */
+size_t result_origin_label_size(const char *labels, size_t size);
 /* For a restore that ends at `time`: makes the label say that the result is current, if it was replaced only later.
  * True: the labels have changed. */
 bool result_origin_rewind(char *labels, size_t size, uint64_t time);

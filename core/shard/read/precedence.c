@@ -215,12 +215,9 @@ enum sluice_status precedence__label_origin(struct replica *replica, const struc
         return status == SLUICE_MEMORY || status == SLUICE_IO ? status : SLUICE_OK;
     const struct result_origin origin = {writer.origin.time, writer.origin.object_time,
                                          run_origin_marks(&writer.origin), writer.patches};
-    const size_t size =
-        result_origin_label(labeled->content_type, labeled->content_type_size, &origin, replaced, field);
-    if (size != 0) {
-        labeled->content_type = field;
-        labeled->content_type_size = (uint32_t)size;
-    }
+    labeled->content_type_size =
+        (uint32_t)result_origin_label(labeled->content_type, labeled->content_type_size, &origin, replaced, field);
+    labeled->content_type = field;
     return SLUICE_OK;
 }
 

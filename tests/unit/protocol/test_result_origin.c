@@ -10,6 +10,18 @@ static const struct result_origin origin = {.time = UINT64_C(1800000000000000001
                                             .marks = RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED,
                                             .patches = true};
 
+/* The version as a backup has it. */
+static struct stored_type backed_up(const char *field, size_t size)
+{
+    struct stored_type type = stored_type_read(field, size);
+    cr_assert(size <= WIRE_STORED_TYPE_BYTES_MAX && stored_type_fits(field, size));
+    cr_assert_not_null(stored_type_error(field, size), "a client cannot write the line");
+    type.labels = type.origin;
+    type.labels_size += type.origin_size;
+    cr_assert_eq(result_origin_label_size(type.labels, type.labels_size), type.origin_size);
+    return type;
+}
+
 static void check_round_trip(const struct stored_type *type)
 {
     char plain[WIRE_STORED_TYPE_BYTES_MAX], labeled[sizeof(plain)], restored[sizeof(plain)], scratch[sizeof(plain)];
@@ -17,12 +29,11 @@ static void check_round_trip(const struct stored_type *type)
     struct result_origin found;
     stored_type_put(type, plain);
     const size_t labeled_size = result_origin_label(plain, plain_size, &origin, 0, labeled);
-    cr_assert_null(stored_type_error(labeled, labeled_size));
-    cr_assert_eq(result_origin_restore(stored_type_read(labeled, labeled_size), false, restored), plain_size);
+    cr_assert_eq(result_origin_restore(backed_up(labeled, labeled_size), false, restored), plain_size);
     cr_assert_eq(memcmp(restored, plain, plain_size), 0);
     cr_assert_not(result_origin_read(restored, plain_size, &found));
 
-    size_t size = result_origin_restore(stored_type_read(labeled, labeled_size), true, restored);
+    size_t size = result_origin_restore(backed_up(labeled, labeled_size), true, restored);
     cr_assert(result_origin_read(restored, size, &found));
     cr_assert(found.time == origin.time && found.object_time == origin.object_time && found.marks == origin.marks &&
               found.patches);
@@ -53,7 +64,7 @@ Test(result_origin, a_replaced_result_keeps_it_only_in_a_restore_to_an_earlier_t
         char labeled[WIRE_STORED_TYPE_BYTES_MAX], restored[sizeof(labeled)];
         struct result_origin found;
         const size_t labeled_size = result_origin_label("text/plain", 10, &origin, replaced_at, labeled);
-        const struct stored_type type = stored_type_read(labeled, labeled_size);
+        const struct stored_type type = backed_up(labeled, labeled_size);
         cr_assert_eq(result_origin_rewind(labeled + (type.labels - labeled), type.labels_size, time),
                      time < replaced_at);
         const size_t size = result_origin_restore(type, true, restored);
@@ -62,11 +73,16 @@ Test(result_origin, a_replaced_result_keeps_it_only_in_a_restore_to_an_earlier_t
     }
 }
 
-Test(result_origin, full_labels_have_no_room_for_it)
+Test(result_origin, it_fits_beside_the_longest_type_and_labels)
 {
-    char labels[SLUICE_LABELS_BYTES_MAX + 1], plain[WIRE_STORED_TYPE_BYTES_MAX], labeled[sizeof(plain)];
-    (void)snprintf(labels, sizeof(labels), "a=%01000d\n", 0);
-    const struct stored_type type = {.type = "", .labels = labels, .labels_size = strlen(labels)};
+    char name[WIRE_CONTENT_TYPE_BYTES_MAX], labels[SLUICE_LABELS_TEXT_MAX + 1];
+    char plain[WIRE_STORED_TYPE_BYTES_MAX], labeled[sizeof(plain)];
+    memset(name, 't', sizeof(name));
+    (void)snprintf(labels, sizeof(labels), "a=%01021d\n" SLUICE_SOURCE_TIME_LABEL "=1800000000000000001\n", 0);
+    const struct stored_type type = {
+        .type = name, .type_size = sizeof(name), .labels = labels, .labels_size = strlen(labels)};
+    check_round_trip(&type);
     stored_type_put(&type, plain);
-    cr_assert_eq(result_origin_label(plain, stored_type_size(&type), &origin, 0, labeled), 0);
+    const size_t size = result_origin_label(plain, stored_type_size(&type), &origin, origin.time, labeled);
+    cr_assert_eq(backed_up(labeled, size).labels_size, strlen(labels) + RESULT_ORIGIN_LINE_BYTES_MAX - 1);
 }

@@ -213,3 +213,40 @@ def test_results_keep_their_origins_in_a_restore_to_a_time_within_a_backup(tmp_p
         replay(restored, 0)
         client.put_many([("in/c/2", b"newer", PAST + S)])
         assert {key: shown(restored, key, 2) for key in "ac"} == {key: [(b"newer", {"from": f"in/{key}/2"}), (b"newer", {})] for key in "ac"}
+
+
+FULL = """
+import os
+from sluice_lambda import config, on_prefix
+
+settings = config()
+
+@on_prefix("in/")
+def full(event, context):
+    assert bytes(event.value) != b"parks" or not os.path.exists(settings["broken"])
+    context.put("out/" + event.key.split("/")[1], bytes(event.value), labels=settings["labels"] if event.key.endswith("/full") else {})
+"""
+
+
+@pytest.mark.parametrize(("labels", "options"), [({f"n{n}": "" for n in range(32)}, ()), ({"n": "x" * 1021}, ("--history",))], ids=["count", "bytes"])
+def test_a_result_with_full_labels_keeps_its_origin(tmp_path: Path, labels: dict[str, str], options: tuple[str, ...]) -> None:
+    """Both results were committed after the events that follow the restore: `a` gets an older one, and `c` a newer one."""
+    broken = tmp_path / "broken"
+    broken.touch()
+    with Cluster(nodes=1) as cluster, sluice.Client(cluster.url) as client:
+        install_lambda(cluster, "first", FULL, config={"broken": str(broken), "labels": labels}, load_timeout_ms=30000, retry_ms=2000)
+        put(cluster, "in/a/1", b"parks")
+        put(cluster, "in/a/full", b"newer")
+        client.put_many([("in/c/full", b"older", PAST)])
+        wait_status(cluster, "first", lambda now: now["parked"] == 1 and now.get("outputs"))
+        assert [value(cluster, f"out/{key}") for key in "ac"] == [b"newer", b"older"]
+        cluster.cli("backup", *options, tmp_path / "backup")
+    broken.unlink()
+    with Empty(nodes=1) as restored, sluice.Client(restored.url) as client:
+        restored.cli("restore", tmp_path / "backup")
+        assert [client.get(f"out/{key}").labels for key in "ac"] == [labels] * 2
+        replay(restored, 0)
+        client.put_many([("in/c/2", b"newer", PAST + S)])
+        for key in "ac":
+            restored.wait_for(lambda key=key: restored.http().get(f"out/{key}", "?version=2").status == 200, PATIENCE_S, "results are missing")
+        assert [value(restored, f"out/{key}") for key in "ac"] == [b"newer"] * 2
