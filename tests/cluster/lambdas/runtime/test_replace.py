@@ -248,6 +248,57 @@ on_prefix("{site.name}/in/")(lambda event, context: context.put("{site.name}/use
     site.cluster.cli("hold", "rm", site.name)
 
 
+@pytest.mark.deep
+def test_a_pinned_model_rescores_a_pipeline_through_a_kill(tmp_path: Path) -> None:
+    """The model changes again during the backfill, and only new events get that one."""
+    source = """
+import time
+from sluice_lambda import on_prefix, resource
+factor = resource("model")(lambda load: int(bytes(load.value)))
+
+@on_prefix("farm/cams/")
+def detect(event, context):
+    time.sleep(0.1 * (factor.get(context) == 10))
+    context.put("farm/people/gate", event.decode() * factor.get(context), event_time=event.object_time_ns)
+"""
+    raw, frames = {0: 100, 20: 200}, {n: n for n in range(1, 40, 2)}
+    with Cluster(nodes=1) as cluster:
+        site = Site(cluster, tmp_path, "farm")
+        site.client.put("model", b"1")
+        pipeline(site, raw, frames)
+        site.client.put_lambda(source=source, name="farm-detect", load_timeout_ms=60000)
+        site.client.put("model", b"10")
+        site.set("detect", "--from", "0", "--replace", "--pin", "model", "--no-wait")
+        site.client.put("model", b"1000")
+        cluster.wait_for(lambda: (1, 10) in site.read("people/gate"), PATIENCE_S, "the backfill does not run")
+        assert (39, 390) not in site.read("people/gate")
+        cluster.nodes[1].kill()
+        cluster.nodes[1].start()
+        cluster.wait_ready()
+        for stage in "detect", "pair", "total":
+            wait_status(cluster, f"farm-{stage}", lambda now: now["backfill"]["finished"] and now["state"] == "active" and now["queued"] == 0)
+        site.check(raw, {second: 10 * count for second, count in frames.items()})
+        site.client.put("farm/cams/gate", 2)
+        cluster.wait_for(lambda: site.client.get("farm/people/gate").decode() == 2000, PATIENCE_S, "a new event does not get the new model")
+
+
+@pytest.mark.deep
+def test_a_correction_whose_result_has_full_labels_gets_a_warning(site: Site) -> None:
+    source = f"""
+from sluice_lambda import on_prefix
+labels = {{f"n{{n}}": "" for n in range(32)}}
+on_prefix("{site.name}/in/")(lambda event, context: context.put("{site.name}/out", event.decode(), event_time=event.object_time_ns, labels=labels))
+"""
+    name = f"{site.name}-full"
+    site.client.put_lambda(source=source, name=name, load_timeout_ms=60000)
+    site.load("in/x", {1: 1})
+    wait_idle(site.cluster, name, 1)
+    assert "no room" not in site.cluster.nodes[1].log.read_text()
+    site.load("in/x", {1: 2}, replace=True)
+    site.cluster.wait_for(lambda: "use at most 30 labels" in site.cluster.nodes[1].log.read_text(), PATIENCE_S, "no warning")
+    assert site.client.get(f"{site.name}/out").decode() == 2
+
+
 def test_the_advised_commands_bring_a_pipeline_up_to_date(site: Site) -> None:
     raw, frames = {n: 100 * n for n in range(0, 40, 4)}, {n: n for n in range(1, 40, 3)}
     pipeline(site, raw, frames)
