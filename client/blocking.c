@@ -138,7 +138,7 @@ void sluice_await(struct sluice_client *client, struct sluice_answer **answer)
 
 static struct sluice_answer *await_majority(struct sluice_client *client, const char *nodes)
 {
-    char detail[640];
+    char detail[CLIENT_DETAIL_BYTES];
     uint64_t end = clock_monotonic_ns() + client->timeout_ms * NS_PER_MS;
     for (;;) {
         sluice_process(client);

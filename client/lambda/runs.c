@@ -151,7 +151,7 @@ static void outbox_read(struct ask *ask, const struct reply *reply)
     commit->preceded = true;
     const struct run_earlier_writes earlier =
         commit->outbox != NULL ? outbox_earlier(commit->outbox, commit->outbox_size) : (struct run_earlier_writes){0};
-    if (earlier.count > 0 && earlier.event != commit->earlier.event)
+    if (earlier.count > 0 && earlier.event != commit->adopted)
         finish_in_order(self, ask->shard);
     else
         finish(self, SLUICE_OK);

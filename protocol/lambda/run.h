@@ -339,7 +339,8 @@ struct run_commit {
     bool inherited; /* commits nothing, but looks for the commit of an earlier generation */
     bool alone;     /* the commit is a command of its own, even if the first write could carry it */
     struct run_link link;
-    struct run_earlier_writes earlier; /* if `inherited`: only the event whose outbox the caller finishes first */
+    struct run_earlier_writes earlier;
+    uint64_t adopted; /* if `inherited`: the event whose outbox the caller finishes first */
     struct run_origin origin;
     struct run_state *states;
     size_t state_count;

@@ -360,7 +360,7 @@ struct lambda__request *lambda__look_request(struct lambda__event *event)
     request->commit = (struct run_commit){.feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
                                           .event = lambda__event_number(event),
                                           .inherited = true,
-                                          .earlier.event = event->line->adopted};
+                                          .adopted = event->line->adopted};
     request->commit.feed.map_stamp = stamp_of(event);
     request->after = event->time;
     return event->outbox.request;

@@ -16,9 +16,14 @@ static bool skips(const struct lambda__event *event, const struct lambda *lambda
            event_rule_skips(lambda__rule(event->item.feed, lambda), event->origin.time);
 }
 
+static bool may_skip(const struct lambda__event *event, const struct lambda *lambda)
+{
+    return skips(event, lambda) && lambda__event_number(event) > event->item.feed->pinned;
+}
+
 bool lambda__latest_may_skip(const struct lambda__event *event)
 {
-    return skips(event, event->lambda) && lambda__event_number(event) > event->item.feed->pinned;
+    return may_skip(event, event->lambda);
 }
 
 static void supersede(struct lambda__event *event)
@@ -54,8 +59,7 @@ static struct lambda__event *previous_of_key(const struct lambda__event *event)
 static void supersede_previous(struct lambda__event *event)
 {
     struct lambda__event *previous = lambda__event_internal(event) ? NULL : previous_of_key(event);
-    if (previous == NULL || !skips(previous, event->lambda) ||
-        lambda__event_number(previous) <= event->item.feed->pinned ||
+    if (previous == NULL || !may_skip(previous, event->lambda) ||
         (previous->state != LAMBDA__QUEUED && previous->state != LAMBDA__WAITING && previous->state != LAMBDA__READY))
         return;
     supersede(previous);
@@ -92,7 +96,7 @@ static void supersede_after_joins(const struct lambda__event *first)
         struct lambda__event *previous = lambda__event_internal(each) ? NULL : previous_of_key(each);
         if (previous != first)
             supersede_previous(each);
-        else if (skips(first, each->lambda) && lambda__event_number(first) > feed->pinned)
+        else if (may_skip(first, each->lambda))
             supersede(previous);
     }
 }
