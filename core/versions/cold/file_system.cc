@@ -146,8 +146,10 @@ rocksdb_options_t *nowait_options_create(void)
                    [] { rocksdb::ObjectLibrary::Default()->AddFactory<rocksdb::Env>("sluice", environment); });
     rocksdb_options_t *defaults = rocksdb_options_create(), *options = rocksdb_options_create();
     char *failure = nullptr;
-    // Without the second option, the last iterator over a compacted file would delete it.
-    rocksdb_get_options_from_string(defaults, "env=sluice;avoid_unnecessary_blocking_io=true", options, &failure);
+    // Without the second option, the last iterator over a compacted file would delete it. Without the third, a
+    // compaction would reserve 110% of its input on the disk, however little of that it keeps.
+    rocksdb_get_options_from_string(defaults, "env=sluice;avoid_unnecessary_blocking_io=true;allow_fallocate=false",
+                                    options, &failure);
     if (failure != nullptr)
         throw std::logic_error(failure); // ends the process, like a failed assertion
     rocksdb_options_destroy(defaults);

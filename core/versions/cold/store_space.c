@@ -152,7 +152,7 @@ void store__measure_space(struct store *self)
     atomic_store(&self->compacting_bytes, compacting);
     if (atomic_exchange(&self->space_low, room < reserve) != (room < reserve))
         store__ring_news(self);
-    pause_compactions(self, room < tables);
+    pause_compactions(self, room < tables + store__property(self, "rocksdb.cur-size-all-mem-tables"));
     report_errors(self, room);
     pthread_mutex_unlock(&self->space_mutex);
 }

@@ -1,6 +1,7 @@
 """On a full disk, removing a pool frees its space and the node takes writes again."""
 
 import base64
+import contextlib
 import itertools
 import json
 import os
@@ -56,8 +57,15 @@ def store_bytes(disk):
 
 
 def assert_freed(cluster, disk, before, written):
+    def is_freed():
+        for path in (disk / "store").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                found = path.stat()
+                assert found.st_blocks * 512 < found.st_size + MIB or path.suffix == ".values", f"{path.name} is preallocated"
+        return store_bytes(disk) < before * 0.8
+
     client = cluster.http()
-    cluster.wait_for(lambda: store_bytes(disk) < before * 0.8, 60, "no space was freed")
+    cluster.wait_for(is_freed, 60, "no space was freed")
     cluster.wait_for(lambda: client.put("kept/again", b"x").status in (200, 201), 60, "the node takes no writes")
     for operation in written:
         if operation["key"].startswith("kept/"):
@@ -112,7 +120,6 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
         assert_freed(cluster, disk, before, written)
 
 
-@pytest.mark.long
 @pytest.mark.long
 def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, released):
     cluster = small_cluster(disk, tmp_path_factory)
