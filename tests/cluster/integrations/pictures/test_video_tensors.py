@@ -4,6 +4,7 @@ import concurrent.futures
 import dataclasses
 import io
 import multiprocessing
+import pathlib
 import random
 import sys
 import warnings
@@ -195,11 +196,14 @@ def test_a_clip_starts_later_if_retention_passes_while_it_lists_frames(store, re
 
 @pytest.mark.deep
 def test_a_stream_does_not_get_the_color_range_of_another(store, key, tmp_path):
+    """The FFmpeg in PyAV's wheels converts ten bits differently, by 3 on average. A wrong range makes that 14."""
+    has_own_ffmpeg = pathlib.Path(av.__file__).parent.with_name("av.libs").exists()
     for name, options in ("full", ["-color_range", "pc"]), ("undeclared", []):
         path = video.encode(tmp_path / f"{name}.mp4", "h264", 3, options=["-pix_fmt", "yuv420p10le", *options])
         video.record(store, path, f"{key}/{name}")
         expected = video.ffmpeg("-i", path, "-pix_fmt", "rgb24", "-f", "rawvideo", "-")
-        assert store.tensor(f"{key}/{name}").numpy().tobytes() == expected
+        found = store.tensor(f"{key}/{name}").numpy().ravel().astype(int)
+        assert abs(found - numpy.frombuffer(expected, "u1")).mean() <= (5 if has_own_ffmpeg else 0)
 
 
 def test_fuzzed_h265_headers_are_edited_or_left_alone(recorded):
