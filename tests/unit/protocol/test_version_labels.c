@@ -109,9 +109,14 @@ Test(version_labels, of_any_length_are_never_taken_for_another_part_of_the_store
     text[1] = '=';
     for (size_t length = 2; length < sizeof(text); length++) {
         for (unsigned parts = 0; parts < 8; parts++) {
-            const struct stored_type given = {type,   parts & 1 ? sizeof(type) : 0, text,
-                                              length, parts & 2 ? &large : NULL,    parts & 4 ? &trace : NULL,
-                                              NULL};
+            const struct stored_type given = {type,
+                                              parts & 1 ? sizeof(type) : 0,
+                                              text,
+                                              length,
+                                              parts & 2 ? &large : NULL,
+                                              parts & 4 ? &trace : NULL,
+                                              NULL,
+                                              0};
             size_t size = stored_type_size(&given);
             cr_assert_leq(size, sizeof(field));
             stored_type_put(&given, field);
