@@ -34,12 +34,13 @@ def merged(events):
 
 @pytest.mark.parametrize("labels", [3, 2000])
 def test_events_equal_those_that_python_merges(client, pool, labels):
+    """A page holds up to about 25,000 of these events, depending on where its last slice ends. 2,000 labels give 40,000."""
     chance = random.Random(os.environ.get("SLUICE_SEED", "1"))
     results, boxes, time = [], [], T0
     for version in range(1, 1500):
         time += chance.choice([1, SECOND, 5 * SECOND, 5 * SECOND + 1])
         found = [{"box": [1, 2.5, 3, 4], "label": f'Bär "{chance.randrange(labels)}', "score": chance.randrange(16) / 16, "more": {"label": "x"}}
-                 for _ in range(500 if labels > 3 and version % 25 == 0 else chance.randrange(4))]
+                 for _ in range(500 if labels > 3 and version % 15 == 0 else chance.randrange(4))]
         results.append((pool, chance.choice([found, {"model": [], "detections": found}]), time))
         boxes += [[each["label"], time, time, each["score"], version] for each in found]
     client.put_many(results)
