@@ -233,9 +233,10 @@ static uint64_t wait_until_ns(struct lambda__event *event, const struct lambda__
         lacks_twin |=
             common != NULL && first_claimed(event, other->runner) == NULL && twin_of(common, other->runner) == NULL;
     }
-    if (until_ns > now || !lacks_twin)
+    /* A busy branch does not restart this wait, or two that wake together could restart each other's for ever. */
+    if (!lacks_twin)
         event->offers_due_ns = 0;
-    else if (event->offers_due_ns == 0)
+    else if (event->offers_due_ns == 0 && until_ns <= now)
         event->offers_due_ns = now + OFFER_NS;
     until_ns = MAX(until_ns, event->offers_due_ns);
     return until_ns > now ? until_ns : 0;
