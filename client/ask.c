@@ -227,7 +227,7 @@ static void send(struct ask *self, struct peer *peer)
         .type = self->type,
         .body_size = (uint32_t)(self->body_size + self->payload_size),
         .request_id = self->request_id,
-        .time = client->seen_time,
+        .time = client->in_node && self->after > client->seen_time ? self->after : client->seen_time,
         .map_epoch = client->map == NULL ? 0 : client->map->epoch,
         .shard = self->route != NULL ? self->route->id : self->shard,
         .flags = self->flags | (anywhere ? WIRE_FLAG_STABLE : 0),

@@ -183,6 +183,7 @@ struct sluice_client {
     uint64_t restored_time; /* that, when a shard last took a part of our restore: no call is answered from before */
     uint64_t now_time;      /* estimate of the cluster's HLC … */
     uint64_t now_time_at;   /* … at this monotonic time; 0: no message yet */
+    bool in_node;           /* see sluice__set_in_node */
     struct sluice_figures figures;
 };
 

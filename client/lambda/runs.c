@@ -411,6 +411,11 @@ void run__commit(struct sluice_client *client, const struct sluice_call *call, s
         job__later(&self->job, advance);
 }
 
+void sluice__set_in_node(struct sluice_client *client)
+{
+    client->in_node = true;
+}
+
 void sluice__run_request(struct sluice_client *client, struct run_request *request, uint32_t timeout_ms,
                          sluice_done done, void *arg)
 {

@@ -7,6 +7,10 @@
 #include "api/sluice.h"
 #include "protocol/lambda/run_request.h"
 
+/* For a node's own client, whose calls get their `after_ns` from the node and not from a user. A shard whose clock is
+ * far behind that time then has the client retry. A refusal would be final, and lose a lambda's write. */
+void sluice__set_in_node(struct sluice_client *client);
+
 /* Carries out the request within `timeout_ms`. `done` gets its status, possibly before this call returns. */
 void sluice__run_request(struct sluice_client *client, struct run_request *request, uint32_t timeout_ms,
                          sluice_done done, void *arg);

@@ -52,16 +52,17 @@ static bool take_time(struct host *self, void *link, const struct wire_header *h
             hlc_merge(&self->clock, time);
         return true;
     }
-    if (header->after > header->time || !clock__in_doubt(self)) {
+    if (header->after > header->time) {
         serve__text(self, link, header, SLUICE_INVALID,
                     "Sluice-After is in the future, more than 500 ms ahead of the store's time; pass only a "
                     "Sluice-Time that this store returned");
         return false;
     }
-    /* The client has this time from another node, and this one is about to hear of it too. */
+    /* The client has this time from another node. This node's clock may be the wrong one, even if it seems right. */
     if (header->type == WIRE_MAP || header->type == WIRE_STATUS || header->type == WIRE_CANCEL)
         return true;
-    serve__text(self, link, header, SLUICE_AGAIN, "this node has not learnt the cluster's time yet; retry");
+    serve__text(self, link, header, SLUICE_AGAIN,
+                "this node has not learnt the cluster's time yet; retry, and check the nodes' clocks if this persists");
     return false;
 }
 

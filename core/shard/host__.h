@@ -338,8 +338,6 @@ void clock__begin(struct host *self);
 /* The time of `age_ns` ago, not counting clock steps and downtime; 0 if there is none. */
 uint64_t clock__before(struct host *self, uint64_t age_ns);
 bool clock__skewed(const struct host *self);
-/* May the cluster time be later than this node knows? */
-bool clock__in_doubt(const struct host *self);
 /* May a client's request move the hybrid logical clock to `time`? */
 bool clock__may_reach(struct host *self, uint64_t time);
 void clock__peer_added(struct host *self, uint16_t node);

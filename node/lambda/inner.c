@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/prctl.h>
 
+#include "client/lambda/runs.h"
 #include "core/base/clock.h"
 #include "core/base/queue.h"
 
@@ -63,6 +64,7 @@ enum sluice_status inner_create(const struct sluice_options *options, inner_roun
     status = sluice_open(options, &self->client);
     if (status != SLUICE_OK)
         goto fail_after_queue;
+    sluice__set_in_node(self->client);
     status = SLUICE_MEMORY;
     if (pthread_create(&self->thread, NULL, run, self) != 0)
         goto fail_after_client;

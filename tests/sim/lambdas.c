@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "client/lambda/runs.h"
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/intake/intake__.h"
 #include "protocol/lambda/backfill.h"
@@ -322,6 +323,7 @@ void sim_lambda_start(struct sim_node *node)
     sim.user = &self->user;
     if (sluice_open(&options, &self->user.client) != SLUICE_OK)
         sim_fail("no memory");
+    sluice__set_in_node(self->user.client);
     sim.user = NULL;
     sim_user_turn(&self->user);
 }

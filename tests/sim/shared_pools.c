@@ -51,9 +51,7 @@ bool sim_shared_limited(void)
 static void answered(void *arg, const struct sluice_answer *answer)
 {
     (void)arg;
-    /* As for watches, a node whose clock has jumped can give the client a time that the others refuse. */
-    const bool is_ahead = sim.faults.jump != 0 && strstr(answer->detail, "is in the future") != NULL;
-    if (answer->status == SLUICE_CONFLICT || (answer->status == SLUICE_INVALID && !is_ahead))
+    if (answer->status == SLUICE_CONFLICT || answer->status == SLUICE_INVALID)
         sim_fail("shared pools: a request is refused: %s", answer->detail);
 }
 

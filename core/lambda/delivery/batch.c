@@ -252,10 +252,10 @@ static void forget_up_to(const struct lambda__event *event, uint64_t end)
         lambda__arrived_forget(event);
 }
 
-/* A timestamp that follows everything that the run may have read. */
+/* The timestamp of the batch's last event. A join reads beyond that; see lambda__join_after. */
 static uint64_t read_until(const struct lambda__event *first)
 {
-    uint64_t time = lambda__joins(first->lambda) ? lambda__delivery(first)->wall_ns : 0;
+    uint64_t time = 0;
     for (const struct lambda__event *part = first; part != NULL; part = part->next_part)
         for (const struct lambda__event *each = part; each != NULL && lambda__event_number(each) <= part->batch_end;
              each = each->newer)

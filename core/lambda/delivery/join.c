@@ -237,5 +237,6 @@ uint64_t lambda__join_after(const struct lambda__event *event)
     /* A batch has the cut of its last event. A lateness that was raised meanwhile gives a cut in the future. */
     const struct lambda__inputs *inputs = &event->lambda->inputs;
     const uint64_t tracked = MAX(inputs->written, inputs->has_sources ? inputs->final_at : 0);
-    return MAX(MAX(event->time, tracked), event->batch_end != 0 ? now : MIN(cut, now));
+    const bool is_batch = event->batch_end != 0 || event->outbox.after != 0;
+    return MAX(MAX(event->time, tracked), is_batch ? now : MIN(cut, now));
 }

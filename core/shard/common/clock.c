@@ -62,12 +62,6 @@ bool clock__skewed(const struct host *self)
     return self->clocks.steady.state == STEADY_SKEWED;
 }
 
-bool clock__in_doubt(const struct host *self)
-{
-    /* While the cluster time differs from the wall clock, nothing but heartbeats keeps the nodes' times together. */
-    return !self->clocks.steady.settled;
-}
-
 bool clock__may_reach(struct host *self, uint64_t time)
 {
     if (time <= self->clock.last || time <= host__turn_wall(self) + HLC_AHEAD_MAX_NS)

@@ -199,10 +199,10 @@ static enum sluice_status status_for_a_client_ahead(void)
     return (enum sluice_status)first.header.status;
 }
 
-Test(shard_time, while_timestamps_lead_the_wall_clocks_a_client_that_is_ahead_is_told_to_retry)
+Test(shard_time, a_client_that_has_seen_a_later_time_is_told_to_retry)
 {
     small_run(2000 * SMALL_MS);
-    cr_assert_eq(status_for_a_client_ahead(), SLUICE_INVALID);
+    cr_assert_eq(status_for_a_client_ahead(), SLUICE_AGAIN, "also by a node that trusts its clock");
     small.wall -= 3600 * NS_PER_S;
     small_run(5000 * SMALL_MS);
     cr_assert_eq(status_for_a_client_ahead(), SLUICE_AGAIN);

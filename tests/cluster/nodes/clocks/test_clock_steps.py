@@ -8,6 +8,7 @@ import urllib.request
 import pytest
 from fake_clock import YEAR, FakeClock
 from harness import BUILD, Cluster
+from lambda_upload import install_lambda, lambda_status
 
 KEYS = [f"kept/{i}" for i in range(8)]
 
@@ -101,6 +102,49 @@ def test_a_node_with_a_wrong_clock_is_named_and_leads_nothing(nodes, offset):
         cluster.check_history()
         cluster.clocks[wrong].set(0)
         cluster.wait_for(lambda: cluster.clock_of(wrong)["state"] == "ok", 20, "the node stays skewed")
+
+
+JOIN = """
+import os
+import time
+from sluice_lambda import config, on_prefix
+
+folder = config()["folder"]
+
+@on_prefix("in", batch=True)
+def copy(events, context):
+    while any(bytes(event.value) == b"held" for event in events) and not os.path.exists(folder + "/go"):
+        open(folder + "/running", "w").close()
+        time.sleep(0.01)
+    for event in events:
+        with context.for_event(event):
+            context.put("out", bytes(event.value))
+"""
+
+
+@pytest.mark.deep
+def test_a_lambda_loses_no_write_while_its_node_is_briefly_ahead(tmp_path):
+    """The writes of a join's batch follow the node's wall clock, but cluster time ignores a step that lasts under 5 s."""
+    with Clocked(1) as cluster:
+        cluster.served("PUT", "/v1/pools/sensors", json.dumps({"shards": 1, "lateness": "100ms"}), Content_Type="application/json")
+        install_lambda(cluster, "join", JOIN, config={"folder": str(tmp_path)}, wait_for=["sensors/"], batch=2, batch_ms=10000, deadline_ms=60000, load_timeout_ms=60000)
+
+        def put_batch(value):
+            for _ in range(2):
+                cluster.served("PUT", "/v1/objects/in", value)
+
+        put_batch(b"first")
+        cluster.wait_for(lambda: cluster.http().get("out").status == 200, 60, "the lambda writes nothing")
+        put_batch(b"held")
+        cluster.wait_for((tmp_path / "running").exists, 60, "the lambda does not run")
+        cluster.clocks[1].set(YEAR)
+        cluster.wait_for(lambda: "has stepped forward" in cluster.nodes[1].log.read_text(), 20, "the node does not notice the step")
+        put_batch(b"last")
+        (tmp_path / "go").touch()
+        time.sleep(0.3)
+        cluster.clocks[1].set(0)
+        cluster.wait_for(lambda: lambda_status(cluster, "join")["queued"] == 0, 60, "the lambda stalls")
+        assert [cluster.http().get("out", f"?version={number}").body for number in range(1, 7)] == [b"first"] * 2 + [b"held"] * 2 + [b"last"] * 2
 
 
 @pytest.mark.deep
