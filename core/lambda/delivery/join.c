@@ -103,18 +103,6 @@ bool lambda__join_pending(const struct lambda__event *event)
            (lambda__delivery(event)->branch_count > 0 && lambda__branches_early_until_ns(event) != 0);
 }
 
-/* Only events whose wait is over fill a batch. */
-static uint64_t batch_time_left(const struct lambda__event *event)
-{
-    const struct lambda_options *options = &event->lambda->options;
-    const struct lambda__event *last = event;
-    for (uint32_t i = 1; last != NULL && i < options->batch; i++)
-        last = last->newer;
-    const uint64_t timeout = time_left(event, options->batch_ms * NS_PER_MS);
-    const uint64_t full = last != NULL ? time_left(last, 0) : timeout;
-    return MIN(timeout, full);
-}
-
 /* The feed's newest event tells the pools that their sources' progress is of use beyond this one. */
 static void demand_inputs(const struct lambda__event *event)
 {
@@ -125,6 +113,41 @@ static void demand_inputs(const struct lambda__event *event)
     inputs->last = MAX(MAX(inputs->last, awaited), awaited_time(event->lambda, newest->time, event_time_of(newest)));
 }
 
+/* The same, for a step that the tracker of the inputs has not caused. */
+static void ask_for_inputs(const struct lambda__event *event)
+{
+    const uint64_t first = event->lambda->inputs.first;
+    demand_inputs(event);
+    lambda__delivery(event)->actions->needs_watermarks |= event->lambda->inputs.first != first;
+}
+
+static bool waits_for_batch(const struct lambda__event *event)
+{
+    return event->lambda->options.batch_ms != 0 && event->attempts == 0;
+}
+
+/* The event that would fill its batch; NULL: that has yet to come. */
+static const struct lambda__event *last_of_batch(const struct lambda__event *event)
+{
+    const struct lambda__event *last = event;
+    for (uint32_t i = 1; last != NULL && i < event->lambda->options.batch; i++)
+        last = last->newer;
+    return last;
+}
+
+/* Only events whose wait is over fill a batch. */
+static uint64_t batch_time_left(const struct lambda__event *event)
+{
+    const struct lambda__event *last = last_of_batch(event);
+    const uint64_t batch_ns = event->lambda->options.batch_ms * NS_PER_MS, timeout = time_left(event, batch_ns);
+    const uint64_t full = last != NULL ? time_left(last, 0) : timeout;
+    if (last == NULL || full != 0 || !lambda__join_awaits_inputs(last))
+        return MIN(timeout, full);
+    ask_for_inputs(last);
+    const uint64_t queued = lambda__delivery(event)->now_ns - event->entered_ns;
+    return MAX(timeout, batch_ns - MIN(queued, batch_ns)); /* with sources, there is no `timeout` */
+}
+
 void lambda__join_demand_successor(const struct lambda__event *event)
 {
     if (!event->lambda->latest || event->attempts <= (event->state == LAMBDA__RUNNING))
@@ -132,11 +155,8 @@ void lambda__join_demand_successor(const struct lambda__event *event)
     const struct lambda__event *next = event->behind;
     while (next != NULL && (next->superseded || !lambda__join_awaits_inputs(next)))
         next = next->behind;
-    if (next == NULL)
-        return;
-    const uint64_t first = next->lambda->inputs.first;
-    demand_inputs(next);
-    lambda__delivery(next)->actions->needs_watermarks |= next->lambda->inputs.first != first;
+    if (next != NULL)
+        ask_for_inputs(next);
 }
 
 bool lambda__join_holds(struct lambda__event *event)
@@ -144,17 +164,26 @@ bool lambda__join_holds(struct lambda__event *event)
     struct delivery *delivery = lambda__delivery(event);
     uint64_t left = time_left(event, 0);
     if (left == 0 && lambda__join_awaits_inputs(event)) {
-        const uint64_t first = event->lambda->inputs.first;
-        demand_inputs(event);
-        delivery->actions->needs_watermarks |= event->lambda->inputs.first != first;
+        ask_for_inputs(event);
         lambda__event_wait(event, LAMBDA__FOR_JOIN, 0);
         return true;
     }
-    if (left == 0 && event->lambda->options.batch_ms != 0 && event->attempts == 0)
+    if (left == 0 && waits_for_batch(event))
         left = batch_time_left(event);
     if (left != 0)
         lambda__event_wait(event, LAMBDA__FOR_JOIN, delivery->now_ns + left);
     return left != 0;
+}
+
+/* The event for whose inputs it waits: itself, or the last of its batch. NULL: it waits for something else. */
+static const struct lambda__event *whose_inputs(const struct lambda__event *event)
+{
+    if (event->state != LAMBDA__WAITING || event->wait != LAMBDA__FOR_JOIN)
+        return NULL;
+    if (!alarm_is_set(&event->alarm))
+        return event;
+    const struct lambda__event *last = waits_for_batch(event) ? last_of_batch(event) : NULL;
+    return last != NULL && time_left(last, 0) == 0 ? last : NULL;
 }
 
 void lambda__joins_follow(struct lambda__slot *slot)
@@ -162,10 +191,11 @@ void lambda__joins_follow(struct lambda__slot *slot)
     for (struct lambda_feed *feed = slot->feeds; feed != NULL; feed = feed->next)
         for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
             lambda__join_demand_successor(event);
-            if (event->state != LAMBDA__WAITING || event->wait != LAMBDA__FOR_JOIN || alarm_is_set(&event->alarm))
+            const struct lambda__event *awaited = whose_inputs(event);
+            if (awaited == NULL)
                 continue;
-            if (lambda__join_awaits_inputs(event))
-                demand_inputs(event);
+            if (lambda__join_awaits_inputs(awaited))
+                demand_inputs(awaited);
             else
                 lambda__event_reconsider(event);
         }

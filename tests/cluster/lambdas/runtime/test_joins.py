@@ -202,6 +202,28 @@ def test_a_busy_camera_neither_starves_nor_runs_early(store, options):
     store.cli("lambda", "rm", name)
 
 
+STAGE = """
+from sluice_lambda import config, on_prefix
+
+name = config()["name"]
+on_prefix(f"{name}/raw")(lambda event, context: context.put(f"{name}/sensors/scale", 1))
+"""
+
+
+@pytest.mark.deep
+def test_a_join_behind_a_stage_waits_for_a_full_batch(store):
+    site = Site(store, "500ms")
+    stage = site.install("stage", source=STAGE, wait_for=[])
+    site.client.put(f"{site.name}/raw", b"")
+    wait_status(store, stage, lambda now: now.get("outputs"))
+    name = site.install(source=SLOW, batch=4, batch_ms=10000)
+    with Feeder(store, [site.camera], 0.1):
+        wait_status(store, name, lambda now: now["effects"] >= 3)
+        assert {size for size, _ in names(store, f"{site.name}/out/")} == {"4"}
+    for each in name, stage:
+        store.cli("lambda", "rm", each)
+
+
 def test_a_timestamp_slightly_ahead_of_the_clock_does_not_shorten_the_wait(store):
     site = Site(store, "500ms")
     name = site.install(source=SLOW)
