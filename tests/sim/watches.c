@@ -60,9 +60,9 @@ static void handle(void *arg, const struct sluice_watch_event *event)
             sim_after(10 * NS_PER_MS, restart, user);
             return;
         }
-        /* Nodes whose clocks were set apart refuse each other's times; a flipped bit in a client's may do the same. */
+        /* A flipped bit can make a client's time invalid. */
         if (event->status != SLUICE_OK && event->status != SLUICE_UNAVAILABLE &&
-            !(event->status == SLUICE_INVALID && (sim.faults.jump != 0 || sim.faults.corrupt != 0)))
+            !(event->status == SLUICE_INVALID && sim.faults.corrupt != 0))
             sim_fail("user %u's watch ended: %s (%s)", user->id, event->detail, sluice_status_text(event->status));
         sim_after(10 * NS_PER_MS, restart, user);
         return;
