@@ -3526,7 +3526,7 @@ components:
         lag_seconds: {description: This cluster's time minus `closed`., type: number}
         versions: {description: Versions sent., type: integer, minimum: 0}
         bytes: {description: Bytes sent., type: integer, minimum: 0}
-        warning: {description: At a source whose target could not apply corrections., type: string}
+        warning: {description: At a source whose target could not apply corrections or store marks., type: string}
         outdated: {$ref: "#/components/schemas/Outdated", description: "At a target: the recomputations that the mirror's corrections and old readings call for, until they have run."}
         gap_count: {type: integer, minimum: 0}
         gaps:

@@ -53,6 +53,9 @@ struct sluice_options {
 /* Never waits: connecting goes on in the background, calls wait for it until their deadline. */
 enum sluice_status sluice_open(const struct sluice_options *options, struct sluice_client **out) SLUICE_MUST_CHECK;
 void sluice_close(struct sluice_client *client);
+/* By default, a version's labels include marks such as `sluice/backdated` only as far as the limits of sluice_labels.h
+ * allow. After this call, they include all marks, and can have 7 labels and 64 bytes more. */
+void sluice_show_all_marks(struct sluice_client *client);
 
 int sluice_fd(const struct sluice_client *client);
 /* Before sleeping on the descriptor: false when there is work already. */

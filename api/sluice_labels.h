@@ -37,7 +37,8 @@ struct sluice_labels {
 
 /* Adds one label. Use it for text from elsewhere, in which a newline could otherwise start another label.
  * A name is ASCII letters, digits and . _ - /, and starts with a letter or a digit. A value is UTF-8 without control
- * characters, and may be empty. */
+ * characters, and may be empty. Marks such as `sluice/backdated` do not count toward the limits. A write stores none
+ * of them, so the text loses them if it runs out of room. */
 const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_label *label);
 /* The same for `name=value`. */
 const char *sluice_labels_add_pair(struct sluice_labels *self, const char *pair, size_t size);

@@ -10,6 +10,7 @@
 #include "client/watch/watch__.h"
 #include "core/base/address.h"
 #include "core/base/panic.h"
+#include "protocol/stored_labels.h"
 
 #define POLL_BUDGET 1024u
 /* Cluster time runs slowly while it is ahead of the nodes' clocks, and the estimate must not run away from it. */
@@ -119,6 +120,7 @@ enum sluice_status sluice_open(const struct sluice_options *options, struct slui
                        : options->timeout_ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX
                                                                      : options->timeout_ms;
     self->in_flight_max = options->in_flight_max == 0 ? CLIENT_IN_FLIGHT_MAX : options->in_flight_max;
+    self->record_flags = WIRE_FLAG_TRACES | WIRE_FLAG_LABELS;
     self->prefer_tcp = options->prefer_tcp;
     self->trust_verbs_network = options->trust_verbs_network;
     status = open_fabric(self, options, error, error_size);
@@ -136,6 +138,11 @@ fail_after_fabric:
 fail:
     free(self);
     return status;
+}
+
+void sluice_show_all_marks(struct sluice_client *client)
+{
+    client->record_flags |= WIRE_FLAG_ALL_MARKS;
 }
 
 void sluice_close(struct sluice_client *client)

@@ -144,6 +144,7 @@ struct sluice_client {
     uint32_t in_flight_max;
     bool prefer_tcp;
     bool trust_verbs_network;
+    uint32_t record_flags; /* of requests: which parts of a stored type this client takes */
     bool processing;
     bool closing;
     struct json_t *grants; /* of the calls that start now, see sluice_act_for; NULL: unrestricted */

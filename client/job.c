@@ -228,7 +228,7 @@ void job__ask(struct job *self, struct ask *ask, enum wire_type type,
     *ask = (struct ask){
         .client = self->client,
         .type = (uint8_t)type,
-        .flags = WIRE_FLAG_TRACES | WIRE_FLAG_LABELS | (self->admin ? WIRE_FLAG_ADMIN : 0) |
+        .flags = self->client->record_flags | (self->admin ? WIRE_FLAG_ADMIN : 0) |
                  (self->skips_purged ? WIRE_FLAG_LOST : 0),
         .after = self->after,
         .deadline_ns = self->deadline_ns,

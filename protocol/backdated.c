@@ -45,17 +45,6 @@ bool labels_restated(const char *labels, size_t size, uint64_t event_time)
     return event_time != 0 && numbers_of(labels, size, RESTATED_LABEL, &time, 1) == 1 && time == event_time;
 }
 
-static bool is_named(const struct sluice_label *label, const char *name)
-{
-    return label->name_size == strlen(name) && memcmp(label->name, name, label->name_size) == 0;
-}
-
-static bool is_mark(const struct sluice_label *label)
-{
-    return is_named(label, BACKDATED_LABEL) || is_named(label, RESTATED_LABEL) || is_named(label, REPLACES_LABEL) ||
-           is_named(label, WITHDRAWS_LABEL) || is_named(label, REINSTATED_LABEL) || is_named(label, SUPERSEDED_LABEL);
-}
-
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch)
 {
     struct sluice_label label;
@@ -63,21 +52,21 @@ const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labe
         return labels;
     scratch->size = 0;
     for (size_t offset = 0; sluice_labels_next(labels, *size, &offset, &label);)
-        if (!is_mark(&label))
+        if (!label_is_mark(&label))
             (void)sluice_labels_add(scratch, &label);
     *size = scratch->size;
     return scratch->text;
 }
 
-bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct sluice_labels *out)
+bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct stored_labels *out)
 {
     struct sluice_labels scratch;
     const char *others = labels_unmarked(labels, &size, &scratch);
-    return sluice_labels_read(others, size, out) == NULL &&
-           sluice_labels_add(out, &(struct sluice_label){name, strlen(name), value, strlen(value)}) == NULL;
+    return stored_labels_read(others, size, out) == NULL &&
+           stored_labels_add(out, &(struct sluice_label){name, strlen(name), value, strlen(value)}) == NULL;
 }
 
-bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out)
+bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct stored_labels *out)
 {
     char digits[24] = "";
     if (value != 0)
@@ -85,17 +74,21 @@ bool labels_mark(const char *labels, size_t size, const char *name, uint64_t val
     return labels_mark_text(labels, size, name, digits, out);
 }
 
-bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out)
+static bool backdate_as(const char *labels, size_t size, const char *value, struct stored_labels *out)
+{
+    return labels_mark_text(labels, size, BACKDATED_LABEL, value, out) && labels_fit_with_marks(out->text, out->size);
+}
+
+bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct stored_labels *out)
 {
     char text[128];
     if (coverage->end == coverage->span_end && coverage->flags == 0 && coverage->lead == 0 &&
-        labels_mark(labels, size, BACKDATED_LABEL, coverage->end, out))
+        labels_mark(labels, size, BACKDATED_LABEL, coverage->end, out) && labels_fit_with_marks(out->text, out->size))
         return true;
     (void)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64,
                    coverage->span_end, coverage->end, coverage->flags, coverage->lead, coverage->since, coverage->fall);
     /* A record with long labels covers no time of its own, and says only whether it precedes the key's history. */
-    return labels_mark_text(labels, size, BACKDATED_LABEL, text, out) ||
-           labels_mark_text(labels, size, BACKDATED_LABEL, coverage->span_end != 0 ? "1-" : "", out);
+    return backdate_as(labels, size, text, out) || backdate_as(labels, size, coverage->span_end != 0 ? "1-" : "", out);
 }
 
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time)

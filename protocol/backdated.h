@@ -3,7 +3,7 @@
 #ifndef PROTOCOL_BACKDATED_H
 #define PROTOCOL_BACKDATED_H
 
-#include "api/sluice_labels.h"
+#include "protocol/stored_labels.h"
 
 #define BACKDATED_LEVEL 6U
 /* The version is a reading, but not the key's current value. The label's value is empty, or its coverage. */
@@ -39,12 +39,13 @@ bool labels_restated(const char *labels, size_t size, uint64_t event_time);
 /* Valid labels without those two and those of corrections.h, so that a write which passes labels on is an ordinary
  * one. Updates `*size`, and returns `labels` or the text of `scratch`. */
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch);
-/* The labels with only this one of them, which is empty for the value 0. False: it does not fit. */
-bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct sluice_labels *out);
+/* The labels with only this one of them, which is empty for the value 0. False: they are invalid.
+ * Before a write, check the result with labels_suit_level. */
+bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct stored_labels *out);
 /* The same with any value. */
-bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct sluice_labels *out);
-/* The same for BACKDATED_LABEL. */
-bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct sluice_labels *out);
+bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct stored_labels *out);
+/* The same for an import's BACKDATED_LABEL, which counts toward the limits. False: it does not fit. */
+bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct stored_labels *out);
 
 /* Given the times of a key's current value: the event time below which a record is backdated. */
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time);

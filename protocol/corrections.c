@@ -15,18 +15,18 @@ bool labels_have(const char *labels, size_t size, const char *name)
     return sluice_labels_find(labels, size, name, &label);
 }
 
-bool labels_add_name(struct sluice_labels *self, const char *name)
+bool labels_add_name(struct stored_labels *self, const char *name)
 {
-    return sluice_labels_add(self, &(struct sluice_label){name, strlen(name), "", 0}) == NULL;
+    return stored_labels_add(self, &(struct sluice_label){name, strlen(name), "", 0}) == NULL;
 }
 
-void labels_of_withdrawal(struct withdrawn_range range, struct sluice_labels *out)
+void labels_of_withdrawal(struct withdrawn_range range, struct stored_labels *out)
 {
     char text[RANGE_TEXT_BYTES];
     const size_t size = (size_t)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64, range.from, range.to);
     out->size = 0;
     (void)labels_add_name(out, BACKDATED_LABEL);
-    (void)sluice_labels_add(out, &(struct sluice_label){WITHDRAWS_LABEL, strlen(WITHDRAWS_LABEL), text, size});
+    (void)stored_labels_add(out, &(struct sluice_label){WITHDRAWS_LABEL, strlen(WITHDRAWS_LABEL), text, size});
 }
 
 bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out)

@@ -2,7 +2,7 @@
 #ifndef PROTOCOL_CORRECTIONS_H
 #define PROTOCOL_CORRECTIONS_H
 
-#include "api/sluice_labels.h"
+#include "protocol/stored_labels.h"
 
 /* The version supersedes the key's earlier versions with the same event time. */
 #define REPLACES_LABEL "sluice/replaces"
@@ -26,10 +26,10 @@ static inline bool withdrawn_range_has(struct withdrawn_range self, uint64_t tim
 }
 
 bool labels_have(const char *labels, size_t size, const char *name);
-/* Adds a label without a value. False: it does not fit. */
-bool labels_add_name(struct sluice_labels *self, const char *name);
+/* Adds a mark without a value. False: they have it, or it does not fit. */
+bool labels_add_name(struct stored_labels *self, const char *name);
 
-void labels_of_withdrawal(struct withdrawn_range range, struct sluice_labels *out);
+void labels_of_withdrawal(struct withdrawn_range range, struct stored_labels *out);
 /* False: they have no valid WITHDRAWS_LABEL. */
 bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out);
 

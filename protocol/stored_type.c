@@ -3,7 +3,7 @@
 #include "protocol/lambda/result_origin.h"
 
 _Static_assert(WIRE_STORED_TYPE_BYTES_MAX ==
-                   WIRE_CONTENT_TYPE_BYTES_MAX + 1 + RESULT_ORIGIN_LINE_BYTES_MAX + SLUICE_LABELS_TEXT_MAX,
+                   WIRE_CONTENT_TYPE_BYTES_MAX + 1 + RESULT_ORIGIN_LINE_BYTES_MAX + STORED_LABELS_TEXT_MAX,
                "all parts");
 
 struct stored_type stored_type_read(const char *field, size_t size)
@@ -51,7 +51,7 @@ static size_t other_bytes(const struct stored_type *self)
 bool stored_type_fits(const char *field, size_t size)
 {
     const struct stored_type self = stored_type_read(field, size);
-    return other_bytes(&self) <= WIRE_CONTENT_TYPE_BYTES_MAX && self.labels_size <= SLUICE_LABELS_TEXT_MAX;
+    return other_bytes(&self) <= WIRE_CONTENT_TYPE_BYTES_MAX && self.labels_size <= STORED_LABELS_TEXT_MAX;
 }
 
 const char *stored_type_error(const char *field, size_t size)
@@ -64,8 +64,8 @@ const char *stored_type_error(const char *field, size_t size)
         return "the labels are not in their stored form";
     if (self.labels == NULL)
         return NULL;
-    struct sluice_labels canonical;
-    const char *why = sluice_labels_read(self.labels, self.labels_size, &canonical);
+    struct stored_labels canonical;
+    const char *why = stored_labels_read(self.labels, self.labels_size, &canonical);
     if (why == NULL &&
         (others + labels_bytes(&self) != size || memcmp(canonical.text, self.labels, self.labels_size) != 0))
         return "the labels are not in their stored form";
@@ -92,8 +92,8 @@ void stored_type_put(const struct stored_type *self, void *field)
         memcpy(at, self->type, type_size);
     at += type_size;
     if (bytes > 0) {
-        struct sluice_labels canonical;
-        (void)sluice_labels_read(self->labels, self->labels_size, &canonical);
+        struct stored_labels canonical;
+        (void)stored_labels_read(self->labels, self->labels_size, &canonical);
         memset(at, '\n', bytes);
         at[0] = '\0';
         memcpy(at + bytes - canonical.size, canonical.text, canonical.size);
@@ -121,9 +121,28 @@ static const char *without_origin(const char *field, size_t *size, char scratch[
     return scratch;
 }
 
+static const char *with_trimmed_labels(const char *field, size_t *size, char scratch[WIRE_STORED_TYPE_BYTES_MAX])
+{
+    if (!stored_type_may_have_labels(field, *size))
+        return field;
+    struct stored_type self = stored_type_read(field, *size);
+    if (labels_fit_with_marks(self.labels, self.labels_size))
+        return field;
+    struct sluice_labels labels;
+    char trimmed[WIRE_STORED_TYPE_BYTES_MAX]; /* `field` may be `scratch` */
+    stored_labels_trim(self.labels, self.labels_size, &labels);
+    self.labels = labels.text;
+    self.labels_size = labels.size;
+    stored_type_put(&self, trimmed);
+    *size = stored_type_size(&self);
+    return memcpy(scratch, trimmed, *size);
+}
+
 const char *stored_type_shown(const char *field, size_t *size, uint32_t flags, char scratch[WIRE_STORED_TYPE_BYTES_MAX])
 {
     field = without_origin(field, size, scratch);
+    if ((flags & (WIRE_FLAG_LABELS | WIRE_FLAG_ALL_MARKS)) == WIRE_FLAG_LABELS)
+        field = with_trimmed_labels(field, size, scratch);
     size_t whole = *size;
     if ((flags & WIRE_FLAG_TRACES) == 0)
         *size = wire_type_size(field, whole);

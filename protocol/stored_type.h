@@ -3,18 +3,21 @@
  *     content type | NUL, labels | descriptor of a large value (large.h) | trace context (wire.h)
  *
  * Each part starts with a NUL, and is recognized from the end of the field. The labels are a canonical text of
- * api/sluice_labels.h, so they end with a newline and contain no NUL. Where they would be as long as a trace context,
+ * stored_labels.h, so they end with a newline and contain no NUL. Where they would be as long as a trace context,
  * a newline precedes them. Labels do not count toward the 255 bytes of the other parts. Frozen, from
  * WIRE_LABELS_LEVEL on. In a result that is restored or being backed up, a hidden line can precede the labels or take
  * their place (lambda/result_origin.h). */
 #ifndef PROTOCOL_STORED_TYPE_H
 #define PROTOCOL_STORED_TYPE_H
 
-#include "api/sluice_labels.h"
 #include "protocol/large.h"
+#include "protocol/stored_labels.h"
 #include "protocol/wire.h"
 
 #define STORED_TYPE_LEVEL_ERROR "labels need cluster level 4; finish upgrading the nodes"
+
+/* The request flags with which a client takes all parts. */
+#define STORED_TYPE_ALL_PARTS (WIRE_FLAG_TRACES | WIRE_FLAG_LABELS | WIRE_FLAG_ALL_MARKS)
 
 struct stored_type {
     const char *type;
@@ -51,12 +54,12 @@ bool stored_type_fits(const char *field, size_t size);
 const char *stored_type_error(const char *field, size_t size);
 
 /* For these two, `type` may end with the descriptor instead of `large`, and the labels are any text that
- * sluice_labels_read accepts. The trace context is left out where there is no room, as by wire_traced_size. */
+ * stored_labels_read accepts. The trace context is left out where there is no room, as by wire_traced_size. */
 size_t stored_type_size(const struct stored_type *self);
 void stored_type_put(const struct stored_type *self, void *field);
 
 /* The field for a client whose request has these flags: without the parts that it would take for the content type,
- * and without a restored origin. Updates `*size`, and returns `field` or `scratch`. */
+ * a restored origin, and marks that it has no room for. Updates `*size`, and returns `field` or `scratch`. */
 const char *stored_type_shown(const char *field, size_t *size, uint32_t flags,
                               char scratch[WIRE_STORED_TYPE_BYTES_MAX]);
 

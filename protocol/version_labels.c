@@ -2,10 +2,16 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "api/sluice_labels.h"
+#include "protocol/backdated.h"
+#include "protocol/corrections.h"
+#include "protocol/stored_labels.h"
 
 static const char bad_name[] =
     "a label's name must be 1 to 63 ASCII letters, digits and . _ - /, and starts with a letter or a digit";
+
+static const char no_pair[] = "a label must be written as name=value";
+static const char too_long[] =
+    "a version's labels have at most 1,024 bytes: their names and values, and two bytes for each";
 
 static bool next_line(const char *text, size_t size, size_t *offset, const char **line, size_t *line_size)
 {
@@ -123,7 +129,29 @@ uint64_t sluice_labels_source_time(const char *text, size_t size)
     return sluice_labels_find(text, size, SLUICE_SOURCE_TIME_LABEL, &label) ? source_time(&label) : 0;
 }
 
-const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_label *label)
+static bool is_named(const struct sluice_label *label, const char *name)
+{
+    return label->name_size == strlen(name) && memcmp(label->name, name, label->name_size) == 0;
+}
+
+bool label_is_mark(const struct sluice_label *label)
+{
+    return is_named(label, BACKDATED_LABEL) || is_named(label, RESTATED_LABEL) || is_named(label, REPLACES_LABEL) ||
+           is_named(label, WITHDRAWS_LABEL) || is_named(label, REINSTATED_LABEL) || is_named(label, SUPERSEDED_LABEL);
+}
+
+static size_t line_size_of(const struct sluice_label *label)
+{
+    return label->name_size + label->value_size + 2;
+}
+
+static bool counts(const struct sluice_label *label, bool marks_count)
+{
+    return source_time(label) == 0 && (marks_count || !label_is_mark(label));
+}
+
+/* Why the text cannot take the label, or NULL. The size of its buffer is left to the caller. */
+static const char *add_error(const char *text, size_t size, const struct sluice_label *label, bool marks_count)
 {
     if (!name_valid(label->name, label->name_size))
         return bad_name;
@@ -131,38 +159,124 @@ const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_la
     if (why != NULL)
         return why;
     struct sluice_label other;
-    size_t place = 0, count = 0, used = 0, size = label->name_size + label->value_size + 2;
-    for (size_t offset = 0; sluice_labels_next(self->text, self->size, &offset, &other);) {
-        int order = compare_names(&other, label);
-        if (order == 0)
+    size_t count = 0, used = 0;
+    for (size_t offset = 0; sluice_labels_next(text, size, &offset, &other);) {
+        if (compare_names(&other, label) == 0)
             return "a label's name is given twice";
-        place = order < 0 ? offset : place;
-        if (source_time(&other) == 0) {
+        if (counts(&other, marks_count)) {
             count++;
-            used += other.name_size + other.value_size + 2;
+            used += line_size_of(&other);
         }
     }
-    bool counts = source_time(label) == 0;
-    if (counts && count == SLUICE_LABELS_MAX)
+    if (!counts(label, marks_count))
+        return NULL;
+    if (count == SLUICE_LABELS_MAX)
         return "a version has at most 32 labels";
-    if (counts && size > SLUICE_LABELS_BYTES_MAX - used)
-        return "a version's labels have at most 1,024 bytes: their names and values, and two bytes for each";
-    char *at = self->text + place;
-    memmove(at + size, at, self->size - place);
+    return line_size_of(label) > SLUICE_LABELS_BYTES_MAX - used ? too_long : NULL;
+}
+
+static void insert(char *text, size_t *size, const struct sluice_label *label)
+{
+    struct sluice_label other;
+    const size_t line_size = line_size_of(label);
+    size_t place = 0;
+    for (size_t offset = 0; sluice_labels_next(text, *size, &offset, &other) && compare_names(&other, label) < 0;)
+        place = offset;
+    char *at = text + place;
+    memmove(at + line_size, at, *size - place);
     memcpy(at, label->name, label->name_size);
     at[label->name_size] = '=';
     if (label->value_size > 0)
         memcpy(at + label->name_size + 1, label->value, label->value_size);
-    at[size - 1] = '\n';
-    self->size += size;
-    self->text[self->size] = '\0';
+    at[line_size - 1] = '\n';
+    *size += line_size;
+    text[*size] = '\0';
+}
+
+static void remove_marks(struct sluice_labels *self)
+{
+    const struct sluice_labels old = *self;
+    struct sluice_label label;
+    self->size = 0;
+    for (size_t offset = 0; sluice_labels_next(old.text, old.size, &offset, &label);)
+        if (!label_is_mark(&label))
+            insert(self->text, &self->size, &label);
+}
+
+const char *sluice_labels_add(struct sluice_labels *self, const struct sluice_label *label)
+{
+    const char *why = add_error(self->text, self->size, label, false);
+    if (why != NULL)
+        return why;
+    if (line_size_of(label) > SLUICE_LABELS_TEXT_MAX - self->size) {
+        if (label_is_mark(label))
+            return NULL;
+        remove_marks(self);
+    }
+    insert(self->text, &self->size, label);
     return NULL;
+}
+
+const char *stored_labels_add(struct stored_labels *self, const struct sluice_label *label)
+{
+    const char *why = add_error(self->text, self->size, label, false);
+    if (why != NULL)
+        return why;
+    if (line_size_of(label) > STORED_LABELS_TEXT_MAX - self->size)
+        return too_long;
+    insert(self->text, &self->size, label);
+    return NULL;
+}
+
+const char *stored_labels_read(const char *text, size_t size, struct stored_labels *out)
+{
+    const char *line, *why = NULL;
+    struct sluice_label label;
+    size_t offset = 0, line_size;
+    out->size = 0;
+    out->text[0] = '\0';
+    while (why == NULL && next_line(text, size, &offset, &line, &line_size))
+        why = split(line, line_size, &label) ? stored_labels_add(out, &label) : no_pair;
+    return why;
+}
+
+bool labels_fit_with_marks(const char *text, size_t size)
+{
+    struct sluice_label label;
+    size_t count = 0, used = 0;
+    if (size / 3 < SLUICE_LABELS_MAX) /* each label takes at least three bytes */
+        return true;
+    for (size_t offset = 0; sluice_labels_next(text, size, &offset, &label);)
+        if (counts(&label, true)) {
+            count++;
+            used += line_size_of(&label);
+        }
+    return count <= SLUICE_LABELS_MAX && used <= SLUICE_LABELS_BYTES_MAX;
+}
+
+static void add_if_room(struct sluice_labels *self, const struct sluice_label *label)
+{
+    if (add_error(self->text, self->size, label, true) == NULL)
+        insert(self->text, &self->size, label);
+}
+
+void stored_labels_trim(const char *text, size_t size, struct sluice_labels *out)
+{
+    struct sluice_label label;
+    out->size = 0;
+    out->text[0] = '\0';
+    if (sluice_labels_find(text, size, SUPERSEDED_LABEL, &label))
+        add_if_room(out, &label);
+    for (int marks = 0; marks <= 1; marks++)
+        for (size_t offset = 0; sluice_labels_next(text, size, &offset, &label);)
+            if (label_is_mark(&label) == marks)
+                add_if_room(out, &label);
 }
 
 const char *sluice_labels_add_pair(struct sluice_labels *self, const char *pair, size_t size)
 {
     struct sluice_label label;
-    return split(pair, size, &label) ? sluice_labels_add(self, &label) : "a label must be written as name=value";
+    return split(pair, size, &label) ? sluice_labels_add(self, &label) : no_pair;
 }
 
 const char *sluice_labels_read(const char *text, size_t size, struct sluice_labels *out)

@@ -23,7 +23,7 @@
 #define WIRE_OPERATIONS_MAX         1024u
 #define WIRE_KEY_BYTES_MAX          1024u /* of keys, prefixes and patterns */
 #define WIRE_CONTENT_TYPE_BYTES_MAX 255u
-#define WIRE_STORED_TYPE_BYTES_MAX  1393u      /* of a content type with labels: see stored_type.h */
+#define WIRE_STORED_TYPE_BYTES_MAX  1457u      /* of a content type with labels: see stored_type.h */
 #define WIRE_EVENT_BYTES_MAX        (1u << 20) /* of a value in a trigger pool: a watch carries no more */
 #define WIRE_PAGE_BYTES                                                                                                \
     (256u << 10) /* list, history: a reply carries records up to this (at least one), then says MORE */

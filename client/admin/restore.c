@@ -431,9 +431,9 @@ static const char *version_error(const struct sluice_version *version)
         return why;
     if (version->content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX || version->data_size > WIRE_VALUE_BYTES_MAX)
         return "a version's content type has at most 255 bytes, and its value 64 MiB";
-    struct sluice_labels labels;
+    struct stored_labels labels;
     const size_t origin = result_origin_label_size(version->labels, version->labels_size);
-    why = sluice_labels_read(origin > 0 ? version->labels + origin : version->labels, version->labels_size - origin,
+    why = stored_labels_read(origin > 0 ? version->labels + origin : version->labels, version->labels_size - origin,
                              &labels);
     if (why != NULL)
         return why;

@@ -132,7 +132,7 @@ struct bulk {
     size_t key_count, visited;
     bool (*visit)(struct bulk_key *key);
     uint64_t largest_current;      /* value, in bytes */
-    struct sluice_labels mark;     /* of the last backdated record */
+    struct stored_labels mark;     /* of the last backdated record */
     struct coverage mark_coverage; /* its value; all zero: the record has other labels too */
     struct bytes labels;           /* of the batch */
     size_t compared;               /* sorted records that have been given to a reader */
@@ -193,10 +193,10 @@ bool bulk__plan(struct bulk_key *key);
 bool bulk__restate(struct bulk_key *key);
 bool bulk__count_displaced(struct bulk_key *key);
 /* Returns why this value cannot be restated, or NULL. */
-const char *bulk__restated_labels(const struct sluice_object *current, struct sluice_labels *out);
+const char *bulk__restated_labels(const struct sluice_object *current, uint32_t level, struct stored_labels *out);
 struct bulk_condition bulk__restatement(const struct sluice_object *current);
 /* Stores a version again with other labels. False: the client is overloaded, and `done` will not be called. */
-bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct sluice_labels *labels,
+bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct stored_labels *labels,
                     struct bulk_condition condition, sluice_done done, void *arg);
 
 /* restatements.c. Copies the put into its shard's batch. False: it must go alone. */

@@ -3,11 +3,12 @@
 
 #include "client/bulk/bulk__.h"
 
-const char *bulk__restated_labels(const struct sluice_object *current, struct sluice_labels *out)
+const char *bulk__restated_labels(const struct sluice_object *current, uint32_t level, struct stored_labels *out)
 {
     if (current->large != NULL)
         return "the record is older than the key's current value, which has over 64 MiB";
-    return labels_mark(current->labels, current->labels_size, RESTATED_LABEL, current->object_time_ns, out)
+    return labels_mark(current->labels, current->labels_size, RESTATED_LABEL, current->object_time_ns, out) &&
+                   labels_suit_level(out->text, out->size, level)
                ? NULL
                : BULK_LABELS_TEXT;
 }
@@ -18,7 +19,7 @@ struct bulk_condition bulk__restatement(const struct sluice_object *current)
         .guarded = true, .restates = true, .follows = current->version, .backfill = !current->late};
 }
 
-static struct sluice_operation copy_of(const struct sluice_object *source, const struct sluice_labels *labels,
+static struct sluice_operation copy_of(const struct sluice_object *source, const struct stored_labels *labels,
                                        struct bulk_condition condition)
 {
     return (struct sluice_operation){.kind = SLUICE_PUT,
@@ -35,7 +36,7 @@ static struct sluice_operation copy_of(const struct sluice_object *source, const
                                      .labels_size = labels->size};
 }
 
-bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct sluice_labels *labels,
+bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct stored_labels *labels,
                     struct bulk_condition condition, sluice_done done, void *arg)
 {
     const struct sluice_operation put = copy_of(source, labels, condition);
@@ -66,13 +67,13 @@ static void on_current(void *arg, const struct sluice_answer *answer)
     struct bulk_key *key = arg;
     struct bulk *self = key->bulk;
     const struct sluice_object *current = answer->objects;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     /* After an error, later records may have been stored without a response. */
     if (answer->status != SLUICE_OK || (self->status == SLUICE_OK && current->version > key->backdated)) {
         on_restated(key, answer);
         return;
     }
-    const char *why = bulk__restated_labels(current, &labels);
+    const char *why = bulk__restated_labels(current, self->task.client->map->level, &labels);
     if (why != NULL) {
         on_restated(key, &(struct sluice_answer){.status = SLUICE_UNPROCESSABLE, .detail = why});
         return;

@@ -39,13 +39,14 @@ static bool has_few_labels(const struct sluice_operation *put)
 bool bulk__can_restate(const struct bulk_record *record)
 {
     const struct sluice_operation *put = record->put;
-    struct sluice_labels labels;
-    return has_few_labels(put) || labels_mark(put->labels, put->labels_size, RESTATED_LABEL, record->time, &labels);
+    struct stored_labels labels;
+    return has_few_labels(put) || (labels_mark(put->labels, put->labels_size, RESTATED_LABEL, record->time, &labels) &&
+                                   labels_fit_with_marks(labels.text, labels.size));
 }
 
 static bool can_backdate(const struct sluice_operation *put)
 {
-    struct sluice_labels labels;
+    struct stored_labels labels;
     return has_few_labels(put) ||
            labels_backdate(put->labels, put->labels_size, &(struct coverage){.span_end = 1}, &labels);
 }
@@ -134,13 +135,14 @@ static void on_oldest(void *arg, const struct sluice_answer *answer)
 static void on_current(void *arg, const struct sluice_answer *answer)
 {
     struct bulk_key *key = arg;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     const struct sluice_object *current = answer->status == SLUICE_OK ? answer->objects : NULL;
     if (answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED && !bulk__has_versions(key, answer))
         return;
     const struct bulk_record *first = mark_backdated(key, current, key->bulk->task.client->seen_time);
     key->bulk->largest_current = MAX(key->bulk->largest_current, current != NULL ? current->size : 0);
-    const char *why = first != NULL && current != NULL ? bulk__restated_labels(current, &labels) : NULL;
+    const char *why =
+        first != NULL && current != NULL ? bulk__restated_labels(current, BACKDATED_LEVEL, &labels) : NULL;
     const bool replaces_current =
         key->count_limit > 1 && current != NULL && bulk__will_replace(key, current->object_time_ns);
     const struct bulk_record *unmarkable = why != NULL ? first : find_unmarkable(key);

@@ -49,26 +49,27 @@ static bool joins_batch(const struct bulk *self, const struct bulk_record *first
 }
 
 /* self->labels has space for a whole batch, and so does not move. */
-static bool set_labels(struct bulk *self, const struct bulk_record *record, const struct sluice_labels *labels,
+static bool set_labels(struct bulk *self, const struct bulk_record *record, struct slice labels,
                        struct sluice_operation *put)
 {
     if (self->labels.size == 0 && bytes_reserve(&self->labels, BATCH_BYTES) != SLUICE_OK)
         return bulk__fail(self, record, SLUICE_MEMORY, "no memory for the records");
-    ASSERT(self->labels.size + labels->size <= BATCH_BYTES);
-    put->labels = memcpy(self->labels.data + self->labels.size, labels->text, labels->size);
-    put->labels_size = labels->size;
-    self->labels.size += labels->size;
+    ASSERT(self->labels.size + labels.size <= BATCH_BYTES);
+    put->labels = memcpy(self->labels.data + self->labels.size, labels.data, labels.size);
+    put->labels_size = labels.size;
+    self->labels.size += labels.size;
     return true;
 }
 
 static bool mark_replacement(struct bulk *self, const struct bulk_record *record, const char *others, size_t size,
                              struct sluice_operation *put)
 {
-    struct sluice_labels labels;
-    if (sluice_labels_read(others, size, &labels) != NULL || !labels_add_name(&labels, REPLACES_LABEL))
+    struct stored_labels labels;
+    if (stored_labels_read(others, size, &labels) != NULL || !labels_add_name(&labels, REPLACES_LABEL) ||
+        !labels_fit_with_marks(labels.text, labels.size))
         return bulk__fail(self, record, SLUICE_UNPROCESSABLE,
                           "with the option replace, a record may have at most 30 labels with 900 bytes");
-    return set_labels(self, record, &labels, put);
+    return set_labels(self, record, (struct slice){labels.text, labels.size}, put);
 }
 
 /* A program that copies a history passes on marks which say nothing about this key. */
@@ -79,7 +80,7 @@ static bool drop_marks(struct bulk *self, const struct bulk_record *record, stru
     const char *unmarked = labels_unmarked(put->labels, &size, &others);
     if (record->replaces)
         return mark_replacement(self, record, unmarked, size, put);
-    return unmarked == put->labels || set_labels(self, record, &others, put);
+    return unmarked == put->labels || set_labels(self, record, (struct slice){others.text, others.size}, put);
 }
 
 static bool mark_backdated(struct bulk *self, const struct bulk_record *record, struct sluice_operation *put)
@@ -93,7 +94,7 @@ static bool mark_backdated(struct bulk *self, const struct bulk_record *record, 
     key->backdated = MAX(key->backdated, 1);
     self->must_restate = true;
     return record->replaces ? mark_replacement(self, record, self->mark.text, self->mark.size, put)
-                            : set_labels(self, record, &self->mark, put);
+                            : set_labels(self, record, (struct slice){self->mark.text, self->mark.size}, put);
 }
 
 static bool fill_batch(struct bulk *self, struct bulk_lane *lane)

@@ -14,9 +14,11 @@
 #include "client/bulk/bulk__.h"
 #include "client/lambda/replacing.h"
 
-#define ATTEMPTS_MAX    32U /* each may leave a spare */
-#define LARGE_ATTEMPTS  8U  /* one with a large spare counts as so many */
-#define UNCOPYABLE_TEXT "the key's current and remaining values must have at most 64 MiB, and 30 labels with 900 bytes"
+#define ATTEMPTS_MAX   32U /* each may leave a spare */
+#define LARGE_ATTEMPTS 8U  /* one with a large spare counts as so many */
+#define UNCOPYABLE_TEXT                                                                                                \
+    "the key's current and remaining values must have at most 64 MiB, and below cluster level 7 at most 30 labels "    \
+    "with 900 bytes"
 
 struct withdrawal {
     struct task task;
@@ -93,12 +95,19 @@ static void read_last(struct withdrawal *self, const char *cursor, sluice_done d
     sluice_history(self->task.client, &history, done, self);
 }
 
+/* May this copy of the version be stored? */
+static bool is_storable(const struct withdrawal *self, const struct sluice_object *source,
+                        const struct stored_labels *labels)
+{
+    return source->large == NULL && labels_suit_level(labels->text, labels->size, self->task.client->map->level);
+}
+
 static void put_copy(struct withdrawal *self, const struct sluice_object *source, const char *mark,
                      struct bulk_condition condition, sluice_done done)
 {
-    struct sluice_labels labels;
+    struct stored_labels labels;
     const uint64_t value = strcmp(mark, RESTATED_LABEL) == 0 ? source->object_time_ns : 0;
-    if (source->large != NULL || !labels_mark(source->labels, source->labels_size, mark, value, &labels))
+    if (!labels_mark(source->labels, source->labels_size, mark, value, &labels) || !is_storable(self, source, &labels))
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (!bulk__put_copy(&self->task, source, &labels, condition, done, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
@@ -166,7 +175,7 @@ static void store_tombstone(void *arg, const struct sluice_answer *answer)
 {
     struct withdrawal *self = arg;
     struct withdrawn_range range = self->range;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     if (!passed(self, answer))
         return;
     if (answer->object_count == 0 && answer->cursor != NULL) {
@@ -224,7 +233,7 @@ static void put_withdrawal(struct withdrawal *self, enum bulk_room room)
                                         .content_type = "",
                                         .data = "",
                                         .object_time_ns = WITHDRAWAL_TIME};
-    struct sluice_labels labels;
+    struct stored_labels labels;
     labels_of_withdrawal(self->range, &labels);
     if (limit_timeout(self) && !bulk__put_copy(&self->task, &empty, &labels, condition, on_withdrawn, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
@@ -245,9 +254,9 @@ static void put_spare(struct withdrawal *self, const struct sluice_object *readi
     const size_t bytes = wire_operation_bytes(self->key_size, WIRE_STORED_TYPE_BYTES_MAX, reading->data_size);
     const bool large = bytes >= FABRIC_BULK_BYTES_MIN, waits = large || self->attempts >= ATTEMPTS_MAX;
     self->attempts += large ? LARGE_ATTEMPTS - 1 : 0;
-    struct sluice_labels labels;
-    if (reading->large != NULL || !labels_mark(reading->labels, reading->labels_size, REINSTATED_LABEL, 0, &labels) ||
-        !labels_add_name(&labels, BACKDATED_LABEL))
+    struct stored_labels labels;
+    if (!labels_mark(reading->labels, reading->labels_size, REINSTATED_LABEL, 0, &labels) ||
+        !labels_add_name(&labels, BACKDATED_LABEL) || !is_storable(self, reading, &labels))
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (!bulk__put_copy(&self->task, reading, &labels, condition, waits ? on_spare : job__nothing, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
@@ -293,7 +302,7 @@ static void read_latest(struct withdrawal *self)
 static void store(void *arg, const struct sluice_answer *answer)
 {
     struct withdrawal *self = arg;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     if (answer->status != SLUICE_DELETED && !passed(self, answer))
         return;
     self->attempts++;
@@ -301,7 +310,8 @@ static void store(void *arg, const struct sluice_answer *answer)
     self->until = 0;
     self->hits_current =
         answer->status == SLUICE_OK && withdrawn_range_has(self->range, answer->objects->object_time_ns);
-    if (answer->status == SLUICE_OK && bulk__restated_labels(answer->objects, &labels) != NULL)
+    if (answer->status == SLUICE_OK &&
+        bulk__restated_labels(answer->objects, self->task.client->map->level, &labels) != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (self->hits_current)
         read_latest(self);

@@ -120,9 +120,9 @@ static bool is_whole(const struct sluice_operation *operation)
     return operation->kind != SLUICE_PATCH && !operation->if_match && !operation->if_absent;
 }
 
-/* Gives a put the labels of its verdict. False: it makes sense only as a change of the current value, or has no room
- * for them. */
-static bool place(const struct effect *self, struct sluice_operation *put, struct sluice_labels *labels)
+/* Gives a put the labels of its verdict. False: it makes sense only as a change of the current value, or the cluster's
+ * level has no room for them. */
+static bool place(const struct effect *self, struct sluice_operation *put, struct stored_labels *labels)
 {
     const struct run_origin *origin = &self->write->origin;
     const bool backdated = self->precedence.verdict == PRECEDENCE_BACKDATED;
@@ -133,7 +133,8 @@ static bool place(const struct effect *self, struct sluice_operation *put, struc
         return self->precedence.verdict == PRECEDENCE_CURRENT;
     if (backdated || replaces) {
         if (!labels_mark(put->labels, put->labels_size, backdated ? BACKDATED_LABEL : REPLACES_LABEL, 0, labels) ||
-            (backdated && replaces && !labels_add_name(labels, REPLACES_LABEL)))
+            (backdated && replaces && !labels_add_name(labels, REPLACES_LABEL)) ||
+            !labels_suit_level(labels->text, labels->size, self->client->map->level))
             return !backdated;
         put->labels = labels->text;
         put->labels_size = labels->size;
@@ -160,7 +161,7 @@ static void send_write(void *arg, const struct sluice_answer *answer)
     struct sluice_operation operation = self->operation;
     struct sluice_write request = self->request;
     struct write__identity as = self->as;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     if (builds(self->write))
         keep_order(self);
     if (!run_origin_asks(&self->write->origin)) {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/large/large__.h"
+#include "protocol/stored_labels.h"
 
 #define SLACK_NS NS_PER_S /* between this client's estimate of the cluster time and a shard's clock */
 
@@ -13,7 +14,7 @@ struct commit {
     struct sluice_operation put;
     struct sluice_trace trace;
     char type[WIRE_CONTENT_TYPE_BYTES_MAX];
-    struct sluice_labels labels;
+    struct stored_labels labels;
     char own_key[SLUICE_UPLOAD_ID_BYTES + 64];
     char *subject, *idempotency_key;
 };
@@ -174,7 +175,7 @@ void sluice_upload_commit(struct sluice_client *client, const char *id, const st
     const char *why = NULL;
     if (request->operation_count != 1 || put->kind != SLUICE_PUT || put->content_type_size > sizeof(self->type))
         task__refuse(&self->task.base, SLUICE_INVALID, "a commit is one put, with a content type of at most 255 bytes");
-    else if ((why = sluice_labels_read(put->labels, put->labels_size, &self->labels)) != NULL)
+    else if ((why = stored_labels_read(put->labels, put->labels_size, &self->labels)) != NULL)
         task__refuse(&self->task.base, SLUICE_INVALID, why);
     else if (!large__task_name(&self->task, put->key, put->key_size, id != NULL ? id : ""))
         return;

@@ -64,7 +64,7 @@ struct derive *derive__create(struct sluice_client *client, size_t size, const s
                      "expected one operation, with a content type of at most 255 bytes");
     else if (given->kind == SLUICE_PATCH && given->data_size > WIRE_VALUE_BYTES_MAX)
         task__refuse(&self->task.base, SLUICE_TOO_LARGE, "one append is limited to 64 MiB");
-    else if ((why = sluice_labels_read(given->labels, given->labels_size, &self->labels)) != NULL)
+    else if ((why = stored_labels_read(given->labels, given->labels_size, &self->labels)) != NULL)
         task__refuse(&self->task.base, SLUICE_INVALID, why);
     else if (!large__task_name(&self->task, given->key, given->key_size, NULL))
         return NULL;

@@ -3,6 +3,7 @@
 #define CLIENT_LARGE_DERIVE___H
 
 #include "client/large/large__.h"
+#include "protocol/stored_labels.h"
 
 /* The first member of its owner. The task's upload is the one that the new version will refer to. */
 struct derive {
@@ -13,7 +14,7 @@ struct derive {
     struct sluice_write write;
     struct sluice_operation operation;
     struct sluice_trace trace;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     char type[WIRE_CONTENT_TYPE_BYTES_MAX];
     struct write__key key; /* if the request has an idempotency key */
     uint64_t bytes_max;
@@ -22,7 +23,7 @@ struct derive {
     /* The source as this attempt has read it. Without its key and value. */
     struct sluice_object source;
     struct sluice_large source_large;
-    char source_type[WIRE_CONTENT_TYPE_BYTES_MAX], source_labels[SLUICE_LABELS_TEXT_MAX];
+    char source_type[WIRE_CONTENT_TYPE_BYTES_MAX], source_labels[STORED_LABELS_TEXT_MAX];
 
     /* The rest belongs to chunks.c. */
     bool in_place;           /* the upload is the source's own */

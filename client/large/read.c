@@ -3,6 +3,7 @@
 
 #include "client/large/large__.h"
 #include "core/base/crc.h"
+#include "protocol/stored_labels.h"
 
 struct reading {
     struct large__task task;
@@ -11,7 +12,7 @@ struct reading {
     struct sluice_large large;
     char owner[LARGE_ID_DIGITS]; /* the upload that is asked for the current chunk */
     struct sluice_trace trace;
-    char type[WIRE_CONTENT_TYPE_BYTES_MAX], labels[SLUICE_LABELS_TEXT_MAX];
+    char type[WIRE_CONTENT_TYPE_BYTES_MAX], labels[STORED_LABELS_TEXT_MAX];
     uint64_t offset, length, filled;
     struct sluice_value *joined; /* NULL: the range lies in one chunk */
 };

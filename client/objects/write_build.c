@@ -18,10 +18,10 @@ static bool keeps_marks(const struct sluice_operation *operation)
 
 static const char *labels_error(const struct sluice_operation *operation)
 {
-    struct sluice_labels labels;
+    struct stored_labels labels;
     if (operation->kind == SLUICE_DELETE && !keeps_marks(operation))
         return "a delete carries no labels";
-    return sluice_labels_read(operation->labels, operation->labels_size, &labels);
+    return stored_labels_read(operation->labels, operation->labels_size, &labels);
 }
 
 const char *write__operation_error(const struct sluice_operation *operation, bool admin, enum sluice_status *status)

@@ -7,6 +7,7 @@
 
 #include "client/large/large__.h"
 #include "client/objects/write__.h"
+#include "protocol/stored_labels.h"
 #include "protocol/stored_type.h"
 
 static bool digest_field(EVP_MD_CTX *context, const void *bytes, size_t size)
@@ -31,9 +32,9 @@ static bool digest_name(EVP_MD_CTX *context, const struct sluice_write *request)
 /* In their sorted form. An operation without labels has the digest that earlier releases gave it. */
 static bool digest_labels(EVP_MD_CTX *context, const struct sluice_operation *operation)
 {
-    struct sluice_labels labels;
+    struct stored_labels labels;
     return operation->labels_size == 0 ||
-           (sluice_labels_read(operation->labels, operation->labels_size, &labels) == NULL &&
+           (stored_labels_read(operation->labels, operation->labels_size, &labels) == NULL &&
             digest_field(context, labels.text, labels.size));
 }
 

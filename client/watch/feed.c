@@ -356,7 +356,7 @@ static struct feed *feed_make(struct sluice_watch *watch, enum wire_type type)
         .client = watch->client,
         .type = (uint8_t)type,
         .stream = true,
-        .flags = WIRE_FLAG_TRACES | WIRE_FLAG_LABELS | (watch->admin ? WIRE_FLAG_ADMIN : 0) | watch->flags,
+        .flags = watch->client->record_flags | (watch->admin ? WIRE_FLAG_ADMIN : 0) | watch->flags,
         .deadline_ns = CLIENT_NEVER,
         .done = stream_ended,
         .event = event_came,

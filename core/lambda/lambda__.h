@@ -234,7 +234,6 @@ struct lambda__slot {
     struct lambda__line *starved; /* lines that wait for one of its requests to return */
     unsigned in_flight;           /* those requests */
     struct lambda__statistics statistics;
-    uint64_t full_labels; /* results that had no room for the labels of a backdated version or a replacement */
     struct lambda__recent recent;
     struct lambda__arrival *arrivals; /* NULL: it is no stage */
     size_t arrival_count;

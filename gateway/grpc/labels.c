@@ -55,8 +55,8 @@ size_t rpc_labels_show(const struct sluice_object *object, const ProtobufCMessag
 {
     struct sluice_label label;
     size_t count = 0, offset = 0, size = object->labels_size;
-    ASSERT(size <= SLUICE_LABELS_TEXT_MAX); /* libsluice checks what nodes send */
-    while (count <= SLUICE_LABELS_MAX && sluice_labels_next(object->labels, size, &offset, &label)) {
+    ASSERT(size <= STORED_LABELS_TEXT_MAX); /* libsluice checks what nodes send */
+    while (count < STORED_LABELS_MAX && sluice_labels_next(object->labels, size, &offset, &label)) {
         struct rpc_label *each = out->pointers[count] = &out->entries[count];
         protobuf_c_message_init(entry, each);
         each->key = out->text + (label.name - object->labels);

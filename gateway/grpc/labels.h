@@ -5,6 +5,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "api/sluice.h"
+#include "protocol/stored_labels.h"
 
 /* These two fill `out` from scratch, and return NULL or a static sentence. */
 /* `request` is a PutRequest or a PatchRequest. Points the operation to `out`. */
@@ -22,9 +23,9 @@ struct rpc_label {
 
 /* What a message's `labels` point to. */
 struct rpc_labels {
-    char text[SLUICE_LABELS_TEXT_MAX + 1];
-    struct rpc_label entries[SLUICE_LABELS_MAX + 1];
-    struct rpc_label *pointers[SLUICE_LABELS_MAX + 1];
+    char text[STORED_LABELS_TEXT_MAX + 1];
+    struct rpc_label entries[STORED_LABELS_MAX];
+    struct rpc_label *pointers[STORED_LABELS_MAX];
 };
 /* Fills `out->pointers` with the version's labels, as entries of that type. Returns their number. */
 size_t rpc_labels_show(const struct sluice_object *object, const ProtobufCMessageDescriptor *entry,

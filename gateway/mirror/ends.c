@@ -188,6 +188,7 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
     json_t *options = json_object_get(request, "options");
     bool good = settings__read(store, options != NULL ? options : json_object_get(end->document, "options"), &settings);
     settings.hides_restated = member_flag(request, "hides_restated");
+    settings.takes_all_marks = member_flag(request, "takes_all_marks");
     settings.wanted = member_number(request, "wanted");
     good = good && source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
     page.read_ms = (clock_monotonic_ns() - began_ns) / NS_PER_MS;
@@ -203,17 +204,24 @@ bool ends__hides_restated(const struct local_store *store)
     return sluice__map(store->client)->level >= BACKDATED_LEVEL;
 }
 
+bool ends__takes_all_marks(const struct local_store *store)
+{
+    return sluice__map(store->client)->level >= FREE_MARKS_LEVEL;
+}
+
 static bool serve_page(struct local_store *store, struct mirror_task *task, const struct map_mirror *end)
 {
     if (!end->target)
         return serve_source(store, task, end);
     const uint64_t began_ns = clock_monotonic_ns();
     json_t *state = target__store(store, end, task->body);
-    if (state != NULL) /* lets the sender tell a slow disk from a slow link */
-        (void)member_set_number(state, "store_ms", (clock_monotonic_ns() - began_ns) / NS_PER_MS);
-    if (state != NULL)
-        (void)json_object_set_new(state, "hides_restated", json_boolean(ends__hides_restated(store)));
-    return state != NULL && respond(task, state);
+    if (state == NULL)
+        return false;
+    /* This lets the sender tell a slow disk from a slow link. */
+    (void)member_set_number(state, "store_ms", (clock_monotonic_ns() - began_ns) / NS_PER_MS);
+    (void)json_object_set_new(state, "hides_restated", json_boolean(ends__hides_restated(store)));
+    (void)json_object_set_new(state, "takes_all_marks", json_boolean(ends__takes_all_marks(store)));
+    return respond(task, state);
 }
 
 /* Every step can harm a mirror: "open" changes its filters, and "page" moves its position. */

@@ -39,6 +39,7 @@ bool local__connect(struct local_store *self)
 {
     if (self->client == NULL && sluice_open(&self->options, &self->client) != SLUICE_OK)
         return local__fail(self, SLUICE_UNAVAILABLE, "the gateway cannot open another connection to the nodes");
+    sluice_show_all_marks(self->client);
     struct sluice_answer *answer = NULL;
     const struct sluice_call call = local__call(self);
     sluice__map_change(self->client, &call, NULL, LOCAL_KEEP(answer));

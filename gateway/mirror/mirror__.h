@@ -24,8 +24,9 @@ struct settings {
     uint64_t every_ns, one_in, bandwidth; /* 0: not set */
     uint64_t heartbeat_ns, hold_ns, hold_bytes;
     bool no_history;
-    bool hides_restated; /* no option: the target says that it counts no restatement as a reading */
-    uint64_t wanted;     /* no option: see watermark__wanted */
+    bool hides_restated;  /* no option: the target says that it counts no restatement as a reading */
+    bool takes_all_marks; /* no option: the target says that marks do not count toward its limits */
+    uint64_t wanted;      /* no option: see watermark__wanted */
 };
 /* After success, call settings__free. */
 bool settings__read(struct local_store *store, json_t *options, struct settings *out);
@@ -40,7 +41,7 @@ bool settings__prefix(struct local_store *store, const json_t *object, const cha
 
 /* --- corrections.c --- */
 
-/* A source's record of the last key that had a correction while its target was below level 6. */
+/* A source's record of the last key whose marks the target could not take, and of the level that this needs. */
 #define UNCORRECTED_KIND "uncorrected"
 
 enum choice { SKIP, NAME_ONLY, SEND, WITHDRAW };
@@ -51,6 +52,9 @@ bool corrections__choose(struct local_store *store, const struct settings *setti
 /* Instead of that, for a target below level 6: skips what it would take for readings, and updates the record. */
 bool corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
                            const struct sluice_object *objects, size_t count, enum choice *choices);
+/* For a target of level 6: updates the record if a version that is sent will lose a mark. */
+bool corrections__note_trimmed(struct local_store *store, const struct map_mirror *end,
+                               const struct sluice_object *objects, size_t count, const enum choice *choices);
 void corrections__add_withdrawal(struct emit *records, const struct sluice_object *object, struct withdrawn_range range,
                                  size_t prefix_size);
 
@@ -159,6 +163,7 @@ bool ends__linked(const struct local_store *store, const char *prefix, bool targ
 bool ends__restored(const struct local_store *store);
 /* What this cluster, as a target, tells its source: see struct settings. */
 bool ends__hides_restated(const struct local_store *store);
+bool ends__takes_all_marks(const struct local_store *store);
 bool ends__is_foreign_name(const char *name);
 bool ends__refuse_cycle(struct local_store *store);
 /* May a new end have this prefix? */

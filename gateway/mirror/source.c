@@ -335,7 +335,9 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
         return false;
     return (corrects || skip_repetitions(self, objects, count, choices)) &&
            (self->settings->every_ns == 0 || subsample(self, objects, count, choices)) &&
-           (!corrects || corrections__choose(self->store, self->settings, objects, count, choices, self->ranges));
+           (!corrects || corrections__choose(self->store, self->settings, objects, count, choices, self->ranges)) &&
+           (!corrects || self->settings->takes_all_marks ||
+            corrections__note_trimmed(self->store, self->end, objects, count, choices));
 }
 
 /* How many of the objects the page has room for. A large one never fits. */
@@ -366,16 +368,28 @@ static void add_name(struct reader *self, const struct sluice_object *object)
         page_add_record(self->records, &name, strlen(self->end->prefix));
 }
 
+static void add_version(struct reader *self, struct sluice_object version)
+{
+    struct sluice_labels trimmed;
+    if (!self->settings->takes_all_marks && !labels_fit_with_marks(version.labels, version.labels_size)) {
+        stored_labels_trim(version.labels, version.labels_size, &trimmed);
+        version.labels = trimmed.text;
+        version.labels_size = trimmed.size;
+    }
+    page_add_record(self->records, &version, strlen(self->end->prefix));
+}
+
 static void add_value(struct reader *self, const struct sluice_object *object, uint64_t reinstated)
 {
     struct sluice_object sent = *object;
-    struct sluice_labels labels;
-    if (reinstated != 0 && labels_mark(object->labels, object->labels_size, REINSTATED_LABEL, 0, &labels)) {
+    struct stored_labels labels;
+    if (reinstated != 0 && labels_mark(object->labels, object->labels_size, REINSTATED_LABEL, 0, &labels) &&
+        (self->settings->takes_all_marks || labels_fit_with_marks(labels.text, labels.size))) {
         sent.time_ns = reinstated;
         sent.labels = labels.text;
         sent.labels_size = labels.size;
     }
-    page_add_record(self->records, &sent, strlen(self->end->prefix));
+    add_version(self, sent);
 }
 
 /* Lowers `*count` if the page ends at a corrupt value. */
@@ -432,7 +446,7 @@ static bool add_chunk(struct reader *self, const struct sluice_object *object)
     if (good) {
         struct sluice_object chunk = answer->objects[0];
         chunk.late = object->late;
-        page_add_record(self->records, &chunk, strlen(self->end->prefix));
+        add_version(self, chunk);
     }
     sluice_answer_free(answer);
     if (lost) {

@@ -9,20 +9,19 @@
 struct prepared {
     struct sluice_write write;
     struct sluice_operation operation;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     char key[PREFIX_BYTES + WIRE_KEY_BYTES_MAX];
 };
 
-static void set_labels(const struct sluice_object *version, struct sluice_labels *out)
+static void set_labels(const struct sluice_object *version, struct stored_labels *out)
 {
     char pair[sizeof(SLUICE_SOURCE_TIME_LABEL) + EMIT_U64_BYTES];
     int size = snprintf(pair, sizeof(pair), SLUICE_SOURCE_TIME_LABEL "=%llu", (unsigned long long)version->time_ns);
     struct sluice_label label;
-    out->size = 0;
-    (void)sluice_labels_add_pair(out, pair, (size_t)size);
+    (void)stored_labels_read(pair, (size_t)size, out);
     /* page_read has checked them, so only the source time of an earlier hop is refused. */
     for (size_t offset = 0; sluice_labels_next(version->labels, version->labels_size, &offset, &label);)
-        (void)sluice_labels_add(out, &label);
+        (void)stored_labels_add(out, &label);
 }
 
 static void prepare(struct local_store *store, const char *prefix, const struct sluice_object *version,

@@ -154,6 +154,7 @@ enum sluice_status service_init(struct service *self, const struct gateway_optio
         (void)snprintf(error, error_size, "cannot open the store's client: %s", why);
         return status;
     }
+    sluice_show_all_marks(self->client);
     status = sluice_monitor(self->client);
     if (status == SLUICE_OK)
         status = metrics_init(&self->metrics);

@@ -61,7 +61,7 @@ const char *labels_from_json(const struct json_t *json, struct sluice_labels *ou
 
 void labels_to_header(const char *labels, size_t size, char out[LABELS_HEADER_BYTES])
 {
-    size = size < SLUICE_LABELS_TEXT_MAX ? size : SLUICE_LABELS_TEXT_MAX;
+    size = size < STORED_LABELS_TEXT_MAX ? size : STORED_LABELS_TEXT_MAX;
     for (size_t i = 0; i < size; i++) {
         unsigned char c = (unsigned char)labels[i];
         if (c == '\n') {

@@ -2,14 +2,14 @@
 #ifndef GATEWAY_LABELS_H
 #define GATEWAY_LABELS_H
 
-#include "api/sluice_labels.h"
 #include "gateway/text/emit.h"
+#include "protocol/stored_labels.h"
 
 struct json_t;
 
 #define LABELS_HEADER "Sluice-Labels"
 /* Every byte may be percent-encoded. */
-#define LABELS_HEADER_BYTES (3 * SLUICE_LABELS_TEXT_MAX + 1)
+#define LABELS_HEADER_BYTES (3 * STORED_LABELS_TEXT_MAX + 1)
 
 /* These two add to `out`, and return NULL or a static sentence. */
 /* One line of the header: `name=value` pairs between commas, whose values are percent-decoded. */

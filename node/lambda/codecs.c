@@ -335,10 +335,13 @@ static uint16_t store_type(struct differing *differing, const struct sluice_obje
     const struct stored_type type = {.type = differing->type,
                                      .type_size = strlen(differing->type),
                                      .labels = object->labels,
-                                     .labels_size =
-                                         (differing->header.flags & WIRE_FLAG_LABELS) != 0 ? object->labels_size : 0};
-    stored_type_put(&type, differing->stored_type);
-    return (uint16_t)stored_type_size(&type);
+                                     .labels_size = object->labels_size};
+    char whole[WIRE_STORED_TYPE_BYTES_MAX], scratch[WIRE_STORED_TYPE_BYTES_MAX];
+    size_t size = stored_type_size(&type);
+    stored_type_put(&type, whole);
+    const char *shown = stored_type_shown(whole, &size, differing->header.flags, scratch);
+    memcpy(differing->stored_type, shown, size);
+    return (uint16_t)size;
 }
 
 /* Does the codec's own `apply` make the value of it, to the last byte? Whoever goes on from another one would never

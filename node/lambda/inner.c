@@ -65,6 +65,7 @@ enum sluice_status inner_create(const struct sluice_options *options, inner_roun
     if (status != SLUICE_OK)
         goto fail_after_queue;
     sluice__set_in_node(self->client);
+    sluice_show_all_marks(self->client);
     status = SLUICE_MEMORY;
     if (pthread_create(&self->thread, NULL, run, self) != 0)
         goto fail_after_client;

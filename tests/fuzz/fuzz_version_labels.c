@@ -40,7 +40,8 @@ static void check_labels(const struct sluice_labels *labels)
     for (const char *at = header; *at != '\0'; at++)
         ASSERT(*at >= ' ' && *at < 0x7f);
     ASSERT(labels_from_header(header, &again) == NULL && strcmp(again.text, labels->text) == 0);
-    ASSERT(sluice_label_filter_error(labels->text, labels->size) == NULL);
+    if (labels_fit_with_marks(labels->text, labels->size) && sluice_labels_source_time(labels->text, labels->size) == 0)
+        ASSERT(sluice_label_filter_error(labels->text, labels->size) == NULL);
     ASSERT(sluice_labels_match(labels->text, labels->size, labels->text, labels->size));
     ASSERT(!sluice_labels_match(labels->text, labels->size, NULL, 0));
     for (unsigned parts = 0; parts < 8; parts++)
@@ -68,6 +69,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const char *shown = stored_type_shown(text, &shown_size, WIRE_FLAG_TRACES, scratch);
         ASSERT(stored_type_fits(text, size) && size <= WIRE_STORED_TYPE_BYTES_MAX);
         ASSERT(shown_size <= WIRE_CONTENT_TYPE_BYTES_MAX && (parts.labels == NULL) == (shown == text));
+        shown_size = size;
+        shown = stored_type_shown(text, &shown_size, WIRE_FLAG_TRACES | WIRE_FLAG_LABELS, scratch);
+        const struct stored_type trimmed = stored_type_read(shown, shown_size);
+        ASSERT(stored_type_error(shown, shown_size) == NULL && trimmed.labels_size <= SLUICE_LABELS_TEXT_MAX &&
+               labels_fit_with_marks(trimmed.labels, trimmed.labels_size));
     }
     return 0;
 }

@@ -4,8 +4,6 @@
 
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/calls__.h"
-#include "protocol/backdated.h"
-#include "protocol/corrections.h"
 
 /* --- Looking back --- */
 
@@ -188,28 +186,6 @@ static void report_record(struct lambda__event *event, const struct lambda__effe
         continue;
 }
 
-/* Can Sluice mark the put as backdated and as a replacement? */
-static bool has_room_for_marks(const struct lambda__effect *effect)
-{
-    struct sluice_labels labels;
-    const struct stored_type type = stored_type_read(effect->content_type, effect->content_type_size);
-    return labels_mark(type.labels, type.labels_size, BACKDATED_LABEL, 0, &labels) &&
-           labels_add_name(&labels, REPLACES_LABEL);
-}
-
-/* The first, second, fourth and so on are logged. */
-static void report_full_labels(const struct lambda__event *event, const struct lambda__effect *effect)
-{
-    struct lambda__slot *slot = event->item.feed->slot;
-    const uint64_t count = ++slot->full_labels;
-    if ((count & (count - 1)) == 0)
-        lambda__warn(slot,
-                     "%s has put %s for an old or corrected event, with labels that leave no room for Sluice's own, so "
-                     "the key's history may lack this result or keep an outdated one (%llu so far); use at most 30 "
-                     "labels of 989 bytes, then backfill with --replace",
-                     slot->name, effect->key, (unsigned long long)count);
-}
-
 static void report_refusal(const struct lambda__event *event, const struct lambda__effect *effect)
 {
     struct lambda__slot *slot = event->item.feed->slot;
@@ -234,10 +210,6 @@ void lambda__effect_report(struct lambda__event *event)
     const struct lambda__effect *effect = event->outbox.first;
     event->outbox.first = effect->next;
     lambda__call_wrote(event, effect, effect->status);
-    if (effect->purpose == LAMBDA__EFFECT && !effect->trigger &&
-        (run_origin_marks(&event->outbox.origin) & (RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_REPLACES)) != 0 &&
-        !has_room_for_marks(effect))
-        report_full_labels(event, effect);
     if (effect->purpose != LAMBDA__EFFECT) {
         report_record(event, effect);
     } else if (effect->status != SLUICE_OK) {

@@ -6,12 +6,12 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "protocol/stored_type.h"
 
-static const char *labels_of(const struct lambda__effect *effect, char out[SLUICE_LABELS_TEXT_MAX + 1])
+static const char *labels_of(const struct lambda__effect *effect, char out[STORED_LABELS_TEXT_MAX + 1])
 {
     const struct stored_type type = stored_type_read(effect->content_type, effect->content_type_size);
     if (type.labels == NULL)
         return effect->codec != 0 ? CALL_LABELS_KEPT : "";
-    (void)snprintf(out, SLUICE_LABELS_TEXT_MAX + 1, "%.*s", (int)type.labels_size, type.labels);
+    (void)snprintf(out, STORED_LABELS_TEXT_MAX + 1, "%.*s", (int)type.labels_size, type.labels);
     return out;
 }
 
@@ -21,7 +21,7 @@ void lambda__call_report(const struct lambda__event *event, enum call_report_kin
     const struct lambda_feed *feed = event->item.feed;
     if (feed->guest != NULL || event->lambda->placement == LAMBDA_ALL)
         return;
-    char labels[SLUICE_LABELS_TEXT_MAX + 1];
+    char labels[STORED_LABELS_TEXT_MAX + 1];
     if (kind == CALL_PUT && effect != NULL)
         text = labels_of(effect, labels);
     const size_t key_size = effect != NULL ? effect->key_size : event->key_size, text_size = strlen(text);

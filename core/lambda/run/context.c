@@ -375,9 +375,9 @@ static char *labeled_type(struct lambda__outbox *outbox, const struct stored_typ
 
 static bool labels_good(struct sluice_context *self, const struct lambda__effect *given, const struct stored_type *type)
 {
-    struct sluice_labels checked;
+    struct stored_labels checked;
     const char *why =
-        given->remove ? "a remove carries no labels" : sluice_labels_read(type->labels, type->labels_size, &checked);
+        given->remove ? "a remove carries no labels" : stored_labels_read(type->labels, type->labels_size, &checked);
     /* A sandboxed process has no host: its node checks the effect again. */
     if (why == NULL && self->host != NULL && atomic_load(&self->host->delivery.level) < WIRE_LABELS_LEVEL)
         why = STORED_TYPE_LEVEL_ERROR;

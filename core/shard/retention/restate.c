@@ -288,16 +288,16 @@ static enum sluice_status propose_put(struct replica *replica, const struct vers
     return propose_write(replica, current, type, put);
 }
 
-static bool set_source_time(struct sluice_labels *labels, uint64_t time)
+static bool set_source_time(struct stored_labels *labels, uint64_t time)
 {
-    const struct sluice_labels old = *labels;
+    const struct stored_labels old = *labels;
     struct sluice_label label;
     char pair[sizeof(SLUICE_SOURCE_TIME_LABEL "=18446744073709551615")];
     const int size = snprintf(pair, sizeof(pair), SLUICE_SOURCE_TIME_LABEL "=%" PRIu64, time);
-    if (sluice_labels_read(pair, (size_t)size, labels) != NULL)
+    if (stored_labels_read(pair, (size_t)size, labels) != NULL)
         return false;
     for (size_t offset = 0; sluice_labels_next(old.text, old.size, &offset, &label);)
-        (void)sluice_labels_add(labels, &label); /* refuses only the old source time */
+        (void)stored_labels_add(labels, &label); /* refuses only the old source time */
     return true;
 }
 
@@ -306,7 +306,7 @@ static enum sluice_status propose_delete(struct replica *replica, struct slice n
     const struct version tombstone = {
         .key = name.data, .key_size = (uint32_t)name.size, .object_time = WITHDRAWAL_TIME};
     const struct wire_operation delete = {.kind = WIRE_DELETE, .flags = WIRE_IF_VERSION, .if_version = latest.number};
-    struct sluice_labels labels = {0};
+    struct stored_labels labels = {0};
     struct stored_type type = stored_type_read("", 0);
     if (latest.source_time != 0 && set_source_time(&labels, latest.source_time)) {
         type.labels = labels.text;
@@ -320,12 +320,13 @@ static enum sluice_status propose(struct replica *replica, const struct version 
                                   bool reinstates)
 {
     const uint64_t source_time = latest.source_time;
-    struct sluice_labels labels;
+    struct stored_labels labels;
     struct stored_type type = stored_type_read(current->content_type, current->content_type_size);
     if (type.large != NULL ||
         !labels_mark(type.labels, type.labels_size, reinstates ? REINSTATED_LABEL : RESTATED_LABEL,
                      reinstates ? 0 : current->object_time, &labels) ||
-        (source_time != 0 && !set_source_time(&labels, source_time)))
+        (source_time != 0 && !set_source_time(&labels, source_time)) ||
+        !labels_suit_level(labels.text, labels.size, replica->host->level))
         return SLUICE_UNPROCESSABLE;
     type.labels = labels.text;
     type.labels_size = labels.size;

@@ -22,14 +22,18 @@
 #include "protocol/stored_type.h"
 
 /* Only a restored version may have a hidden line. */
-static const char *type_error(const struct wire_command *command, const struct wire_operation_view *view)
+static const char *type_error(const struct host *self, const struct wire_command *command,
+                              const struct wire_operation_view *view)
 {
     char scratch[WIRE_STORED_TYPE_BYTES_MAX];
     size_t size = view->operation->content_type_size;
     const char *type = command->kind == WIRE_COMMAND_RESTORE
-                           ? stored_type_shown(view->content_type, &size, WIRE_FLAG_TRACES | WIRE_FLAG_LABELS, scratch)
+                           ? stored_type_shown(view->content_type, &size, STORED_TYPE_ALL_PARTS, scratch)
                            : view->content_type;
-    return stored_type_error(type, size);
+    const char *why = stored_type_error(type, size);
+    const struct stored_type parts = stored_type_read(type, size);
+    return why != NULL || labels_suit_level(parts.labels, parts.labels_size, self->level) ? why
+                                                                                          : FREE_MARKS_LEVEL_ERROR;
 }
 
 static const char *write_error(struct host *self, const struct wire_header *header, const struct wire_command *command)
@@ -66,12 +70,11 @@ static const char *write_error(struct host *self, const struct wire_header *head
         if ((view.operation->flags & WIRE_OBJECT_TIME) && view.operation->object_time == 0)
             return "an event time must be after 1970";
         if (stored_type_may_have_labels(view.content_type, view.operation->content_type_size) &&
-            (why = type_error(command, &view)) != NULL)
+            (why = type_error(self, command, &view)) != NULL)
             return why;
         if ((view.operation->flags & WIRE_EXPIRED) && view.operation->kind == WIRE_DELETE)
             return "only a shard's leader expires objects";
     }
-    (void)self;
     return NULL;
 }
 

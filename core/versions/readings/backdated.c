@@ -118,7 +118,7 @@ enum sluice_status versions_to_current(struct versions *self, struct slice key, 
 static enum sluice_status mark_reinstated(struct version *version)
 {
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
-    struct sluice_labels labels;
+    struct stored_labels labels;
     if (!labels_mark(type.labels, type.labels_size, REINSTATED_LABEL, 0, &labels))
         return SLUICE_OK;
     type.labels = labels.text;

@@ -95,12 +95,12 @@ bool type_corrects(const char *field, size_t size)
 struct version version_marked_superseded(const struct version *version, char field[WIRE_STORED_TYPE_BYTES_MAX])
 {
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
-    struct sluice_labels labels;
+    struct stored_labels labels;
     struct sluice_label label;
     labels.size = 0;
     (void)labels_add_name(&labels, SUPERSEDED_LABEL);
     for (size_t offset = 0; sluice_labels_next(type.labels, type.labels_size, &offset, &label);)
-        (void)sluice_labels_add(&labels, &label);
+        (void)stored_labels_add(&labels, &label);
     type.labels = labels.text;
     type.labels_size = labels.size;
     stored_type_put(&type, field);

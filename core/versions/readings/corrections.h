@@ -57,7 +57,7 @@ static inline bool version_is_withdrawal(const struct version *version)
            type_withdraws(version->content_type, version->content_type_size, &range);
 }
 
-/* A view of the version with SUPERSEDED_LABEL, which takes the place of other labels if they leave no room. */
+/* A view of the version with SUPERSEDED_LABEL. */
 struct version version_marked_superseded(const struct version *version, char field[WIRE_STORED_TYPE_BYTES_MAX]);
 
 #endif

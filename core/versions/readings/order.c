@@ -127,10 +127,11 @@ static bool renumber(struct carried *self, const struct version *replaced)
 {
     struct version *version = &self->version;
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
-    struct sluice_labels labels;
+    struct stored_labels labels;
     char value[24];
     (void)snprintf(value, sizeof(value), "%c%" PRIu64, RENUMBERED_LETTER, version->version);
-    if (!labels_mark_text(type.labels, type.labels_size, BACKDATED_LABEL, value, &labels))
+    if (!labels_mark_text(type.labels, type.labels_size, BACKDATED_LABEL, value, &labels) ||
+        !labels_fit_with_marks(labels.text, labels.size))
         return false;
     type.labels = labels.text;
     type.labels_size = labels.size;

@@ -346,6 +346,11 @@ static void bury(struct sluice_client *client)
     }
 }
 
+void sluice_show_all_marks(struct sluice_client *client)
+{
+    (void)client;
+}
+
 void sluice_close(struct sluice_client *client)
 {
     if (client == NULL)

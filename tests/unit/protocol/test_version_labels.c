@@ -2,6 +2,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "protocol/backdated.h"
+#include "protocol/corrections.h"
 #include "protocol/stored_type.h"
 
 static const char *error_of(const char *text)
@@ -138,4 +140,56 @@ Test(version_labels, a_stored_type_from_outside_must_be_canonical)
     cr_assert_not_null(stored_type_error(unsorted, sizeof(unsorted) - 1));
     cr_assert_not_null(stored_type_error(padded, sizeof(padded) - 1));
     cr_assert_not_null(stored_type_error(escape, sizeof(escape) - 1));
+}
+
+#define SOURCE_TIME SLUICE_SOURCE_TIME_LABEL "=1800000000000000001\n"
+
+/* Labels that reach the limit of their number or of their size, and a source time. */
+static void fill(bool by_count, struct sluice_labels *out)
+{
+    char text[2048];
+    size_t size = by_count ? 0 : (size_t)snprintf(text, sizeof(text), "z=%01021d\n", 0);
+    for (unsigned i = 0; by_count && i < SLUICE_LABELS_MAX; i++)
+        size += (size_t)snprintf(text + size, sizeof(text) - size, "%c%u=\n", i % 2 ? 'a' : 'z', i);
+    size += (size_t)snprintf(text + size, sizeof(text) - size, SOURCE_TIME);
+    cr_assert_null(sluice_labels_read(text, size, out));
+}
+
+static struct stored_type shown_to(uint32_t flags, const struct stored_labels *labels, char *field, char *scratch)
+{
+    const struct stored_type type = {
+        .type = "a/b", .type_size = 3, .labels = labels->text, .labels_size = labels->size};
+    size_t size = stored_type_size(&type);
+    stored_type_put(&type, field);
+    cr_assert(stored_type_error(field, size) == NULL && stored_type_fits(field, size));
+    const char *shown = stored_type_shown(field, &size, flags, scratch);
+    return stored_type_read(shown, size);
+}
+
+Test(version_labels, full_ones_have_room_for_marks_that_other_clients_do_not_get)
+{
+    char field[WIRE_STORED_TYPE_BYTES_MAX], scratch[WIRE_STORED_TYPE_BYTES_MAX];
+    for (int by_count = 0; by_count <= 1; by_count++) {
+        struct sluice_labels own, passed_on;
+        struct stored_labels marked;
+        fill(by_count, &own);
+        cr_assert(labels_mark(own.text, own.size, RESTATED_LABEL, UINT64_MAX, &marked));
+        cr_assert(labels_add_name(&marked, SUPERSEDED_LABEL));
+        cr_assert(labels_mark(own.text, own.size, BACKDATED_LABEL, 0, &marked));
+        cr_assert(labels_add_name(&marked, REINSTATED_LABEL));
+        cr_assert(labels_suit_level(own.text, own.size, BACKDATED_LEVEL));
+        cr_assert_not(labels_suit_level(marked.text, marked.size, BACKDATED_LEVEL));
+        struct stored_type shown = shown_to(WIRE_FLAG_LABELS, &marked, field, scratch);
+        cr_assert(shown.labels_size == own.size && memcmp(shown.labels, own.text, own.size) == 0);
+
+        cr_assert(labels_add_name(&marked, SUPERSEDED_LABEL));
+        shown = shown_to(STORED_TYPE_ALL_PARTS, &marked, field, scratch);
+        cr_assert(shown.labels_size == marked.size && memcmp(shown.labels, marked.text, marked.size) == 0);
+        shown = shown_to(WIRE_FLAG_LABELS, &marked, field, scratch);
+        cr_assert(labels_fit_with_marks(shown.labels, shown.labels_size));
+        cr_assert(labels_have(shown.labels, shown.labels_size, SUPERSEDED_LABEL));
+
+        cr_assert_null(sluice_labels_read(marked.text, marked.size, &passed_on));
+        cr_assert_str_eq(passed_on.text, by_count ? marked.text : own.text);
+    }
 }

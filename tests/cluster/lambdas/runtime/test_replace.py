@@ -282,23 +282,6 @@ def detect(event, context):
         cluster.wait_for(lambda: site.client.get("farm/people/gate").decode() == 2000, PATIENCE_S, "a new event does not get the new model")
 
 
-@pytest.mark.deep
-def test_a_correction_whose_result_has_full_labels_gets_a_warning(site: Site) -> None:
-    source = f"""
-from sluice_lambda import on_prefix
-labels = {{f"n{{n}}": "" for n in range(32)}}
-on_prefix("{site.name}/in/")(lambda event, context: context.put("{site.name}/out", event.decode(), event_time=event.object_time_ns, labels=labels))
-"""
-    name = f"{site.name}-full"
-    site.client.put_lambda(source=source, name=name, load_timeout_ms=60000)
-    site.load("in/x", {1: 1})
-    wait_idle(site.cluster, name, 1)
-    assert "no room" not in site.cluster.nodes[1].log.read_text()
-    site.load("in/x", {1: 2}, replace=True)
-    site.cluster.wait_for(lambda: "use at most 30 labels" in site.cluster.nodes[1].log.read_text(), PATIENCE_S, "no warning")
-    assert site.client.get(f"{site.name}/out").decode() == 2
-
-
 def test_the_advised_commands_bring_a_pipeline_up_to_date(site: Site) -> None:
     raw, frames = {n: 100 * n for n in range(0, 40, 4)}, {n: n for n in range(1, 40, 3)}
     pipeline(site, raw, frames)
