@@ -373,12 +373,18 @@ static enum sluice_status open_versions(struct replica *self, const struct host_
     return status;
 }
 
-/* The last entry that has lost a value and is not applied; 0: none. */
-static uint64_t last_lost(const struct replica *self, const struct host__recovered *recovered)
+/* The last entry that has lost a value and is not applied; 0: none. Entries at the end of the log do not count if they
+ * follow the opening of a higher ballot. They were never chosen, and stay in the WAL until the log has passed them. */
+static uint64_t last_lost(const struct replica *self, const struct host__recovered *recovered, uint64_t opened)
 {
-    uint64_t last = 0;
-    for (uint64_t at = versions_applied(self->versions, NULL) + 1; logged_at(recovered, at) != NULL; at++)
-        last = logged_at(recovered, at)->lost ? at : last;
+    uint64_t lost = 0, last = 0;
+    for (uint64_t at = versions_applied(self->versions, NULL) + 1; logged_at(recovered, at) != NULL; at++) {
+        const struct entry *entry = logged_at(recovered, at);
+        lost = entry->lost ? at : lost;
+        if (at <= recovered->stable || entry->ballot >= opened)
+            last = lost;
+        opened = entry->opened > opened ? entry->opened : opened;
+    }
     return last;
 }
 
@@ -400,12 +406,12 @@ static enum sluice_status settle_lost_values(struct replica *self, struct host_g
                                              const struct host__recovered *recovered, uint64_t lost)
 {
     struct host *host = self->host;
-    const uint64_t last = last_lost(self, recovered);
     uint64_t time = 0, opened = 0, applied = versions_applied(self->versions, &time);
     const uint64_t before = applied;
-    if (last == 0)
+    if (last_lost(self, recovered, 0) == 0)
         return SLUICE_OK;
     (void)newest_opened(self, recovered, &opened);
+    const uint64_t last = last_lost(self, recovered, opened);
     for (; applied < last; applied++) {
         const struct entry *entry = logged_at(recovered, applied + 1);
         struct machine_outcome outcome;
