@@ -14,6 +14,7 @@
 #include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/base/log/log_capture.h"
+#include "core/base/log/log_faults.h"
 #include "core/base/options/reload.h"
 #include "node/options.h"
 #include "node/preflight.h"
@@ -129,6 +130,7 @@ int main(int argc, char **argv)
     }
     files_raise_limit();
     log_capture_begin(true);
+    log_faults();
     int result = run(&settings.options);
     if (result != ANEW)
         return result;

@@ -95,3 +95,15 @@ def test_up_logs_json_for_itself_and_its_processes(nodes, tmp_path):
         up.terminate()
         assert up.wait(60) == 0
     assert {record.get("node") for record in records(log.read_bytes())} == ({1} if nodes == 1 else {1, 2, 3, None})
+
+
+@pytest.mark.parametrize("form", ["text", "json"])
+def test_a_crash_of_the_node_itself_leaves_a_backtrace(tmp_path, form):
+    with Cluster(nodes=1, directory=tmp_path, sluiced_options=("--log-format", form)) as cluster:
+        node = cluster.nodes[1]
+        node.child.send_signal(signal.SIGSEGV)
+        assert node.child.wait(30) == -signal.SIGSEGV
+        written = node.log.read_bytes()
+        node.start()
+    text = "\n".join(record["message"] for record in records(written)) if form == "json" else written.decode()
+    assert "sluiced(" in text.partition("the process has crashed at:")[2]
