@@ -29,8 +29,14 @@ def whole(cluster):
     def replicas():
         for node in cluster.nodes.values():
             assert node.running(), f"{node.name} has ended with {node.child.returncode}"
-        return [replica for shard in cluster.status()["shards"] for replica in shard["replicas"]]
-    cluster.wait_for(lambda: all(replica["member"] and not replica["learner"] and replica["lag"] == 0 for replica in replicas()), LOOP_S, "a replica is missing")
+        return [(shard, replica) for shard in cluster.status()["shards"] for replica in shard["replicas"]]
+
+    # A follower learns of a commit with the next write, so it lags by one entry for as long as writers go on.
+    def has_caught_up(shard, replica):
+        return replica["member"] and not replica["learner"] and "lag" in replica and \
+            int(replica["stable"]) >= committed.setdefault(shard["id"], int(shard["stable"]))
+    committed = {}
+    cluster.wait_for(lambda: all(has_caught_up(*each) for each in replicas()), LOOP_S, "a replica is missing")
     # During a handover both leaders may run the same event, and both would crash.
     cluster.wait_for(lambda: all(shard["leader"] == shard["replicas"][0]["node"] for shard in cluster.status()["shards"]), LOOP_S, "a leader has not returned")
 

@@ -4,6 +4,7 @@ import contextlib
 import random
 import shutil
 import signal
+import time
 
 import pytest
 from doctor_kit import follow, healthy, until
@@ -88,6 +89,7 @@ def test_replicas_avoid_a_node_without_room_until_it_has_some(tmp_path):
             assert cluster.http().put(f"frames/{number}", random.Random(number).randbytes(1 << 20)).status == 201
         (tmp_path / "disk/filler").write_bytes(bytes(int(node_status(cluster, 4)["storage"]["room_bytes"]) - (70 << 20)))
         wait_for(lambda: int(node_status(cluster, 4)["storage"]["room_bytes"]) < 80 << 20)
+        time.sleep(10)  # a node reuses its measurement of a shard's size for some seconds, and the puts can take less
         assert "enough free disk space" in cluster.cli("pool", "set", "frames", "--replicas", 4, status=None).stderr
         cluster.nodes[1].kill()
         until(cluster, lambda report: report.says("replace", "warning", "enough free disk space, to replace node 1"))
