@@ -485,19 +485,35 @@ static uint64_t stored_revision(struct recovery *self, const struct entry *entry
     return revision;
 }
 
-/* A segment can name a thousand times its size in values, so only those that the store lacks are read. */
-static bool needs_values(struct recovery *self, uint64_t sequence, const struct wal_record *record)
+/* Does one of these records of a batch void the entry? */
+static bool has_forget(struct slice records, const struct wal_record *entry)
+{
+    struct wal_record_header header;
+    struct wal_record record;
+    const uint8_t *data;
+    for (size_t offset = 0; wal_record_next(records.data, records.size, &offset, &header, &data) == 1;)
+        if (header.type == WAL_FORGET && wal_decode(&header, data, &record) == SLUICE_OK &&
+            record.group == entry->group && record.epoch >= entry->epoch)
+            return true;
+    return false;
+}
+
+/* A segment can name a thousand times its size in values, so only those that the store lacks are read. `rest` has the
+ * records that follow in the batch. */
+static bool needs_values(struct recovery *self, uint64_t sequence, const struct wal_record *record, struct slice rest)
 {
     const struct wal__row *voided = wal__rows_find(&self->voided, record->group);
     if (voided != NULL &&
         (record->epoch < voided->epoch || (record->epoch == voided->epoch && sequence < voided->value)))
+        return false;
+    if (voided != NULL && sequence == voided->value && has_forget(rest, record))
         return false;
     return !self->words_only && !is_forgotten(self->wal, sequence, record) &&
            record->entry.index > stored_revision(self, &record->entry);
 }
 
 static enum sluice_status deliver_layout(struct recovery *self, struct wal__segment *segment, uint64_t sequence,
-                                         const uint8_t *data, uint32_t size)
+                                         const uint8_t *data, uint32_t size, struct slice rest)
 {
     const size_t head = sizeof(struct entry_header);
     struct entry entry;
@@ -509,7 +525,7 @@ static enum sluice_status deliver_layout(struct recovery *self, struct wal__segm
     struct wal_record record = {
         .type = WAL_ENTRY, .group = entry.group, .epoch = entry.epoch, .ballot = entry.ballot, .entry = entry};
     enum sluice_status status =
-        wal__load_values(self->wal, &layout, needs_values(self, sequence, &record), &record.entry);
+        wal__load_values(self->wal, &layout, needs_values(self, sequence, &record, rest), &record.entry);
     if (status == SLUICE_OK)
         status = deliver(self, segment, sequence, &record);
     else
@@ -550,7 +566,8 @@ static enum sluice_status replay_batch(struct recovery *self, struct wal__segmen
                 status =
                     deliver_words(self, segment, header->sequence, WAL_CEILING, view.ceilings, view.head.ceiling_count);
         } else if (record_header.type == WAL__LAYOUT) {
-            status = deliver_layout(self, segment, header->sequence, data, record_header.size);
+            status = deliver_layout(self, segment, header->sequence, data, record_header.size,
+                                    (struct slice){body + offset, header->body_size - offset});
         } else if (record_header.type == WAL__SLICE) {
             status = deliver_slice(self, segment, header->sequence, data, record_header.size);
         } else {
