@@ -206,6 +206,8 @@ static void attempt(struct sim_client *client)
         event->b = client->id;
         if (sim_corrupt(event->data, event->size))
             client->first = client->attempt + 1;
+        /* With another ID, the reply to a late copy could pass for that of a later operation. */
+        memcpy(event->data + offsetof(struct wire_header, request_id), &header.request_id, sizeof(header.request_id));
     }
 }
 
