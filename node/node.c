@@ -24,6 +24,7 @@
 #define SLOW_ROUND_NS NS_PER_MS
 #define POLL_BUDGET   512u
 #define TASKS_MAX     4096u
+#define POST_RETRY_US 100u
 #define WAIT_LOOK_NS  100000
 /* A clean stop waits so long for others to take the lead, and looks so often whether they have. */
 #define HAND_OVER_NS        (NS_PER_S / 2)
@@ -320,6 +321,16 @@ bool node__post(struct node *self, void (*run)(struct node *node, void *arg), vo
     return false;
 }
 
+bool node__post_waiting(struct node *self, void (*run)(struct node *node, void *arg), void *arg)
+{
+    while (!node__post(self, run, arg)) {
+        if (atomic_load(&self->gone))
+            return false;
+        usleep(POST_RETRY_US);
+    }
+    return true;
+}
+
 /* ---- Opening ---- */
 
 struct recovery {
@@ -592,10 +603,11 @@ static void look_at_disk(struct node *self)
     self->wal_flush_asked = wanted;
 }
 
+/* Other threads can post faster than this one runs, so a round takes at most one queue's worth. */
 static void run_tasks(struct node *self)
 {
     struct node__task *task;
-    while ((task = queue_pop(self->tasks)) != NULL) {
+    for (unsigned i = 0; i < TASKS_MAX && (task = queue_pop(self->tasks)) != NULL; i++) {
         task->run(self, task->arg);
         free(task);
     }

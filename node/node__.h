@@ -317,6 +317,8 @@ void health__stop(struct node *self);
 
 /* node.c: any thread. Runs on the reactor; dropped when the node stops first. */
 bool node__post(struct node *self, void (*run)(struct node *node, void *arg), void *arg);
+/* Any thread but the reactor: the same, but waits while the queue is full. False: the reactor has ended. */
+bool node__post_waiting(struct node *self, void (*run)(struct node *node, void *arg), void *arg);
 /* Any thread but the reactor: others lead what it leads, and it ends; waits for that, a second at most. */
 void node__leave(struct node *self);
 /* One round of the reactor: what came, what is due, what goes out. For programs that drive nodes step by step instead

@@ -5,12 +5,14 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include "client/lambda/runs.h"
 #include "core/base/clock.h"
 #include "core/base/queue.h"
 
-#define CALLS_MAX 4096u
+#define CALLS_MAX     4096u
+#define FULL_RETRY_US 100u
 
 struct inner {
     struct sluice_client *client;
@@ -112,10 +114,10 @@ void inner_destroy(struct inner *self)
 bool inner_run(struct inner *self, void (*start)(struct sluice_client *client, struct inner_call *call), void *arg)
 {
     struct inner_call call = {.start = start, .arg = arg};
-    if (atomic_load(&self->stopping))
-        return false;
+    bool taken;
     sem_init(&call.done, 0, 0);
-    bool taken = queue_push(self->calls, &call);
+    while (!(taken = inner_post(self, &call)) && !atomic_load(&self->stopping))
+        usleep(FULL_RETRY_US);
     while (taken && sem_wait(&call.done) != 0)
         continue; /* interrupted by a signal */
     sem_destroy(&call.done);

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "core/lambda/resources/resources.h"
 #include "core/shard/feed_time.h"
@@ -33,8 +32,7 @@ static void checked(void *arg, enum sluice_status status, const char *text)
     struct node__check *check = arg;
     check->status = status;
     check->text = text == NULL ? NULL : strdup(text);
-    while (!node__post(check->node, check_answer, check))
-        usleep(1000);
+    (void)node__post_waiting(check->node, check_answer, check); /* otherwise lambdas__destroy frees it */
 }
 
 static void start_check(struct node *node, struct fabric_link *link, const struct wire_header *header,

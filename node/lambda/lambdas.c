@@ -189,7 +189,7 @@ void lambdas__stop(struct node *node)
     sem_t done;
     sem_init(&done, 0, 0);
     /* Feeds are the reactor's; where it is gone already they are ours. */
-    bool posted = node->thread_started && node__post(node, close_all, &done);
+    bool posted = node->thread_started && node__post_waiting(node, close_all, &done);
     while (posted && !atomic_load(&node->gone)) {
         struct timespec limit;
         clock_gettime(CLOCK_REALTIME, &limit);
