@@ -1,10 +1,13 @@
 /* Follows the backfill that `sluice lambda put --from` has started. */
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cli/common/http.h"
 #include "cli/lambda/lambda.h"
 #include "cli/lambda/upload.h"
+#include "core/base/clock.h"
+#include "core/base/timestamp.h"
 #include "protocol/lambda/replace.h"
 
 #define STATUS_TIMEOUT_MS 10000u
@@ -32,6 +35,43 @@ static bool is_unfinished(const json_t *backfill)
 static const json_t *replace_id(const json_t *backfill)
 {
     return json_object_get(json_object_get(backfill, "replace"), "id");
+}
+
+/* As a status shows it. `otherwise` stands for "now" or no time. */
+static void requested_bound(const json_t *manifest, const char *name, uint64_t otherwise, char out[CLOCK_TEXT_BYTES])
+{
+    struct timestamp time = {0};
+    const json_t *value = json_object_get(manifest, name);
+    const bool is_time = value != NULL && timestamp_from_json(value, &time) == NULL;
+    clock_format_rfc3339(is_time ? MAX(time.ns, 1) : otherwise, out);
+}
+
+static bool has_end(const json_t *manifest)
+{
+    return json_object_get(manifest, "to") != NULL || json_is_true(json_object_get(manifest, "replace"));
+}
+
+static bool has_range_of(const json_t *backfill, const json_t *manifest)
+{
+    char from[CLOCK_TEXT_BYTES], to[CLOCK_TEXT_BYTES];
+    requested_bound(manifest, "from", 1, from);
+    requested_bound(manifest, "to", REPLACE_NO_END, to); /* the store may lower it */
+    return strcmp(bound(backfill, "from"), from) == 0 && *bound(backfill, "to") != '\0' &&
+           strcmp(bound(backfill, "to"), to) <= 0;
+}
+
+/* The backfill that `manifest` has started. It need not be the last, because other clients can queue theirs at any
+ * time. NULL: it has left the queue. */
+static const json_t *started_by(const json_t *status, const json_t *manifest)
+{
+    const json_t *each, *found = NULL;
+    if (!has_end(manifest))
+        return json_object_get(status, "backfill");
+    for (size_t i = 0; (each = backfill_at(status, i)) != NULL; i++)
+        if ((replace_id(each) != NULL) == json_is_true(json_object_get(manifest, "replace")) &&
+            has_range_of(each, manifest))
+            found = each;
+    return found;
 }
 
 /* The backfill `own`, or one that has replaced it. NULL: it has finished, and a later one runs. */
@@ -176,10 +216,11 @@ static bool show_shortage(const struct cli_common *common)
     return false;
 }
 
-static void tell_queued(const struct cli_common *common, const char *name)
+static void tell_queued(const struct cli_common *common, const char *name, const json_t *manifest)
 {
     json_auto_t *status = fetch_status(common, name);
-    for (size_t i = 0; backfill_at(status, i + 1) != NULL; i++) {
+    const json_t *own = started_by(status, manifest);
+    for (size_t i = 0; own != NULL && backfill_at(status, i) != own; i++) {
         const json_t *each = backfill_at(status, i);
         if (is_unfinished(each) && *bound(each, "to") != '\0')
             cli_complain(common, "this backfill waits for the one from %s to %s", bound(each, "from"),
@@ -191,7 +232,7 @@ void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, 
                              const char *end_option)
 {
     if (json_object_get(manifest, "to") != NULL)
-        tell_queued(common, name);
+        tell_queued(common, name, manifest);
     if (json_object_get(manifest, "from") == NULL || json_object_get(manifest, "to") != NULL ||
         json_object_get(manifest, "in_order") != NULL || json_is_true(json_object_get(manifest, "replace")))
         return;
@@ -204,7 +245,25 @@ void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, 
                      end_option);
 }
 
-int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path, bool *has_run)
+/* A backfill that has left the queue has finished, or a later one covers it; its range tells which. A replacing one is
+ * complete only with its later stages, which the last backfill shows. */
+static json_t *identify(const json_t *status, const json_t *manifest)
+{
+    char from[CLOCK_TEXT_BYTES], to[CLOCK_TEXT_BYTES];
+    const json_t *own = started_by(status, manifest), *last = json_object_get(status, "backfill");
+    if (own != NULL || !has_end(manifest) || json_is_true(json_object_get(manifest, "replace")))
+        return json_deep_copy(own ?: last);
+    const json_t *incomplete = json_object_get(last, "incomplete");
+    for (size_t i = 0; i < json_array_size(incomplete); i++)
+        if (has_range_of(json_array_get(incomplete, i), manifest))
+            return json_deep_copy(json_array_get(incomplete, i));
+    requested_bound(manifest, "from", 1, from);
+    requested_bound(manifest, "to", 0, to);
+    return json_pack("{s:s, s:s}", "from", from, "to", strcmp(to, from) > 0 ? to : from);
+}
+
+int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path, const json_t *manifest,
+                        bool *has_run)
 {
     bool gap_shown = false, stall_shown = false, shortage_shown = false;
     json_auto_t *own = NULL;
@@ -213,7 +272,7 @@ int cli_follow_backfill(const struct cli_common *common, const char *name, const
     for (unsigned poll = 0; code < 0; poll++) {
         json_t *status = NULL;
         code = http_get_json(common, path, name, &status);
-        own = own != NULL ? own : json_incref(json_object_get(status, "backfill"));
+        own = own != NULL ? own : identify(status, manifest);
         const json_t *backfill = find_own(status, own), *running = backfill_at(status, 0);
         if (backfill != NULL && *bound(own, "to") != '\0') { /* it may have been replaced */
             json_decref(own);

@@ -367,13 +367,13 @@ static void tell_waiting(const struct lambda *self, const char *name, const json
 }
 
 /* A replacing backfill that is refused outdates nothing. */
-static int follow_backfill(const struct lambda *self, const char *name, const json_t *response)
+static int follow_backfill(const struct lambda *self, const char *name, const json_t *manifest, const json_t *response)
 {
     bool has_run = true;
     struct bytes path = {0};
     cli_lambda_path(&path, name, NULL);
     int code = self->from[0] != '\0' && !self->no_wait
-                   ? cli_follow_backfill(&self->common, name, cli_text(&path), &has_run)
+                   ? cli_follow_backfill(&self->common, name, cli_text(&path), manifest, &has_run)
                    : CLI_OK;
     if (has_run)
         cli_tell_outdated(&self->common, json_object_get(response, OUTDATED));
@@ -420,8 +420,10 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
         tell_waiting(self, name, manifest);
     if (code == CLI_OK)
         code = show_upload(self, name, json);
+    if (code == CLI_OK)
+        code = follow_backfill(self, name, manifest, json);
     json_decref(manifest);
-    return code == CLI_OK ? follow_backfill(self, name, json) : code;
+    return code;
 }
 
 static int read_source(struct lambda *self, struct bytes *file)
@@ -551,7 +553,7 @@ static int send_update(const struct lambda *self, const char *method, const char
     http_answer_free(&answer);
     bytes_free(&path);
     free(text);
-    return code == CLI_OK ? follow_backfill(self, self->argument, json) : code;
+    return code == CLI_OK ? follow_backfill(self, self->argument, self->given, json) : code;
 }
 
 static error_t parse_set(int key, char *arg, struct argp_state *state)

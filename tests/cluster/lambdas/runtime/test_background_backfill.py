@@ -13,7 +13,8 @@ from delivery_kit import Feeder, kill_leader, pool, put, status, upload, wait_st
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from mixed import Mixed
-from sluice_cli import start_cli
+from relay import Relay
+from sluice_cli import run_cli, start_cli
 
 # Each run is one version of out/EDITION/KEY. Events with the value in `stuck` fail, and so stand still.
 SOURCE = """
@@ -157,6 +158,25 @@ def test_a_command_returns_when_its_own_backfill_has_finished(cluster, tmp_path)
         assert start_range(cluster, "own", times[1], times[1]).status == 200
         assert "backfill finished" in first.result().stdout
     assert runs(cluster, 1, "own") == [1] and not status(cluster, "own")["backfill"]["finished"]
+
+
+@pytest.mark.parametrize(("name", "pause"), [("overtaken", 1), ("gone", 0)])
+def test_a_command_knows_its_backfill_if_another_comes_before_its_first_look(cluster, tmp_path, name, pause):
+    times = [put(cluster, f"{name}/a", value)["time_ns"] for value in (b"fine", b"old")]
+    install(cluster, tmp_path, name, 1, stuck="old", pause=pause)
+    queued = []
+
+    class Racing(Relay):
+        def request(self, data):
+            if data.startswith(f"GET /v1/lambdas/{name} ".encode()) and "backfill" in status(cluster, name) and not queued:
+                queued.append(start_range(cluster, name, times[1], times[1]).status)
+                wait_status(cluster, name, lambda now: pause or "waits_for" not in now["backfill"])
+            return super().request(data)
+
+    with Racing(cluster.url) as relay:
+        done = run_cli("lambda", "set", name, "--from", times[0], "--to", times[0], url=relay.url, timeout=PATIENCE_S)
+    assert queued == [200] and "backfill finished" in done.stdout and "waits for" not in done.stderr
+    assert runs(cluster, 1, name) == [1] and not status(cluster, name)["backfill"]["finished"]
 
 
 def test_the_gap_of_a_backfill_outlasts_its_turn(tmp_path):
