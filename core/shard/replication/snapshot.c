@@ -629,6 +629,9 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
         end_transfer(self, sending, ack->status == SLUICE_OK);
         return;
     }
+    /* Only a heartbeat tells which parts the receiver understands. Until one has come, `check` asks again. */
+    if (host_peer_version(self->host, from) == 0)
+        return;
     if (!sending->answered) {
         /* The list of survivors covers the first lap, and no tombstone goes after this point. */
         sending->answered = true;

@@ -283,7 +283,15 @@ static void run_until_unstored(uint16_t id, const char *key, uint64_t number)
     }
 }
 
-static void deleted_objects_stay_deleted(bool stores)
+static bool lose_heartbeats(struct small_frame *sent)
+{
+    struct peer_header header;
+    memcpy(&header, sent->data, sizeof(header));
+    return sent->from != away || header.kind != PEER_PAIRS;
+}
+
+/* `unheard`: the replica's first heartbeat comes late, to a leader that has had none since its own start. */
+static void deleted_objects_stay_deleted(bool stores, bool unheard)
 {
     open_cluster(3, stores);
     set_policy((struct host_retention){.age_ns = 100 * SMALL_MS, .map_epoch = 1});
@@ -305,6 +313,12 @@ static void deleted_objects_stay_deleted(bool stores)
     }
     small_put(frame(1), value, 20);
     memset(small.cut, 0, sizeof(small.cut));
+    if (unheard) {
+        small.nodes[leader].host->peer_version[away] = 0;
+        small.filter = lose_heartbeats;
+        small_run(3000 * SMALL_MS);
+        small.filter = NULL;
+    }
     cr_assert(small_until(caught_up, 30000 * SMALL_MS));
     cr_assert_gt(small.nodes[away].installed, 0);
     for (unsigned i = 0; i < 60; i++)
@@ -318,12 +332,17 @@ static void deleted_objects_stay_deleted(bool stores)
 
 Test(expiry, a_snapshot_brings_no_deleted_object_back_in_memory)
 {
-    deleted_objects_stay_deleted(false);
+    deleted_objects_stay_deleted(false, false);
 }
 
 Test(expiry, a_snapshot_brings_no_deleted_object_back_over_a_store)
 {
-    deleted_objects_stay_deleted(true);
+    deleted_objects_stay_deleted(true, false);
+}
+
+Test(expiry, a_snapshot_brings_no_deleted_object_back_before_the_first_heartbeat)
+{
+    deleted_objects_stay_deleted(true, true);
 }
 
 Test(expiry, a_malformed_page_of_survivors_is_refused)
