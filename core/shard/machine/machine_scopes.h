@@ -40,13 +40,13 @@ struct machine_sample machine_usage_history(const struct machine *self, uint64_t
 /* The latest time from which on more than `bytes` are known to have been superseded; 0: there is none. */
 uint64_t machine_usage_cutoff(const struct machine *self, uint64_t scopes, uint64_t bytes);
 
-/* The same for a whole shard. This measurement does not follow the writes; the caller frees it, at the latest when the
- * machine is loaded again. `*usage` is NULL at first. */
+/* The same for a whole shard. The caller owns this measurement: it calls machine_usage_whole_follow after each entry,
+ * and frees it at the latest when the machine is loaded again. `*usage` is NULL at first. */
 struct machine_usage;
 enum sluice_status machine_usage_count_whole(struct machine *self, struct machine_usage **usage, uint64_t history_bytes,
                                              uint32_t steps) SLUICE_MUST_CHECK;
-/* Returns `otherwise` once `bytes` have been superseded since the count began. */
-uint64_t machine_usage_whole_cutoff(const struct machine *self, const struct machine_usage *usage, uint64_t bytes,
-                                    uint64_t otherwise);
+void machine_usage_whole_follow(const struct machine *self, struct machine_usage *usage, uint64_t time);
+struct machine_sample machine_usage_whole_history(const struct machine_usage *usage, uint64_t after);
+uint64_t machine_usage_whole_cutoff(const struct machine_usage *usage, uint64_t bytes);
 
 #endif

@@ -20,7 +20,7 @@ struct machine_usage {
     /* The count. */
     struct versions *versions;
     uint64_t applied;    /* when it began; later entries report what they supersede */
-    uint64_t superseded; /* the machine's sum then */
+    uint64_t superseded; /* of a whole shard: the machine's sum, as far as it has been followed */
     bool complete;
     uint32_t steps;
     enum sluice_status status;
@@ -73,7 +73,7 @@ static void add_history(struct machine_usage *self, uint64_t time, uint64_t byte
         merge_lightest(self);
 }
 
-static uint64_t cutoff_of(const struct machine_usage *usage, uint64_t bytes)
+uint64_t machine_usage_whole_cutoff(const struct machine_usage *usage, uint64_t bytes)
 {
     uint64_t sum = 0;
     for (uint32_t i = usage == NULL ? 0 : usage->point_count; i-- > 0;) {
@@ -86,26 +86,30 @@ static uint64_t cutoff_of(const struct machine_usage *usage, uint64_t bytes)
 
 uint64_t machine_usage_cutoff(const struct machine *self, uint64_t scopes, uint64_t bytes)
 {
-    return cutoff_of(self->scopes.items[scope_first(scopes)].usage, bytes);
+    return machine_usage_whole_cutoff(self->scopes.items[scope_first(scopes)].usage, bytes);
 }
 
-uint64_t machine_usage_whole_cutoff(const struct machine *self, const struct machine_usage *usage, uint64_t bytes,
-                                    uint64_t otherwise)
+struct machine_sample machine_usage_whole_history(const struct machine_usage *usage, uint64_t after)
 {
-    const uint64_t since = self->superseded - usage->superseded;
-    return since < bytes ? cutoff_of(usage, bytes - since) : otherwise;
-}
-
-struct machine_sample machine_usage_history(const struct machine *self, uint64_t scopes, uint64_t after)
-{
-    const struct machine_usage *usage = self->scopes.items[scope_first(scopes)].usage;
     struct machine_sample sum = {0};
     for (uint32_t i = usage == NULL ? 0 : usage->point_count; i-- > 0 && usage->points[i].time > after;)
         sum = (struct machine_sample){.time = usage->points[i].time, .bytes = sum.bytes + usage->points[i].bytes};
     return sum;
 }
 
+struct machine_sample machine_usage_history(const struct machine *self, uint64_t scopes, uint64_t after)
+{
+    return machine_usage_whole_history(self->scopes.items[scope_first(scopes)].usage, after);
+}
+
 /* ---- Writes ---- */
+
+void machine_usage_whole_follow(const struct machine *self, struct machine_usage *usage, uint64_t time)
+{
+    if (self->superseded > usage->superseded)
+        add_history(usage, time, self->superseded - usage->superseded);
+    usage->superseded = self->superseded;
+}
 
 static bool is_counted(const struct machine_usage *self, const struct version *version)
 {

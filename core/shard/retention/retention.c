@@ -12,11 +12,11 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/retention/backfills.h"
 #include "core/shard/retention/expiry.h"
+#include "core/shard/retention/measured_bytes.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
 #include "core/shard/retention/restate.h"
 #include "core/shard/retention/restored.h"
-#include "core/shard/retention/restored_bytes.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/retention/samples.h"
 #include "core/shard/retention/scoped.h"
@@ -95,7 +95,7 @@ struct host__retain {
     uint64_t unseen_bytes; /* of the entries that were applied since the last look */
     struct tail_bytes tail_bytes;
     struct samples samples;
-    struct restored_bytes restored_bytes;
+    struct measured_bytes measured_bytes;
     uint64_t stepped;   /* the time from which a long age limit counts; see AGE_STEP_NS */
     uint64_t inherited; /* history of unknown event times was committed up to this time; 0: none */
     struct catch_up catch_up;
@@ -123,7 +123,7 @@ void retain__count_anew(struct replica *self)
     if (retain == NULL)
         return;
     samples__init(&retain->samples, self, every_ns(self));
-    restored_bytes__forget(&retain->restored_bytes);
+    measured_bytes__forget(&retain->measured_bytes);
     retain->share = budget__share(self);
     retain->inherited = machine_superseded(self->machine) > 0 ? host_time(self->host) : 0;
     uint64_t applied = versions_applied(self->versions, NULL);
@@ -161,7 +161,7 @@ void retain__deinit(struct replica *self)
         expiry__deinit(&self->retain->expiry);
         scoped__deinit(&self->retain->scoped);
         restate__deinit(&self->retain->restate);
-        restored_bytes__forget(&self->retain->restored_bytes);
+        measured_bytes__forget(&self->retain->measured_bytes);
         backfills__deinit(&self->retain->backfills);
         versions_fetch_release(self->retain->fetch);
         free(self->retain->mirrors);
@@ -280,6 +280,7 @@ void retain__applied(struct replica *self, const struct entry *entry)
     pins__applied(&self->retain->pins, entry, self);
     samples__take(&self->retain->samples, self, entry->time, self->memory_only ? step_bytes(self->retain) : UINT64_MAX);
     measure_tail(&self->retain->tail_bytes, entry, self->host->options.retain_tail_bytes);
+    measured_bytes__applied(&self->retain->measured_bytes, self, entry->time);
     self->retain->unseen_bytes += entry->body == NULL ? 0 : entry->body->size;
     /* Retention's own entries must not trigger it, however small the budget is. */
     if (self->memory_only && self->retain->unseen_bytes > step_bytes(self->retain) && watch__command(entry) != NULL) {
@@ -309,12 +310,13 @@ static uint64_t time_of_size(const struct replica *self, uint64_t now)
         limit = lower(limit, size);
         most = lower(most, size - lower(size, live));
     }
-    uint64_t time = time_of_bytes(self, most);
+    const bool promised = retain->bytes != 0 && most == retain->bytes;
+    const uint64_t time =
+        measured_bytes__cutoff(&retain->measured_bytes, self, &retain->samples, limit, most, promised);
     const struct machine_sample *last = samples__last(&retain->samples);
     /* If no history is left, a later cutoff costs none, and lets the last tombstones go. */
-    if (size != 0 && time == last->time && last->bytes == machine_superseded(self->machine))
-        time = now;
-    return restored_bytes__cutoff(&retain->restored_bytes, self, limit, most, time);
+    const bool none_left = time == last->time && last->bytes == machine_superseded(self->machine);
+    return size != 0 && none_left ? now : time;
 }
 
 /* Superseded, and not said to go yet, as far as that is known. */
@@ -341,6 +343,9 @@ struct scope_size retain__size(const struct replica *self, uint32_t owner)
                               .max_bytes = retain->expiry.max_bytes,
                               .history = samples__bytes_since(&self->retain->samples, self, cutoff),
                               .since = cutoff != 0 ? cutoff : first};
+    const struct machine_usage *usage = measured_bytes__usage(&retain->measured_bytes);
+    if (usage != NULL)
+        size.history = machine_usage_whole_history(usage, cutoff).bytes;
     (void)machine_live_bytes(self->machine, &size.live);
     return size;
 }
@@ -665,7 +670,7 @@ static void follow_scopes(struct replica *self)
     if (!scoped__follow(&retain->scoped, self))
         return;
     expiry__deinit(&retain->expiry);
-    restored_bytes__forget(&retain->restored_bytes);
+    measured_bytes__forget(&retain->measured_bytes);
     retain->expiry_epoch = retain->map_epoch;
     retain->due_ns = 0;
 }
@@ -718,7 +723,7 @@ static void decide(struct replica *self)
         if (counts[scope] > 0)
             cutoff = higher(cutoff, rules[scope][counts[scope] - 1].time);
     }
-    retain->provisional |= retain->restored_bytes.counting;
+    retain->provisional |= retain->measured_bytes.counting;
     retain->proposing = cutoff != 0 || retain->scoped.incomplete;
     if (cutoff != 0 && !missed__prepare(self, cutoff)) {
         memset(counts, 0, sizeof(counts));
@@ -867,7 +872,7 @@ void retain__turn(struct replica *self, uint64_t now)
     }
     if (due || restate__has_work(&retain->restate))
         restate__turn(&retain->restate, self, now);
-    restored_bytes__turn(&retain->restored_bytes, self, now);
+    measured_bytes__turn(&retain->measured_bytes, self, now);
     const bool current = retain->map_epoch >= machine_retention_epoch(self->machine);
     if (retain->scoped.count == 0 && !retain->scoped.incomplete)
         expiry__turn(&retain->expiry, self, current, now);

@@ -85,6 +85,15 @@ uint64_t samples__time_of(const struct samples *self, const struct replica *repl
     return samples__last(self)->time;
 }
 
+uint64_t samples__time_beyond(const struct samples *self, const struct replica *replica, uint64_t most)
+{
+    const uint64_t now = machine_superseded(replica->machine);
+    uint64_t time = 0;
+    for (uint32_t i = 0; i < self->count && now - self->items[i].bytes > most; i++)
+        time = self->items[i].time;
+    return time;
+}
+
 uint64_t samples__bytes_since(const struct samples *self, const struct replica *replica, uint64_t from)
 {
     uint64_t before = self->items[0].bytes;

@@ -36,6 +36,8 @@ static inline void samples__take(struct samples *self, const struct replica *rep
 uint64_t samples__cutoff(const struct replica *replica);
 /* The time from which on at most `most` bytes were superseded, as far as that is known. */
 uint64_t samples__time_of(const struct samples *self, const struct replica *replica, uint64_t most);
+/* The latest time from which on more than `most` bytes were superseded; 0: there is none. */
+uint64_t samples__time_beyond(const struct samples *self, const struct replica *replica, uint64_t most);
 uint64_t samples__bytes_since(const struct samples *self, const struct replica *replica, uint64_t from);
 
 #endif

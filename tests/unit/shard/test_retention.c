@@ -384,3 +384,75 @@ Test(retention_of_bytes, goes_on_where_all_nodes_begin_anew)
     version_release(&version);
     small_close();
 }
+
+#define FITTING 20U /* superseded versions */
+
+static void start_all(bool limited)
+{
+    const struct host_retention wanted = {.bytes = (uint64_t)FITTING * (VALUE_BYTES + MACHINE_VERSION_COST),
+                                          .map_epoch = 1};
+    for (uint16_t id = 1; id <= 3; id++)
+        if (!small.nodes[id].up)
+            small_start(id);
+    small_wait_leader();
+    for (uint16_t id = 1; id <= 3 && limited; id++)
+        host_group_retain(small.nodes[id].host, 1, &wanted);
+}
+
+static void put_versions(unsigned count, uint64_t pause_ns)
+{
+    static const char value[VALUE_BYTES];
+    for (unsigned i = 0; i < count; i++) {
+        small_put("key", value, sizeof(value));
+        small_run(pause_ns);
+    }
+}
+
+static void keeps_exactly_what_fits(uint64_t latest)
+{
+    const struct slice key = {"key", 3};
+    struct version version;
+    small_run(5000 * SMALL_MS);
+    struct versions *versions = small_replica(small_wait_leader())->versions;
+    cr_assert_eq(versions_by_version(versions, key, latest - FITTING, false, &version), SLUICE_OK, "too much went");
+    version_release(&version);
+    cr_assert_eq(versions_by_version(versions, key, latest - FITTING - 1, false, &version), SLUICE_GONE);
+}
+
+static void open_three(void)
+{
+    small_open(3);
+    small.options.retain_kept_ns = 2000 * SMALL_MS;
+}
+
+TestSuite(exact_bytes, .init = open_three, .fini = small_close);
+
+Test(exact_bytes, of_writes_that_are_faster_than_the_samples)
+{
+    start_all(true);
+    for (unsigned round = 1; round <= 4; round++) {
+        put_versions(53, SMALL_MS);
+        keeps_exactly_what_fits(53 * (uint64_t)round);
+    }
+}
+
+Test(exact_bytes, of_history_from_before_the_limit)
+{
+    start_all(false);
+    put_versions(53, SMALL_MS);
+    start_all(true);
+    keeps_exactly_what_fits(53);
+}
+
+Test(exact_bytes, of_history_from_before_a_restart)
+{
+    start_all(true);
+    put_versions(53, 130 * SMALL_MS);
+    for (uint16_t id = 1; id <= 3; id++)
+        small_stop(id);
+    start_all(true);
+    for (uint64_t latest = 63; latest < 70; latest++) {
+        put_versions(latest == 63 ? 10 : 1, SMALL_MS);
+        keeps_exactly_what_fits(latest);
+    }
+}
