@@ -1,6 +1,7 @@
 """Draws a site's pools from a seed, and computes which versions their policies promise to keep."""
 
 import dataclasses
+import itertools
 
 SECOND = 10**9
 VERSION_OVERHEAD = 128  # bytes that size limits add to each version
@@ -14,6 +15,16 @@ class Version:
     time: int
     digest: str | None  # None for a delete
     size: int = dataclasses.field(default=0, compare=False)
+
+
+def superseded_since(written):
+    """For each write's key and time, the bytes of the versions that it and all later writes superseded."""
+    costs, current = [], {}
+    for version in written:
+        costs.append(current.get(version.key, 0))
+        current[version.key] = version.size + VERSION_OVERHEAD
+    sums = itertools.accumulate(reversed(costs))
+    return {(version.key, version.time): total for version, total in zip(reversed(written), sums, strict=True)}
 
 
 @dataclasses.dataclass
@@ -35,7 +46,7 @@ class Pool:
         ttl = int(limits.get("ttl", "0s")[:-1]) * SECOND
         age = int(limits.get("age", "0s")[:-1]) * SECOND
         share = limits.get("bytes", limits.get("max_bytes", 0)) // self.policy["shards"]
-        successors, since = {}, 0
+        successors, since, superseded = {}, 0, superseded_since(written)
         for version in reversed(written):
             later = successors.setdefault(version.key, [])
             since += version.size + VERSION_OVERHEAD
@@ -45,7 +56,7 @@ class Pool:
                       limits.get("count") == 1 and not live,
                       ttl and version.time + ttl <= now,
                       age and not live and replaced + age <= now,
-                      "bytes" in limits and not live and since > share,
+                      "bytes" in limits and not live and superseded[version.key, replaced] > share,
                       "max_bytes" in limits and (not live or since > share))
             if not any(may_go):
                 yield version
