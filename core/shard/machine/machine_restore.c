@@ -201,6 +201,13 @@ struct taking {
     const char *why; /* not NULL: it is refused */
 };
 
+/* Before cluster level 7, a history that begins with a delete counts as complete, like that of a purged key. */
+static bool lacks_beginning(const struct version *latest, const struct version *version, const struct taking *taking)
+{
+    return latest->version == 0 && version->version > 1 &&
+           (taking->spares || (version->flags & VERSION_TOMBSTONE) == 0);
+}
+
 /* A key's history has no gaps, so its earlier versions go, as they did where the backup was made. If the shard has no
  * room for another floor, a rule takes its place. So it does in a cut, which has no history to lose. */
 static enum sluice_status drop_earlier(struct machine *self, const struct version *latest,
@@ -262,9 +269,7 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
         latest = (struct version){0};
     taking->why = refusal(self, entry, version, taking->head, &latest);
     const bool skips = taking->why == NULL && follows_gap(&latest, version, taking->head);
-    /* A history that begins with a delete is that of a purged key. */
-    taking->after_gap = skips || opens_gap(version, taking->head) ||
-                        (latest.version == 0 && version->version > 1 && (version->flags & VERSION_TOMBSTONE) == 0);
+    taking->after_gap = skips || opens_gap(version, taking->head) || lacks_beginning(&latest, version, taking);
     status = skips ? drop_earlier(self, &latest, version, taking, facts) : SLUICE_OK;
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);

@@ -62,6 +62,21 @@ def test_a_chain_that_replaces_the_root_pool_needs_an_empty_store(tmp_path):
         assert set(empty.values("")) == {"new"}
 
 
+def test_a_restored_history_that_begins_with_a_delete_reports_its_gap(tmp_path):
+    with hasty() as source, Site() as target:
+        pool(source, "p", retention={"count": 2})
+        first = source.ask("PUT", "objects/p/k", b"first").json["time_ns"]
+        source.cli("rm", "p/k")
+        source.put("p/k", b"again")
+        reads = f"objects/p/k?at={first}", f"objects?prefix=p/&at={first}"
+        wait_for(lambda: source.ask("GET", reads[0]).status == 410, 30, "retention keeps the first version")
+        pool(source, "p", retention={})
+        source.cli("backup", "--history", tmp_path)
+        target.cli("restore", tmp_path)
+        assert [each["deleted"] for each in target.ask("GET", "history/p/k").json["versions"]] == [True, False]
+        assert [target.ask("GET", read).status for read in reads] == [410, 410]
+
+
 @pytest.mark.deep
 def test_a_store_restored_from_a_cut_passes_on_all_its_versions(tmp_path):
     with Site() as first, Site() as second, Site() as third:
