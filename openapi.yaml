@@ -1118,7 +1118,7 @@ paths:
       operationId: restore
       summary: Restores one block of a backup, with its version numbers and times. Used by `sluice restore`.
       description: >-
-        Send `step=begin` without a body, then each RECORDS and CHUNK block in order, then `step=end`. Versions that
+        Send `step=begin` without a body, then each RECORDS and CHUNK block and each `vanished` NOTE in order, then `step=end`. Versions that
         already exist are skipped, so every request can be retried. The store must be empty, or hold only an earlier part of the same
         chain of backups; otherwise the answer is 409 and nothing is written. Both steps start a new history, which
         invalidates ETags and cursors. Without steps, the first block of each backup does so.

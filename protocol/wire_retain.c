@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
 #define KEY "retention" /* an operation has one */
@@ -48,7 +49,7 @@ enum sluice_status wire_retain_read(const void *data, size_t size, struct wire_r
         return SLUICE_INVALID;
     memcpy(out, data, sizeof(*out));
     *why = "retention is of a version or a kind that is not known here";
-    if (out->version != 1 || out->kind < WIRE_RETAIN_RULES || out->kind > WIRE_RETAIN_SCOPE)
+    if (out->version != 1 || out->kind < WIRE_RETAIN_RULES || out->kind > WIRE_RETAIN_VANISHED)
         return SLUICE_INVALID;
     *why = "a retention command has more than 8 rules or 64 holds, or the wrong size";
     size_t rules_size = out->rule_count * sizeof(*rules), holds_size = out->hold_count * sizeof(*holds);

@@ -11,6 +11,7 @@
 #include "core/base/crc.h"
 #include "protocol/lambda/result_origin.h"
 #include "protocol/large.h"
+#include "protocol/restored_losses.h"
 #include "protocol/wire.h"
 
 /* The latest version so far of a key that an incremental backup changes. */
@@ -158,7 +159,7 @@ static void take_note(struct backup_chain *self)
 const json_t *backup_chain_note(const struct backup_chain *self)
 {
     const json_t *note = self->file.note;
-    const char *key = backup_text(note, "key");
+    const char *key = backup_text(note, backup_note_is(note, VANISHED_NOTE) ? "folder" : "key");
     const json_t *removed = key[0] != '\0' ? of_pool(self->removed, key, strlen(key))
                                            : json_object_get(self->removed, backup_text(note, "pool"));
     return json_is_true(removed) ? NULL : note;

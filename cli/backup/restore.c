@@ -6,6 +6,7 @@
 #include "cli/backup/restore_keys.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
+#include "protocol/restored_losses.h"
 #include "protocol/restored_order.h"
 
 #define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
@@ -43,7 +44,7 @@ struct restore {
     char run[BACKUP_ID_TEXT_BYTES];
     bool unannounced;                       /* the gateway is of a release that knows no runs */
     struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
-    bool no_all_keys;                       /* the gateway is of a release that does not know that parameter */
+    bool old_gateway;                       /* it is of a release before cluster level 7 */
     struct backup_notes notes;
     struct restore_keys keys;
     struct restore_site site;
@@ -202,6 +203,7 @@ static int end_run(struct restore *self, bool final)
 
 /* --- Blocks --- */
 
+/* A gateway of an earlier release refuses `all_keys`, and notes. */
 static int post_block(struct restore *self, const struct bytes *whole, uint64_t cut, bool all_keys)
 {
     struct http_answer answer = {0};
@@ -218,7 +220,7 @@ static int post_block(struct restore *self, const struct bytes *whole, uint64_t 
                                    .quiet = {all_keys ? 400 : 0}};
     http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
     const int code = http_call(&self->common, &request, &answer);
-    self->no_all_keys = self->no_all_keys || (all_keys && answer.status == 400);
+    self->old_gateway = self->old_gateway || (all_keys && answer.status == 400);
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
@@ -231,10 +233,12 @@ static int send_block(void *arg, const struct backup_block *block, const struct 
     cli_must_status(bytes_reserve(&whole, sizeof(*block) + body->size));
     cli_must_status(bytes_append(&whole, block, sizeof(*block)));
     cli_must_status(bytes_append(&whole, body->data, body->size));
-    const bool all_keys = self->chain.all_keys && self->site.level >= RESTORED_ORDER_LEVEL && !self->no_all_keys;
-    int code = post_block(self, &whole, cut, all_keys);
-    if (all_keys && self->no_all_keys)
-        code = post_block(self, &whole, cut, false);
+    const bool is_note = block->kind == BACKUP_NOTE;
+    const bool tries_level_7 =
+        (is_note || self->chain.all_keys) && self->site.level >= RESTORED_ORDER_LEVEL && !self->old_gateway;
+    int code = tries_level_7 ? post_block(self, &whole, cut, true) : CLI_OK;
+    if (!tries_level_7 || self->old_gateway)
+        code = is_note ? CLI_OK : post_block(self, &whole, cut, false);
     bytes_free(&whole);
     return code;
 }
@@ -343,6 +347,8 @@ static int take_note(struct restore *self, const json_t *note)
                           backup_text(note, "prefix"));
     if (self->chain.file.block.kind == BACKUP_KEYS && !self->finishing)
         return restore_keys_take(&self->keys);
+    if (backup_note_is(note, VANISHED_NOTE) && !self->finishing)
+        return send_block(self, &self->chain.file.block, &self->chain.file.body, 0);
     if (!backup_note_is(note, "replaced") || self->known || self->finishing)
         return CLI_OK;
     if (pool[0] != '\0') {

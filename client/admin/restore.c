@@ -13,6 +13,7 @@
 #include "core/base/text.h"
 #include "protocol/lambda/restored.h"
 #include "protocol/lambda/result_origin.h"
+#include "protocol/restored_losses.h"
 #include "protocol/restored_order.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
@@ -172,6 +173,12 @@ static void send_command(struct part *part, void (*done)(struct ask *ask, const 
     ask__start(&part->ask);
 }
 
+static bool is_purge(const struct sluice_version *version)
+{
+    uint64_t from_time;
+    return version->deleted && purge_type_read(version->content_type, version->content_type_size, &from_time);
+}
+
 /* The next command of this shard. False: no memory. */
 static bool build(struct part *part)
 {
@@ -179,7 +186,9 @@ static bool build(struct part *part)
     size_t size = sizeof(struct wire_command), end = part->next;
     /* The comparison of each key with all before it is what the bound on their number is for. */
     while (end < part->count && end - part->next < part->most &&
-           (end == part->next || size + operation_bytes(part, &versions[part->items[end]]) <= COMMAND_BYTES) &&
+           (end == part->next ||
+            (size + operation_bytes(part, &versions[part->items[end]]) <= COMMAND_BYTES &&
+             !is_purge(&versions[part->items[part->next]]) && !is_purge(&versions[part->items[end]]))) &&
            !named_before(part, versions, part->next, end))
         size += operation_bytes(part, &versions[part->items[end++]]);
     uint8_t *at = begin_command(part, end - part->next, size);

@@ -18,6 +18,8 @@
  * ORDER_WITHOUT_TAGS only the order; see protocol/restored_order.h. RANGE_WITH_ORIGINS does more than 1. */
 void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
                         uint64_t tags_from, sluice_done done, void *arg);
+/* As sluice_backup_range, but the gap of a shared pool, even of a removed one, has that pool's name. */
+void sluice__backup_gaps(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg);
 /* As sluice_range, but with every version as it is stored: with restatements, and none marked as superseded. */
 void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done,
                           void *arg);
@@ -35,6 +37,9 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
 void sluice__restore_tagged(struct sluice_client *client, const struct sluice_call *call,
                             const struct sluice_version *versions, const uint64_t *tags, size_t count, sluice_done done,
                             void *arg);
+/* Gives the shards the body of a backup's VANISHED_NOTE. Below RESTORED_LOSSES_LEVEL, it does nothing. */
+void sluice__restore_vanished(struct sluice_client *client, const struct sluice_call *call, const char *note,
+                              size_t size, sluice_done done, void *arg);
 
 /* Has a get failed because no replica has the value? Only then does the message name the version. Other corruption may
  * yet be repaired, so a reader must not skip it. */

@@ -81,7 +81,7 @@ bool gaps__take(struct gaps *self, const struct sluice_client *client, struct sl
             break;
         (void)snprintf(shared, sizeof(shared), "%.*s", (int)view.record->key_size, view.key);
         if (shared[0] != '\0')
-            gap.pool = owner_of(client->map, shared);
+            gap.pool = self->names_removed ? shared : owner_of(client->map, shared);
         if (!gaps__merge(self, &gap))
             return false;
     }

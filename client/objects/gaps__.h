@@ -9,6 +9,7 @@
 struct gaps {
     struct sluice_gap *items;
     size_t count;
+    bool names_removed; /* a removed shared pool's gap keeps that pool's name */
 };
 
 /* Does the pool remove history? */

@@ -564,6 +564,15 @@ void sluice_backup_range(struct sluice_client *client, const struct sluice_range
     range_begin(self, request, &(struct read_cut){0});
 }
 
+void sluice__backup_gaps(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
+    if (self == NULL)
+        return;
+    self->job.skips_purged = self->names_shared = self->gaps.names_removed = true;
+    range_begin(self, request, &(struct read_cut){0});
+}
+
 void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
                         uint64_t tags_from, sluice_done done, void *arg)
 {

@@ -11,6 +11,7 @@
 #include "gateway/service/backup/archive.h"
 #include "gateway/service/backup/restore_gate.h"
 #include "protocol/json_scan.h"
+#include "protocol/restored_losses.h"
 
 #define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */
 
@@ -174,12 +175,13 @@ static bool read_begin(struct restore *self, const void *body, size_t size)
 }
 
 /* False: the note replaces a pool, and this call changes no pools. */
-static bool read_note(struct restore *self, const void *body, size_t size)
+static bool read_note(struct restore *self, const void *body, size_t size, bool *vanished)
 {
     json_auto_t *note = json_loadb(body, size, 0, NULL);
     const char *kind = json_string_value(json_object_get(note, "note"));
     if (archive_time(note, "until_ns") > self->cut_ns)
         self->cut_ns = archive_time(note, "until_ns");
+    *vanished = kind != NULL && strcmp(kind, VANISHED_NOTE) == 0;
     return kind != NULL && strcmp(kind, "replaced") != 0;
 }
 
@@ -229,7 +231,9 @@ static int take_block(struct rpc *rpc)
         status = SLUICE_INVALID;
         why = "the backup's first block has no timestamp";
     }
-    if (status == SLUICE_OK && self->block.kind == BACKUP_NOTE && !read_note(self, body, self->block.body_size)) {
+    bool vanished = false;
+    if (status == SLUICE_OK && self->block.kind == BACKUP_NOTE &&
+        !read_note(self, body, self->block.body_size, &vanished)) {
         status = SLUICE_INVALID;
         why = "this incremental backup replaces a pool; restore its chain with sluice restore";
     }
@@ -246,7 +250,8 @@ static int take_block(struct rpc *rpc)
     }
     self->has_block = false;
     self->taken += sizeof(self->block) + self->block.body_size;
-    if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS || self->block.kind == BACKUP_NOTE)
+    if (self->block.kind == BACKUP_MARK || self->block.kind == BACKUP_LAMBDAS ||
+        (self->block.kind == BACKUP_NOTE && !vanished))
         return 1;
     struct sluice_client *client = rpc->shared->service->client;
     const struct sluice_call call = rpc_call(rpc)->store;
@@ -257,6 +262,8 @@ static int take_block(struct rpc *rpc)
     }
     if (stores)
         archive_restore(client, &call, &self->block, self->sent, restored, rpc);
+    else if (vanished)
+        archive_restore_note(client, &call, &self->block, body, restored, rpc);
     else
         restore_gate_pass(client, &call, &self->gate, restored, rpc);
     return -1;

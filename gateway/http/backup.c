@@ -161,6 +161,7 @@ static void on_restored(void *arg, const struct sluice_answer *answer)
 struct restore_state {
     struct sluice_version *versions;
     struct backup_block block;
+    const uint8_t *body;
 };
 
 static void release_versions(struct request *request)
@@ -176,12 +177,15 @@ static void on_admitted(void *arg, const struct sluice_answer *answer)
     const struct restore_state *self = request->state;
     if (answer->status != SLUICE_OK)
         on_restored(request, answer);
+    else if (self->block.kind == BACKUP_NOTE)
+        archive_restore_note(request->call.service->client, &request->call.store, &self->block, self->body, on_restored,
+                             request);
     else
         archive_restore(request->call.service->client, &request->call.store, &self->block, self->versions, on_restored,
                         request);
 }
 
-/* One block of versions, checked. NULL: it has replied. */
+/* One block of versions or a note, checked. NULL: it has replied. */
 static const uint8_t *read_block(struct request *request, struct backup_block *block)
 {
     const uint8_t *data = (const uint8_t *)collect__data(&request->body);
@@ -195,8 +199,9 @@ static const uint8_t *read_block(struct request *request, struct backup_block *b
         memcpy(reader.id, block->id, sizeof(reader.id));
         status = backup_block_read(&reader, data, block, &why);
     }
-    if (status == SLUICE_OK && ((block->kind != BACKUP_RECORDS && block->kind != BACKUP_CHUNK) ||
-                                block->body_size != request->body.size - sizeof(*block))) {
+    if (status == SLUICE_OK &&
+        ((block->kind != BACKUP_RECORDS && block->kind != BACKUP_CHUNK && block->kind != BACKUP_NOTE) ||
+         block->body_size != request->body.size - sizeof(*block))) {
         status = SLUICE_INVALID;
         why = "send exactly one complete block of versions per request";
     }
@@ -217,16 +222,18 @@ static void restore_block(struct request *request, struct restore_gate *gate)
         return;
     const char *why = NULL;
     struct restore_state *self = calloc(1, sizeof(*self));
-    enum sluice_status status =
-        self == NULL ? SLUICE_MEMORY : archive_versions(&block, body, cut, &self->versions, &why);
+    enum sluice_status status = self == NULL ? SLUICE_MEMORY : SLUICE_OK;
+    if (status == SLUICE_OK && block.kind != BACKUP_NOTE)
+        status = archive_versions(&block, body, cut, &self->versions, &why);
     if (status != SLUICE_OK) {
         free(self);
         reply__problem(request, status, "%s", why != NULL ? why : "there is no memory for this request now; try again");
         return;
     }
-    if (service_flag(&request->call, "all_keys"))
+    if (block.kind == BACKUP_RECORDS && service_flag(&request->call, "all_keys"))
         archive_versions_have_all_keys(&block, self->versions);
     self->block = block;
+    self->body = body;
     request->state = self;
     request->release = release_versions;
     if (gate->step == RESTORE_LONE_BLOCK)

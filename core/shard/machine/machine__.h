@@ -240,6 +240,9 @@ void machine__live_add(struct machine *self, int64_t change);
 enum sluice_status machine__purge_key(struct machine *self, const struct version *latest,
                                       const struct version *tombstone, struct facts *facts,
                                       struct machine_outcome *outcome);
+/* Makes the floor of a purge whose tombstone is being restored as the first version of its key. */
+enum sluice_status machine__restore_purge(struct machine *self, const struct version *tombstone, uint64_t from_time,
+                                          struct facts *facts);
 /* May a purge have removed a version that was its key's latest at that time? For a pin, only the floors
  * that spare held versions count. */
 bool machine__purged_at(const struct machine *self, uint64_t time, bool pin);
@@ -253,6 +256,8 @@ enum sluice_status machine__closed_add(struct machine *self, const char *prefix,
 /* Follows what machine_restorable says through an entry, which made these versions. */
 void restore__follow(struct machine *self, const struct entry *entry, const struct version *made, uint32_t made_count,
                      struct facts *facts);
+/* Before this time, the scope may have had keys of which the backup has no version. */
+void restore__note_gap(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts);
 /* Fills `made` with what is not there yet. */
 enum sluice_status restore__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                   struct version *made, uint32_t *made_count, struct facts *facts,

@@ -102,6 +102,25 @@ static enum sluice_status admit(struct machine *self, struct slice key, struct m
     return status;
 }
 
+static enum sluice_status put_floor(struct machine *self, struct slice key, const struct floor_mark *mark,
+                                    struct facts *facts)
+{
+    enum sluice_status status = bytes_append(&facts->text, mark, sizeof(*mark));
+    if (status == SLUICE_OK)
+        status = bytes_append(&facts->text, key.data, key.size);
+    if (status != SLUICE_OK)
+        return status;
+    const struct floor *replaced = floors_find(self->versions, key);
+    if (replaced == NULL)
+        replaced = obsolete_floor(self);
+    if (replaced != NULL) {
+        floor_fact(facts, replaced->mark.revision, NULL, 0);
+        floors_remove(self->versions, replaced);
+    }
+    floor_fact(facts, mark->revision, facts->text.data, facts->text.size);
+    return floors_put(self->versions, key, mark);
+}
+
 enum sluice_status machine__purge_key(struct machine *self, const struct version *latest,
                                       const struct version *tombstone, struct facts *facts,
                                       struct machine_outcome *outcome)
@@ -119,21 +138,15 @@ enum sluice_status machine__purge_key(struct machine *self, const struct version
     if (status != SLUICE_OK || outcome->status != SLUICE_OK)
         return status;
     status = first_time(self, key, &mark.from_time);
-    if (status == SLUICE_OK)
-        status = bytes_append(&facts->text, &mark, sizeof(mark));
-    if (status == SLUICE_OK)
-        status = bytes_append(&facts->text, key.data, key.size);
-    if (status != SLUICE_OK)
-        return status;
-    const struct floor *replaced = floors_find(self->versions, key);
-    if (replaced == NULL)
-        replaced = obsolete_floor(self);
-    if (replaced != NULL) {
-        floor_fact(facts, replaced->mark.revision, NULL, 0);
-        floors_remove(self->versions, replaced);
-    }
-    floor_fact(facts, mark.revision, facts->text.data, facts->text.size);
-    return floors_put(self->versions, key, &mark);
+    return status == SLUICE_OK ? put_floor(self, key, &mark, facts) : status;
+}
+
+enum sluice_status machine__restore_purge(struct machine *self, const struct version *tombstone, uint64_t from_time,
+                                          struct facts *facts)
+{
+    const struct floor_mark mark = {
+        .number = tombstone->version, .revision = tombstone->revision, .time = tombstone->time, .from_time = from_time};
+    return put_floor(self, (struct slice){tombstone->key, tombstone->key_size}, &mark, facts);
 }
 
 struct blockers {

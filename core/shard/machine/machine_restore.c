@@ -2,11 +2,14 @@
  *
  * What a read at an old time answers then is what it answered where the backup was made, for a key's versions are taken
  * in without a gap, from the first that was kept. Repeating a part of a restore changes nothing. */
+#include <sys/param.h>
+
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/machine/machine_order.h"
 #include "core/versions/floors.h"
 #include "core/versions/readings/order.h"
+#include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
 _Static_assert(RESTORED_HELD_GAPS_MAX < FLOORS_MAX, "restored holds leave capacity for purges");
@@ -158,10 +161,28 @@ static bool opens_gap(const struct version *version, const struct wire_restored 
     return (head->flags & both) == both && is_stand_in(version);
 }
 
+/* One operation of a restore. */
+struct taking {
+    const struct wire_restored *head;
+    uint32_t lead;    /* see restored_lead */
+    bool level_7;     /* the client has seen that cluster level; see WIRE_RESTORED_SPARES */
+    bool alone;       /* in its command */
+    bool there;       /* already */
+    bool after_gap;   /* the version before it is missing */
+    bool lacks_floor; /* it is the tombstone of a purge, and the shard has no room for the floor */
+    bool crowded;     /* it must come again in a command of its own */
+    bool held;        /* it must wait for a stand-in, or for the removal of a hold */
+    const char *why;  /* not NULL: it is refused */
+};
+
 /* NULL, or why the version can't follow the key's latest one (number 0: there is none). */
 static const char *refusal(const struct machine *self, const struct entry *entry, const struct version *version,
-                           const struct wire_restored *head, const struct version *latest)
+                           const struct taking *taking, const struct version *latest)
 {
+    const struct wire_restored *head = taking->head;
+    /* A purge without a floor has set the cut to its own time, which versions of other keys can share. */
+    const bool in_gap =
+        version->time <= self->restored.cut && !(taking->level_7 && version->time == self->restored.time);
     const bool ordered = wire_restored_in_order(head);
     const bool follows = latest->version + 1 == version->version || follows_gap(latest, version, head);
     if (version->time >= entry->time)
@@ -175,7 +196,7 @@ static const char *refusal(const struct machine *self, const struct entry *entry
         (!(ordered || follows_held(self, version, head)) || !follows || latest->time >= version->time))
         return "versions between the store's latest and the backup are missing; restore the backups of a chain in "
                "their order";
-    if (ordered && (version->time < self->restored.time || (head->cut == 0 && version->time <= self->restored.cut)))
+    if (ordered && (version->time < self->restored.time || (head->cut == 0 && in_gap)))
         return "this cluster holds a later backup already; restore the earlier one first, into an empty cluster";
     return NULL;
 }
@@ -188,24 +209,11 @@ static bool came_again(const struct version *latest, const struct version *versi
            version->version > latest->version + 1 && version->time > latest->time;
 }
 
-/* One operation of a restore. */
-struct taking {
-    const struct wire_restored *head;
-    uint32_t lead;   /* see restored_lead */
-    bool spares;     /* see WIRE_RESTORED_SPARES */
-    bool alone;      /* in its command */
-    bool there;      /* already */
-    bool after_gap;  /* the version before it is missing */
-    bool crowded;    /* it must come again in a command of its own */
-    bool held;       /* it must wait for a stand-in, or for the removal of a hold */
-    const char *why; /* not NULL: it is refused */
-};
-
 /* Before cluster level 7, a history that begins with a delete counts as complete, like that of a purged key. */
 static bool lacks_beginning(const struct version *latest, const struct version *version, const struct taking *taking)
 {
     return latest->version == 0 && version->version > 1 &&
-           (taking->spares || (version->flags & VERSION_TOMBSTONE) == 0);
+           (taking->level_7 || (version->flags & VERSION_TOMBSTONE) == 0);
 }
 
 /* A key's history has no gaps, so its earlier versions go, as they did where the backup was made. If the shard has no
@@ -219,7 +227,7 @@ static enum sluice_status drop_earlier(struct machine *self, const struct versio
         return SLUICE_OK;
     if (!wire_restored_in_order(taking->head) ||
         (machine_restored_hold(self, 0, version->time) && floors_count(self->versions) >= RESTORED_HELD_GAPS_MAX)) {
-        machine__drop_history(self, machine__scope_of(self, version), version->time, taking->spares, facts);
+        machine__drop_history(self, machine__scope_of(self, version), version->time, taking->level_7, facts);
         return SLUICE_OK;
     }
     taking->crowded = !taking->alone;
@@ -238,7 +246,7 @@ static enum sluice_status close_hidden_gap(struct machine *self, const struct ve
 {
     const uint32_t flags = taking->head->flags;
     const bool contradicted = (flags & WIRE_RESTORED_IN_ORDER) != 0 && !version_is_in_order(version->flags);
-    if (!taking->spares || latest->version == 0 || wire_restored_in_order(taking->head) ||
+    if (!taking->level_7 || latest->version == 0 || wire_restored_in_order(taking->head) ||
         !machine_restored_hold(self, 0, version->time))
         return SLUICE_OK;
     if (contradicted || version_is_renumbered(latest))
@@ -246,6 +254,20 @@ static enum sluice_status close_hidden_gap(struct machine *self, const struct ve
     return contradicted ? versions_restore_order(self->versions, &(struct version){0}, version,
                                                  (flags & WIRE_RESTORED_TIED) != 0)
                         : SLUICE_OK;
+}
+
+/* The version is the first of its key. If a purge wrote it, earlier times get the results that the source gave. */
+static enum sluice_status take_first(struct machine *self, const struct version *version, struct taking *taking,
+                                     struct facts *facts)
+{
+    uint64_t from_time = 0;
+    if (!taking->level_7 || (version->flags & VERSION_TOMBSTONE) == 0 || !wire_restored_in_order(taking->head) ||
+        !purge_type_read(version->content_type, version->content_type_size, &from_time))
+        return SLUICE_OK;
+    taking->after_gap = false;
+    taking->crowded = !taking->alone;
+    taking->lacks_floor = floors_count(self->versions) >= RESTORED_PURGES_MAX;
+    return taking->crowded || taking->lacks_floor ? SLUICE_OK : machine__restore_purge(self, version, from_time, facts);
 }
 
 static enum sluice_status take(struct machine *self, const struct entry *entry, struct version *version,
@@ -267,10 +289,12 @@ static enum sluice_status take(struct machine *self, const struct entry *entry, 
         return status;
     if (status == SLUICE_NOT_FOUND)
         latest = (struct version){0};
-    taking->why = refusal(self, entry, version, taking->head, &latest);
+    taking->why = refusal(self, entry, version, taking, &latest);
     const bool skips = taking->why == NULL && follows_gap(&latest, version, taking->head);
     taking->after_gap = skips || opens_gap(version, taking->head) || lacks_beginning(&latest, version, taking);
     status = skips ? drop_earlier(self, &latest, version, taking, facts) : SLUICE_OK;
+    if (latest.version == 0 && taking->why == NULL && !taking->held)
+        status = take_first(self, version, taking, facts);
     version->flags |= latest.flags & VERSION_OBJECT_TIME;
     version->flags |= machine__ahead_flags(self, &latest, version);
     if (self->tracks_ahead && (taking->lead & ORDER_CLASS) > version_ahead_class(version->flags))
@@ -294,6 +318,14 @@ static void note(struct machine *self, const struct machine_restored *restored, 
 {
     self->restored = facts->restored = *restored;
     facts__add(facts, "B", 1, &facts->restored, sizeof(facts->restored));
+}
+
+void restore__note_gap(struct machine *self, uint32_t scope, uint64_t time, struct facts *facts)
+{
+    struct machine_restored restored = self->restored;
+    restored.cut = MAX(restored.cut, time);
+    scopes__note_cut(self, scope_bit(scope), time);
+    note(self, &restored, facts);
 }
 
 static void note_keyed_cut(struct machine *self, uint64_t cut, struct facts *facts)
@@ -322,7 +354,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
         struct version version = machine_version_restored(&view, entry, number);
         struct taking taking = {.head = wire_restored(&view),
                                 .lead = restored_lead(view.operation),
-                                .spares = (view.operation->reserved & WIRE_RESTORED_SPARES) != 0,
+                                .level_7 = (view.operation->reserved & WIRE_RESTORED_SPARES) != 0,
                                 .alone = command->operation_count == 1};
         const bool ordered = wire_restored_in_order(taking.head);
         if (machine_prefix_closed(self, view.key, view.operation->key_size)) {
@@ -356,6 +388,10 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
             restored.cut = taking.head->cut;
         if (taking.head->cut != 0 && (!ordered || taking.after_gap))
             cut_scopes |= ordered ? scope_bit(machine__scope_of(self, &version)) : UINT64_MAX;
+        if (taking.lacks_floor) {
+            restored.cut = MAX(restored.cut, version.time);
+            cut_scopes |= scope_bit(machine__scope_of(self, &version));
+        }
         if ((taking.head->flags & WIRE_RESTORED_ALL_KEYS) != 0 && taking.head->cut > keyed_cut)
             keyed_cut = taking.head->cut;
         if (ordered) {

@@ -5,6 +5,7 @@
 
 #include "core/shard/machine/machine__.h"
 #include "protocol/large.h"
+#include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
 #define RETENTION_FACT      "R"
@@ -301,6 +302,11 @@ enum sluice_status machine__apply_retain(struct machine *self, const struct entr
     if (retain.kind == WIRE_RETAIN_PIN || retain.kind == WIRE_RETAIN_UNPIN) {
         outcome->status = apply_pin(self, &retain, holds[0], facts);
         outcome->detail = sluice_status_text(outcome->status);
+        return SLUICE_OK;
+    }
+    if (retain.kind == WIRE_RETAIN_VANISHED) {
+        scope = versions_scope_of(self->versions, (struct slice){view.key, view.operation->key_size});
+        restore__note_gap(self, scope, MIN(holds[0], entry->time), facts);
         return SLUICE_OK;
     }
     if (retain.kind == WIRE_RETAIN_HOLD) {

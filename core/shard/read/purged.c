@@ -5,6 +5,8 @@
 #include "core/base/audit.h"
 #include "core/shard/read/read__.h"
 #include "core/versions/floors.h"
+#include "protocol/restored_losses.h"
+#include "protocol/stored_type.h"
 
 static bool wants(const struct host__reader *reader, const struct floor *floor)
 {
@@ -50,6 +52,26 @@ uint64_t purged__from_range(const struct replica *replica, const struct wire_que
             return floor->mark.time;
     }
     return 0;
+}
+
+struct version purged__marked(const struct replica *replica, const struct version *tombstone,
+                              char field[WIRE_STORED_TYPE_BYTES_MAX])
+{
+    const struct floor *floor = floors_find(replica->versions, (struct slice){tombstone->key, tombstone->key_size});
+    struct version marked = *tombstone;
+    if (floor == NULL || floor->mark.number != tombstone->version || floor->mark.spares_held != 0)
+        return marked;
+    char type[PURGE_TYPE_BYTES + 1];
+    struct stored_type parts = stored_type_read(tombstone->content_type, tombstone->content_type_size);
+    if (parts.type_size > 0) /* a restored one has its type already */
+        return marked;
+    purge_type_write(floor->mark.from_time, type);
+    parts.type = type;
+    parts.type_size = PURGE_TYPE_BYTES;
+    stored_type_put(&parts, field);
+    marked.content_type = field;
+    marked.content_type_size = (uint32_t)stored_type_size(&parts);
+    return marked;
 }
 
 /* A closed prefix alone is not enough: the creation of its pool may yet fail. */

@@ -155,7 +155,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
 {
     const size_t at = self->body.size;
     bool held = false, repeated = false, superseded = false;
-    char field[WIRE_STORED_TYPE_BYTES_MAX];
+    char field[WIRE_STORED_TYPE_BYTES_MAX], purge_field[WIRE_STORED_TYPE_BYTES_MAX];
     struct version marked;
     enum sluice_status status = check_repeated(self, version, &repeated);
     if (status == SLUICE_OK && !repeated && !copies(self))
@@ -183,6 +183,11 @@ static enum sluice_status take_version(struct range *self, const struct version 
         status = label_origin(self, &marked, field);
         if (status != SLUICE_OK)
             return status;
+    }
+    if ((version->flags & VERSION_TOMBSTONE) != 0 && causes__orders_wanted(self->query) &&
+        (self->query->epoch == RANGE_WITH_ORIGINS || self->query->epoch == ORDER_WITHOUT_TAGS)) {
+        marked = purged__marked(self->replica, version, purge_field);
+        version = &marked;
     }
     if (!has_room(self, version)) {
         self->full = true;
@@ -236,7 +241,7 @@ static enum sluice_status take_found(struct range *self, const struct version *v
     struct versions *versions = self->replica->versions;
     struct version whole;
     if (!range_filter_has_time(&self->filter, version->object_time) ||
-        (!self->restored && (version->flags & VERSION_TOMBSTONE) != 0 &&
+        ((version->flags & VERSION_TOMBSTONE) != 0 &&
          purged__left_behind(self->replica, version->key, version->key_size)))
         return SLUICE_OK;
     if (range_filter_is_exact(&self->filter) && version->time <= versions_cutoffs(versions, UINT64_MAX).time &&

@@ -98,6 +98,7 @@ struct archive_writer {
     uint64_t lead_ns;  /* of the backup's time over the present */
     struct emit notes; /* blocks that precede the next part */
     json_t *key_lists; /* the current pool's prefixes whose keys are still to be listed; see archive_keys.c */
+    void (*after_vanished)(struct archive_writer *self); /* see archive__ask_vanished */
     json_t *lost_keys; /* the pools that may lack keys altogether; NULL: that is not known */
 
     json_t *pins; /* not looked up yet, by key and commit timestamp; false: only parked events have the pin */
@@ -161,6 +162,8 @@ bool archive__describe_inventory(const struct archive_inventory *self, json_t *c
 bool archive__ask_inventory(struct archive_writer *writer);
 void archive__free_inventory(struct archive_inventory *self);
 
+#define PROBE_WAIT_MS 5000U /* where the backup can do without the response */
+
 /* archive_pools.c. The first three continue with archive__on_time, archive__ask_pools and archive__ask_page. */
 void archive__pin(struct archive_writer *self);
 void archive__plan_pools(struct archive_writer *self);
@@ -174,6 +177,8 @@ bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
 bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *gap);
 
 /* archive_keys.c */
+/* Notes the current pool's folders from which keys have vanished after `plan.after`, and continues with `next`. */
+void archive__ask_vanished(struct archive_writer *self, void (*next)(struct archive_writer *self));
 /* Can an incremental backup continue the current pool past this gap? */
 bool archive__lists_keys(const struct archive_writer *self, const struct sluice_gap *gap);
 /* Both continue with archive__ask_page. The second is for a pool without a gap since the previous backup. */

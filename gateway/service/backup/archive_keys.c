@@ -20,6 +20,7 @@
 #include "core/base/text.h"
 #include "gateway/service/backup/archive__.h"
 #include "protocol/map/shared_pools.h"
+#include "protocol/restored_losses.h"
 
 #define PAGE_VERSIONS  4096U
 #define CLOCK_ERROR_NS (2 * HLC_AHEAD_MAX_NS) /* between the leaders of the map and of a shard */
@@ -37,11 +38,11 @@ static bool add_if_inside(json_t *folders, const char *outer, const char *pool)
 }
 
 /* The folders of the shared pools inside a prefix, whose gaps are their own. */
-static json_t *shared_inside(const struct map_pool *host, const char *prefix)
+static json_t *shared_inside(const struct map_pool *host, const char *prefix, bool removed_too)
 {
     json_auto_t *folders = json_array();
     for (size_t i = 0; host != NULL && i < host->shared_count; i++)
-        if (!host->shared[i].removed && !add_if_inside(folders, prefix, host->shared[i].prefix))
+        if ((removed_too || !host->shared[i].removed) && !add_if_inside(folders, prefix, host->shared[i].prefix))
             return NULL;
     return json_incref(folders);
 }
@@ -131,10 +132,10 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
             json_pack("{s:s, s:o, s:o, s:o, s:o, s:b}", "pool", sluice__pool_prefix(self->client, plan->pool),
                       "since_ns", archive__time_json(plan->since), "until_ns",
                       archive__time_json(MIN(plan->gap, plan->at)), "prefix", folder_json(gap->pool), "except",
-                      shared_inside(archive__current_pool(self), gap->pool), "complete", gap->deletes);
+                      shared_inside(archive__current_pool(self), gap->pool, false), "complete", gap->deletes);
         self->notes.failed |= json_array_append_new(self->key_lists, list) != 0;
     }
-    archive__ask_page(self);
+    archive__ask_vanished(self, archive__ask_page);
 }
 
 /* Only such a pool can continue past a gap. A volatile one also loses history to its memory, whatever its limits. */
@@ -179,6 +180,42 @@ void archive__begin_keys(struct archive_writer *self)
     archive__note_gap(self, &gap, "gap");
     self->asking = true;
     sluice__range_in(self->client, &range, &(struct read_cut){0}, on_named_gaps, self);
+}
+
+static void note_vanished(struct archive_writer *self, const char *pool, uint64_t time_ns, json_t *except)
+{
+    archive__note(self, json_pack("{s:s, s:o, s:o, s:o}", "note", VANISHED_NOTE, "folder", folder_json(pool), "except",
+                                  except, "time_ns", archive__time_json(MIN(time_ns, self->plan.at))));
+}
+
+/* A cut has no history to lose, so it does not fail for lack of the response. */
+static void on_vanished(void *arg, const struct sluice_answer *answer)
+{
+    struct archive_writer *self = arg;
+    const bool unknown = answer->status != SLUICE_OK && !self->plan.ranges;
+    if (archive__over(self, unknown ? &(struct sluice_answer){.status = SLUICE_OK} : answer))
+        return;
+    if (unknown)
+        note_vanished(self, sluice__pool_prefix(self->client, self->plan.pool), self->plan.at, json_array());
+    for (const struct sluice_gap *gap = answer->gaps; gap != NULL && gap < answer->gaps + answer->gap_count; gap++)
+        if (gap->deletes)
+            note_vanished(self, gap->pool, gap->until_ns, shared_inside(archive__current_pool(self), gap->pool, true));
+    self->asking = true;
+    self->after_vanished(self);
+}
+
+void archive__ask_vanished(struct archive_writer *self, void (*next)(struct archive_writer *self))
+{
+    if (!self->plan.format_9) {
+        next(self);
+        return;
+    }
+    struct sluice_range range = gap_range(self, self->plan.after);
+    if (!self->plan.ranges)
+        range.call.timeout_ms = MIN(range.call.timeout_ms, PROBE_WAIT_MS);
+    self->after_vanished = next;
+    self->asking = true;
+    sluice__backup_gaps(self->client, &range, on_vanished, self);
 }
 
 static void on_earlier_gap(void *arg, const struct sluice_answer *answer)

@@ -13,7 +13,6 @@
 #define LEAD_FIRST_NS (250 * NS_PER_MS)
 #define LEAD_MAX_NS   (4 * NS_PER_S)
 #define PIN_WAIT_MS   10000U
-#define PROBE_WAIT_MS 5000U /* where the backup can do without the response */
 
 static void refuse(struct archive_writer *self, const struct sluice_gap *gap, const char *when)
 {
@@ -196,7 +195,7 @@ void archive__replace_pool(struct archive_writer *self, const struct sluice_gap 
 {
     archive__note_gap(self, gap, "replaced");
     self->plan.after = self->plan.gap = 0;
-    archive__ask_page(self);
+    archive__ask_vanished(self, archive__ask_page);
 }
 
 /* Keys may have vanished in a gap. An incremental backup then lists the remaining ones, or has the whole pool. */
@@ -222,12 +221,12 @@ void archive__begin_pool(struct archive_writer *self)
     plan->after = plan->since;
     plan->gap = plan->site.hold = 0;
     plan->site.cut = plan->cut;
-    if (plan->since != 0 && !is_later(self))
-        probe(self, plan->pool, on_pool_gap);
-    else if (plan->site.wanted && !plan->ranges && !is_later(self))
-        archive__begin_site_pool(self);
-    else
+    if (is_later(self))
         archive__ask_page(self);
+    else if (plan->since != 0)
+        probe(self, plan->pool, on_pool_gap);
+    else
+        archive__ask_vanished(self, plan->site.wanted && !plan->ranges ? archive__begin_site_pool : archive__ask_page);
 }
 
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)

@@ -17,6 +17,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, json_format
 from grpc_stubs import CODE, Client, fails, health_pb, pb, reflect1_pb, reflect1_rpc, reflect_pb, reflect_rpc, rpc
 
 from harness import BUILD, Cluster, Empty, Process, free_ports
+from waiting import wait_for
 
 try:
     from google.protobuf.message_factory import GetMessageClass
@@ -295,6 +296,17 @@ def test_a_backup_comes_back_into_an_empty_store():
         later = list(each.store.Backup(pb.BackupRequest(history=True), timeout=60))
         with fails((CODE.FAILED_PRECONDITION, "conflict"), "has data from another backup"):
             other.store.Restore(iter(later), timeout=60)
+
+
+def test_a_restore_keeps_the_gap_of_a_key_that_retention_removed():
+    with Empty(nodes=1, sluiced_options=("--history-ms-min", "200")) as source, Empty(nodes=1) as target:
+        each, other = (Client(f"127.0.0.1:{cluster.grpc_port}") for cluster in (source, target))
+        at = each.put("k", b"1").time_ns
+        source.cli("rm", "k")
+        source.cli("pool", "set", "/", "--policy", '{"retention": {"count": 1}}')
+        wait_for(lambda: source.http().call("GET", "/v1/history/k").status == 404, 30, "retention keeps the delete")
+        other.store.Restore(iter(list(each.store.Backup(pb.BackupRequest(history=True, whole_site=True), timeout=60))), timeout=60)
+        assert target.http().get("k", f"?at={at}").status == 410
 
 
 def test_a_snapshot_is_one_instant():

@@ -60,6 +60,11 @@ void sluice__range_in(struct sluice_client *client, const struct sluice_range *r
     sluice_range(client, request, done, arg);
 }
 
+void sluice__backup_gaps(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
+{
+    sluice_backup_range(client, request, done, arg);
+}
+
 void sluice__stored_range(struct sluice_client *client, const struct sluice_range *request, sluice_done done, void *arg)
 {
     sluice_range(client, request, done, arg);
@@ -145,6 +150,13 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
 {
     (void)site;
     sluice_list(client, request, done, arg);
+}
+
+void sluice__restore_vanished(struct sluice_client *client, const struct sluice_call *call, const char *note,
+                              size_t size, sluice_done done, void *arg)
+{
+    (void)client, (void)call, (void)note, (void)size;
+    done(arg, &(struct sluice_answer){.status = SLUICE_INVALID, .detail = "this store has no notes"});
 }
 
 void sluice__restore_tagged(struct sluice_client *client, const struct sluice_call *call,

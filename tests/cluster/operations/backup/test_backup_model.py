@@ -31,6 +31,7 @@ class Backup:
     chain: list  # the backups that it continues
     versions: dict
     pools: dict
+    created: dict
 
 
 def state(versions, at):
@@ -44,6 +45,7 @@ class Site:
         self.store = stack.enter_context(Store(options=OPTIONS))
         self.versions, self.backups = {}, []
         self.pools = self.store.pools()
+        self.created = {}  # when each pool was
         self.broken = False  # the history changed since the last backup
         self.lossy = False  # retention may have removed versions
         self.continuable = False  # the last attempt at a backup succeeded
@@ -76,6 +78,8 @@ class Site:
             answer = self.store.put_pool(prefix, retention=policy["retention"])
         assert answer.status == 200 or (answer.status, kind) == (409, "trigger"), answer.body
         self.lossy |= bool(policy.get("retention"))
+        if prefix not in self.pools:
+            self.created[prefix] = time.time_ns()
         self.pools = self.store.pools()
 
     def remove_pool(self):
@@ -110,7 +114,7 @@ class Site:
         chain = [*self.backups[-1].chain, self.backups[-1]] if kind == "since" else []
         start = chain[0].start if chain else int(manifest["cut_ns"])
         versions, pools = copy.deepcopy((self.versions, self.pools))
-        self.backups.append(Backup(int(manifest["at_ns"]), start, file, chain, versions, pools))
+        self.backups.append(Backup(int(manifest["at_ns"]), start, file, chain, versions, pools, dict(self.created)))
         self.broken = False
         self.counts[kind] += 1
         self.store.works("backup", "--verify", self.folder)
@@ -139,7 +143,7 @@ class Site:
         if self.draw.random() < 0.5 and not lacking:
             self.store, target = target, self.store
             self.versions = {key: [v for v in history if v.time <= at] for key, history in backup.versions.items()}
-            self.pools, self.broken = self.store.pools(), True
+            self.pools, self.created, self.broken = self.store.pools(), dict(backup.created), True
         target.stop()
 
     def compare(self, target, backup, at, lacking):
@@ -147,7 +151,6 @@ class Site:
         found = {o["key"]: Version(int(o["time_ns"]), o["version"], values[o["key"]]) for o in target.objects()}
         expected = state(backup.versions, at)
         assert found == {key: each for key, each in expected.items() if key in found or self.pool_of(key, backup.pools) not in lacking}
-        replaced = {name.decode() for each in [*backup.chain, backup] for name in re.findall(rb'"replaced","pool":"(.*?)"', each.file.read_bytes())}
         if at == backup.at:
             assert target.pools() == backup.pools
         for key, history in backup.versions.items():
@@ -155,12 +158,8 @@ class Site:
                 answer = target.client.get(key, f"?at={version.time}")
                 if answer.status == 200:
                     assert answer.body.decode() == version.value, (key, version)
-                elif answer.status == 404 and self.pool_of(key, backup.pools) in replaced:  # the same, before a later backup
-                    assert self.pool_of(key, backup.pools) in lacking or any(each.value is None and each.time > version.time for each in history)
-                elif answer.status == 404:  # retention purged the deleted key before the chain began
-                    created_again = any(each.number == 1 and version.time < each.time <= backup.start for each in history)
-                    assert self.lossy and version.time < backup.start
-                    assert created_again or key not in state({key: history}, backup.start)
+                elif answer.status == 404:  # as in the source, where a new pool has taken over the prefix of a removed key
+                    assert self.lossy and version.time < backup.created.get(self.pool_of(key, backup.pools), 0), (key, version)
                 else:
                     assert answer.status == 410 and (self.lossy or version.time <= backup.start), (key, version)
 

@@ -1,0 +1,35 @@
+/* What a backup says about the history that its store had lost, where no remaining version shows the loss. With it, the
+ * restored store answers GONE wherever the original did. Frozen from RESTORED_LOSSES_LEVEL on. */
+#ifndef PROTOCOL_RESTORED_LOSSES_H
+#define PROTOCOL_RESTORED_LOSSES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define RESTORED_LOSSES_LEVEL 7U
+
+/* --- Keys that vanished together with their deletes --- */
+
+/* The `note` of a backup's NOTE block that names such a folder; see docs/design/formats.md. */
+#define VANISHED_NOTE "vanished"
+
+/* A kind of wire_retain, with one time. The operation's key is a pool's prefix and a slash. Before that time, a read
+ * cannot trust the absence of a key from that pool's scope. */
+#define WIRE_RETAIN_VANISHED 6U
+
+/* --- Purges --- */
+
+/* In a backup, the tombstone of a purge has a content type that holds the `from_time` of its floor. If it is the first
+ * version of its key, the restore makes that floor again. It must be alone in its command, which is UNPROCESSABLE
+ * otherwise. */
+#define PURGE_TYPE_PREFIX "application/vnd.sluice.purge;from="
+#define PURGE_TYPE_BYTES  (sizeof(PURGE_TYPE_PREFIX) - 1 + 16)
+/* A shard that has this many floors notes a gap in the key's whole scope instead. */
+#define RESTORED_PURGES_MAX 4096U
+
+void purge_type_write(uint64_t from_time, char out[PURGE_TYPE_BYTES + 1]);
+/* Takes a content type or a stored type. False: it is another one. */
+bool purge_type_read(const char *field, size_t size, uint64_t *from_time);
+
+#endif

@@ -1,0 +1,182 @@
+"""Where the original store or its backup has lost history, the restored store says so, and nowhere else."""
+
+import struct
+
+import pytest
+from history_kit import hasty, history, pool
+from mirror_sites import Site
+from waiting import wait_for
+
+BLOCK_HEADER_BYTES = 64
+
+
+def put(site, key, value=b"1"):
+    return int(site.ask("PUT", f"objects/{key}", value).json["time_ns"])
+
+
+def statuses(site, reads):
+    return {read: site.ask("GET", read).status for read in reads}
+
+
+def limit(site, prefix, retention):
+    site.ok("PUT", f"pools/{prefix}", {"retention": retention})
+
+
+def let_vanish(site, prefix, key):
+    """Retention removes a key together with its delete, and is then lifted. Returns when the key had a value."""
+    at = put(site, key)
+    site.cli("rm", key)
+    limit(site, prefix, {"count": 1})
+    wait_for(lambda: site.ask("GET", f"history/{key}").status == 404, 30, "retention keeps the delete")
+    limit(site, prefix, {})
+    return at
+
+
+def stream_of(folder):
+    return b"".join(path.read_bytes() for path in sorted(folder.glob("*.sluice")))
+
+
+def restore(target, folder, way):
+    if way == "files":
+        target.cli("restore", folder)
+        return
+    joined = folder / "joined"
+    joined.write_bytes(stream_of(folder))
+    target.cli("restore", joined)
+
+
+@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+def test_a_key_that_retention_removed_altogether_is_gone_in_all_shards(tmp_path, options):
+    with hasty() as source, Site() as target, Site() as second:
+        pool(source, "p", shards=3)
+        pool(source, "empty")
+        at = let_vanish(source, "p", "p/k")
+        expected = {f"objects/p/k?at={at}": 410, f"objects/p/k?at={at}&clock=object": 410, f"objects?prefix=p/&at={at}": 410,
+                    f"objects?prefix=p/&at={at}&clock=object": 410, f"objects/empty/k?at={at}": 404,
+                    f"objects?prefix=empty/&at={at}": 200, "objects/p/k": 404, "objects?prefix=p/": 200}  # fmt: skip
+        assert statuses(source, expected) == expected
+        source.cli("backup", *options, tmp_path / "first")
+        for _ in range(2):
+            target.cli("restore", tmp_path / "first")
+            assert statuses(target, expected) == expected
+        target.cli("backup", *options, tmp_path / "second")
+        second.cli("restore", tmp_path / "second")
+        assert statuses(second, expected) == expected
+
+
+def test_keys_that_vanished_from_a_shared_pool_leave_its_neighbors_readable(tmp_path):
+    with hasty() as source, Site() as target:
+        pool(source, "p")
+        for key in "p/own", "p/a/k", "p/a/inner/k", "p/a/later/k", "p/b/k":
+            put(source, key)
+        for prefix in "p/a", "p/a/inner", "p/b":
+            limit(source, prefix, {"count": 100})
+        at = let_vanish(source, "p/a", "p/a/later/gone")
+        source.cli("backup", "--history", tmp_path)
+        limit(source, "p/a/later", {"count": 100})
+        source.cli("backup", "--since", tmp_path, tmp_path)
+        expected = {f"objects/p/a/later/gone?at={at}": 410, f"objects?prefix=p/a/&at={at}": 410, f"objects/p/none?at={at}": 404,
+                    f"objects?prefix=p/b/&at={at}": 200, f"objects?prefix=p/a/inner/&at={at}": 200}  # fmt: skip
+        target.cli("restore", tmp_path)
+        assert statuses(source, expected) == statuses(target, expected) == expected
+
+
+@pytest.mark.parametrize("way", ["files", pytest.param("appended", marks=pytest.mark.deep)])
+@pytest.mark.parametrize("prefix", ["p", "p/shared"])
+def test_a_key_that_came_and_vanished_between_two_backups_is_gone(tmp_path, prefix, way):
+    with hasty() as source, Site() as target:
+        pool(source, "p", shards=2)
+        put(source, "p/shared/stays")
+        limit(source, prefix, {"count": 1})
+        source.cli("backup", "--history", tmp_path)
+        key = f"{prefix}/k"
+        at = put(source, key)
+        source.cli("rm", key)
+        wait_for(lambda: source.ask("GET", f"history/{key}").status == 404, 30, "retention keeps the delete")
+        source.cli("backup", "--since", tmp_path, tmp_path)
+        restore(target, tmp_path, way)
+        expected = {f"objects/{key}?at={at}": 410, f"objects?prefix={prefix}/&at={at}": 410, "objects/p/shared/stays": 200}
+        assert statuses(source, expected) == statuses(target, expected) == expected
+
+
+def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
+    with Site() as source, Site() as target, Site() as second:
+        pool(source, "p")
+        before = put(source, "p/d/other")
+        during = put(source, "p/d/k")
+        put(source, "p/d/k")
+        put(source, "p/e/other")
+        source.cli("purge", "p/d/k")
+        after = put(source, "p/d/k", b"again")
+        expected = {f"objects/p/d/k?at={before}": 404, f"objects/p/d/k?at={during}": 410, f"objects/p/d/k?at={after - 1}": 404,
+                    f"objects/p/d/k?at={after}": 200, f"objects?prefix=p/d/&at={before}": 200, f"objects?prefix=p/d/&at={during}": 410,
+                    f"objects?prefix=p/e/&at={during}": 200, f"history/p/d/k?from={during}": 410, f"history/p/d/k?from={after}": 200,
+                    f"history?prefix=p/d/&from={during}": 410, f"history?prefix=p/e/&from={during}": 200}  # fmt: skip
+        assert statuses(source, expected) == expected
+        versions = [(each["version"], each.get("content_type")) for each in source.ask("GET", "history/p/d/k").json["versions"]]
+        for number, (original, copy) in enumerate([(source, target), (target, second)]):
+            original.cli("backup", "--history", tmp_path / str(number))
+            for _ in range(2):
+                copy.cli("restore", tmp_path / str(number))
+                assert statuses(copy, expected) == expected
+            assert [(each["version"], each.get("content_type")) for each in copy.ask("GET", "history/p/d/k").json["versions"]] == versions
+
+
+def test_a_new_pool_takes_over_a_restored_purge_without_its_tombstone(tmp_path):
+    with Site() as source, Site() as target, Site() as second:
+        put(source, "p/k")
+        source.cli("purge", "p/k")
+        source.cli("backup", "--history", tmp_path / "first")
+        target.cli("restore", tmp_path / "first")
+        pool(target, "p")
+        put(target, "p/k")
+        target.cli("backup", "--history", tmp_path / "second")
+        second.cli("restore", tmp_path / "second")
+        assert history(second, "p/k") == history(target, "p/k") and len(history(target, "p/k")) == 1
+
+
+@pytest.mark.deep
+def test_purges_beyond_the_floors_of_a_restore_are_gone_too(tmp_path):
+    with Site() as source, Site() as target:
+        pool(source, "p", kind="volatile")
+        keys = [f"p/d/{number}" for number in range(4100)]
+        for start in range(0, len(keys), 100):
+            source.ok("POST", "batch", {"operations": [{"op": "put", "key": key, "data": "eA=="} for key in keys[start : start + 100]]})
+        at = put(source, "p/stays")
+        for key in keys:
+            assert source.ask("POST", f"purge/{key}").status == 200
+        after = put(source, "p/later")
+        source.cli("backup", "--history", tmp_path)
+        target.cli("restore", tmp_path)
+        expected = {**{f"objects/{key}?at={at}": 410 for key in (keys[0], *keys[-6:])}, f"objects?prefix={keys[-1]}&at={at}": 410,
+                    f"objects/p/stays?at={at}": 200, f"objects?prefix=p/&at={after}": 200}  # fmt: skip
+        assert statuses(source, expected) == statuses(target, expected) == expected
+
+
+def test_a_restore_refuses_a_note_that_it_cannot_apply(tmp_path):
+    with hasty() as source, Site() as target:
+        pool(source, "p")
+        let_vanish(source, "p", "p/k")
+        source.cli("backup", "--history", tmp_path)
+        stream = stream_of(tmp_path)
+        start = stream.index(b'{"note":"gap"') - BLOCK_HEADER_BYTES
+        (size,) = struct.unpack_from("<I", stream, start + 32)
+        answer = target.ask("POST", "restore", stream[start : start + BLOCK_HEADER_BYTES + size])
+        assert answer.status == 400 and b"vanished" in answer.body
+
+
+def test_a_history_or_aggregate_that_starts_before_the_restored_versions_is_gone(tmp_path):
+    with Site() as source, Site() as target:
+        pool(source, "p")
+        first, _, last = (put(source, "p/k") for _ in range(3))
+        put(source, "p/once")
+        source.cli("backup", tmp_path)
+        target.cli("restore", tmp_path)
+        put(target, "p/new")
+        end = put(target, "p/k")
+        expected = {f"history/p/k?from={first}": 410, f"history/p/k?from={last - 1}&order=desc": 410, "history/p/k?from=2": 200,
+                    f"history/p/k?from={last}": 200, "history/p/k?from=3": 200, "history/p/k?from=1": 200, "history/p/k": 200,
+                    f"history/p/once?from={first}": 200, f"history/p/new?from={first}": 200, f"history/p/none?from={first}": 404,
+                    f"aggregates/p/k?step=1h&from={first}&to={end + 1}&clock=commit": 410, f"aggregates/p/k?step=1h&from={last}&to={end + 1}&clock=commit": 200}  # fmt: skip
+        assert statuses(target, expected) == expected
+        assert [each["version"] for each in target.ask("GET", "history/p/k?limit=1").json["versions"]] == [3]
