@@ -5,6 +5,7 @@
 #include "core/shard/common/common__.h"
 #include "core/shard/read/causes.h"
 #include "core/shard/read/entry_reader.h"
+#include "core/shard/read/history.h"
 #include "core/shard/read/list_scopes.h"
 #include "core/shard/read/precedence.h"
 #include "core/shard/read/purged.h"
@@ -499,8 +500,7 @@ static enum sluice_status walk_history(struct replica *self, const struct wire_q
     page->visit = visit;
     if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
         return object_time__history(self, query, values, reading_visit, page);
-    return versions_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span,
-                            reading_visit, page);
+    return history__walk(self, (struct slice){wire_query_key(query), query->key_size}, &span, reading_visit, page);
 }
 
 void pages__serve_history(struct replica *self, void *link, const struct wire_header *header,

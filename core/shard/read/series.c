@@ -12,6 +12,7 @@
 #include "core/base/audit.h"
 #include "core/base/detections.h"
 #include "core/shard/machine/machine_timing.h"
+#include "core/shard/read/history.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/superseded.h"
 #include "core/versions/readings/backdated.h"
@@ -546,7 +547,7 @@ static enum sluice_status walk(struct scan *self)
                                        .time_from = position->version != 0 ? 0 : query->time_from,
                                        .time_to = MIN(query->time_to, query->at),
                                        .values = self->with_values};
-    return versions_history(self->replica->versions, key, &span, visit, self);
+    return history__walk(self->replica, key, &span, visit, self);
 }
 
 static enum sluice_status run(struct scan *self)
