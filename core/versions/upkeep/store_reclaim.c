@@ -258,6 +258,21 @@ static void request_early(struct store *self, const struct job *job)
     store__reclaim(self);
 }
 
+/* If a get was the last user of the compacted files, RocksDB deletes them only after its next flush, which an idle or
+ * read-only node may never make. Enabling deletions makes it look for them. False: a read still uses them. */
+static bool delete_compacted_files(struct store *self)
+{
+    char *failure = NULL;
+    if (store__property(self, "rocksdb.num-live-versions") > 1)
+        return false;
+    rocksdb_disable_file_deletions(self->cold.db, &failure);
+    if (failure == NULL)
+        rocksdb_enable_file_deletions(self->cold.db, 0, &failure);
+    if (failure != NULL)
+        (void)cold__error(&self->cold, "deleting compacted files", failure);
+    return true;
+}
+
 /* False: the store closes first. */
 static bool await_replay(struct store *self)
 {
@@ -290,12 +305,15 @@ static void *reclaim_run(void *arg)
     /* Each start frees what a crash left in the value files, and what was dropped since the last request. */
     if (!job.pending)
         collect_unasked(self, &job);
-    for (;;) {
+    for (bool has_compacted = false;;) {
+        has_compacted = has_compacted && !delete_compacted_files(self);
         store__measure_space(self);
-        if (job.pending && clock_monotonic_ns() >= job.retry_at_ns)
+        if (job.pending && clock_monotonic_ns() >= job.retry_at_ns) {
             work(self, &job);
-        else if (values_collection_due(self))
+            has_compacted = true;
+        } else if (values_collection_due(self)) {
             collect_unasked(self, &job);
+        }
         request_early(self, &job);
         struct timespec until;
         (void)clock_gettime(CLOCK_MONOTONIC, &until);
