@@ -201,14 +201,15 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
     if (result == 0 && origin->hops > 0 && event->object_time_ns != event->time_ns)
         result = upstream__trace(context, timer.upstream);
     uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
-    /* The sources say nothing about the other rows of a late import. */
-    const bool follows_sources =
-        result == 0 && (recomputes || (marks & RUN_ORIGIN_AMENDS) == 0) && has_sources(context);
+    const bool follows_sources = result == 0 && has_sources(context);
+    const bool amends = !recomputes && (marks & RUN_ORIGIN_AMENDS) != 0;
     for (uint64_t start = first; result == 0 && start <= last; start += timer.timed.step) {
         timer.head.since = start;
         timer.head.due = closing_time(&timer, lateness);
-        /* An import has opened a window of the past, whose other versions are about to follow. */
-        if ((origin->hops == 0 || (marks & RUN_ORIGIN_AMENDS) != 0) && !recomputes && timer.head.due < event->time_ns)
+        /* An import has opened a window of the past, whose other versions are about to follow. The sources say nothing
+         * about those, so the window waits for them only afterwards. */
+        if ((amends && follows_sources) ||
+            ((amends || (origin->hops == 0 && !recomputes)) && timer.head.due < event->time_ns))
             timer.head.due = event->time_ns + BACKFILL_WAIT_NS;
         else if (follows_sources)
             timer.head.due = closing_time(&timer, 0);
@@ -228,7 +229,7 @@ static bool is_emptied(struct sluice_context *context, const struct lambda__time
            any.found == 0;
 }
 
-/* The pool's lateness may have been raised since the window was opened. */
+/* The pool's lateness may have been raised since the window was opened, or the window has waited only for an import. */
 enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer)
 {
     struct lambda__timer later = *timer;
@@ -240,6 +241,8 @@ enum lambda__begun lambda__window_close(struct sluice_context *context, const st
     later.head.fired = 0;
     if (later.head.due <= context->call.at || lambda__window_awaits_sources(timer))
         return is_emptied(context, timer) ? LAMBDA__SKIP : LAMBDA__CALL;
+    if (has_sources(context))
+        later.head.due = closing_time(timer, 0);
     result = lambda__timer_arm(context, &later);
     return result == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "extending a window", result);
 }

@@ -165,6 +165,25 @@ def test_a_window_closes_when_the_source_has_passed_its_end_and_not_before(store
 
 
 @pytest.mark.deep
+def test_a_window_that_an_import_opens_waits_for_the_source_instead_of_the_lateness(store, tmp_path):
+    farm = Farm(store, tmp_path, raw=BRIDGE)
+    farm.window("raw/scale", "totals/scale")
+    passed = farm.now() // S * S - 60 * S
+    pending = passed + 30 * S
+    farm.report("bridge", passed + S)
+    rows = "time,value\n" + "".join(f"{at},{number}\n" for at, number in [(passed, 1), (passed + 1, 2), (pending, 10)])
+    store.cli("import", "-", "--key", f"{farm.name}/raw/scale", "--time-column", "time", "--time-unit", "ns", "--value-column", "value", "--backfill", input=rows)
+
+    def total(version, until):
+        farm.report("bridge", until)
+        return (response := farm.client.get(f"{farm.name}/totals/scale", f"?version={version}")).status == 200 and int(response.body)
+
+    assert wait_for(lambda: total(1, passed + S), 60, "the window waits for the lateness") == 3
+    farm.write("raw/scale", 20, pending + 1)
+    assert wait_for(lambda: total(2, pending + S), 60, "the window waits for the lateness") == 30
+
+
+@pytest.mark.deep
 def test_windows_that_become_final_together_run_in_order(store, tmp_path):
     farm = Farm(store, tmp_path, raw=BRIDGE)
     farm.window("raw/scale", "totals/scale")
