@@ -3,6 +3,7 @@
 import contextlib
 import json
 import time
+import urllib.request
 
 import pytest
 import sluice
@@ -14,6 +15,7 @@ from waiting import wait_for
 
 OPTIONS = ("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)
 SECOND = 10**9
+PUT_EVENT = b"event: put\n"
 
 
 @contextlib.contextmanager
@@ -36,6 +38,20 @@ def frame(name, size, compresses):
 def stream(cluster, query):
     response = cluster.http(90).call("GET", f"/v1/history?{query}&data=true", Accept="application/x-ndjson")
     return [sluice._objects.from_json(json.loads(line)).value for line in response.body.splitlines()]
+
+
+def replay(cluster, query, count):
+    """A watch's first values. It decodes them only at the end, because a watcher that falls behind starts a new walk."""
+    received, seen = bytearray(), 0
+    with urllib.request.urlopen(f"{cluster.url}/v1/watch?{query}&data=true", timeout=90) as response:
+        while seen < count or not received.endswith(b"\n\n"):
+            start = max(len(received) - len(PUT_EVENT) + 1, 0)
+            chunk = response.read1(1 << 20)
+            assert chunk, "the watch has ended"
+            received += chunk
+            seen += received.count(PUT_EVENT, start)
+    events = (event.partition(b"data: ")[2] for event in bytes(received).split(b"\n\n") if PUT_EVENT in event)
+    return [sluice._objects.from_json(json.loads(event)).value for event in events]
 
 
 def long(*values):
@@ -113,8 +129,8 @@ def test_more_keys_than_a_walk_can_hold_do_not_make_it_read_the_whole_log(shards
             client.put(f"site/frames/{at}", frame(at, 900_000, True))
         with cold_cost_below(cluster, 3 * returned):
             assert sorted(map(int, stream(cluster, "prefix=site/results/"))) == [*range(len(puts))]
-        with cold_cost_below(cluster, 3 * returned), client.watch("site/results/", start=begin) as watch:
-            assert sorted(int(watch.poll(90).value) for _ in puts) == [*range(len(puts))]
+        with cold_cost_below(cluster, 3 * returned):
+            assert sorted(map(int, replay(cluster, f"prefix=site/results/&from={begin}", len(puts)))) == [*range(len(puts))]
 
 
 @pytest.mark.long
