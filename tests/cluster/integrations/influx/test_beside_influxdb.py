@@ -4,6 +4,7 @@ import collections
 import os
 import random
 import re
+import time
 
 import pytest
 from influx_kit import T0, series_of
@@ -38,12 +39,17 @@ def generate(rng):
     return line[:at] + rng.choice(DAMAGE) + line[at + rng.randrange(2):]
 
 
+def given(at):
+    """A line without a timestamp gets each store's own time."""
+    return "now" if abs(at - time.time_ns()) < 3600 * 10**9 else at
+
+
 def stored_by_influxdb(peer, body, name):
-    if peer.call("POST", "/write?db=peer", body).status != 204:
-        return None
+    """A quote before a string's newline makes two lines. Both stores keep a good one although they refuse the other."""
+    peer.call("POST", "/write?db=peer", body)
     for series in peer.query(f"SELECT * FROM /^{name}/ GROUP BY *", "peer"):
         (at, *values), = series["values"]
-        return (series["name"], tuple(sorted(series.get("tags", {}).items()))), at, dict(zip(series["columns"][1:], values, strict=True))
+        return (series["name"], tuple(sorted(series.get("tags", {}).items()))), given(at), dict(zip(series["columns"][1:], values, strict=True))
     return None
 
 
@@ -70,7 +76,7 @@ def test_both_store_the_same_points(db, tmp_path):
             answer = db.write(line)
             assert answer.status in (204, 400)
             results.append((line, answer.body.decode(), stored_by_influxdb(peer, line.encode(), f"m{i}_")))
-    ours = {int(found[1]): (series_of(key), at, fields) for key, at, fields in db.readings() if (found := re.match(r"m(\d+)_", key))}
+    ours = {int(found[1]): (series_of(key), given(at), fields) for key, at, fields in db.readings() if (found := re.match(r"m(\d+)_", key))}
     kinds = collections.Counter(compare(line, error, ours.get(i), theirs) for i, (line, error, theirs) in enumerate(results))
     print(*kinds.most_common(), sep="\n")
     assert not [kind for kind in kinds if kind.startswith("DIFFERENT")]

@@ -33,14 +33,14 @@ def batch(client, pool, key_bytes, value_bytes, count):
     return status, operations[0]
 
 
-def fill(client, pools, **shape):
+def fill(client, pools, has_stopped=lambda: False, **shape):
     """Writes to the pools in turn until the node refuses. Returns one acknowledged write of each batch."""
     for pool in set(pools):
         assert client.call("PUT", f"/v1/pools/{pool}", '{"shards": 1}', Content_Type="application/json").status in (200, 201)
     written = []
     for pool in itertools.cycle(pools):
         status, operation = batch(client, pool, **shape)
-        if status == 507:
+        if status == 507 or (status != 200 and has_stopped()):
             break
         assert status in (200, 429)
         written += [operation] if status == 200 else []
@@ -126,7 +126,8 @@ def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, r
     node = cluster.nodes[1]
     current, node.command[0] = node.command[0], str(released / "sluiced")
     with cluster:
-        written = fill(cluster.http(), ["kept", "gone", "gone", "gone"], **TABLES)
+        # That release stops instead of refusing if a flush finds the disk full first.
+        written = fill(cluster.http(), ["kept", "gone", "gone", "gone"], lambda: not node.running(), **TABLES)
         node.kill(signal.SIGTERM)
         before = store_bytes(disk)
         node.command[0] = current

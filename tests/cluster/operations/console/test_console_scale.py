@@ -48,6 +48,12 @@ async def put_versions(port, count):
     writer.close()
 
 
+def is_spread(cluster, number):
+    """A new leader starts ahead of the clock. Until that catches up, its timestamps are 1 ns apart, which no zoom separates."""
+    around = cluster.http().call("GET", f"/v1/history/large/meter?from={number - 4000}&limit=8000").json["versions"]
+    return all(int(later["time_ns"]) - int(earlier["time_ns"]) > 1000 for earlier, later in zip(around, around[200:], strict=False))
+
+
 @pytest.mark.long
 def test_a_key_of_100000_versions(page, large):
     async def fill():
@@ -59,14 +65,15 @@ def test_a_key_of_100000_versions(page, large):
     page.see("#plot .note", f"Minimum and maximum of {COUNT:,} numbers")
     highs, lows = page.run(BAND)
     assert (min(lows), max(highs)) == (0, 999) and 100 < len(highs) <= 502
-    page.fill("#goto", "54321", enter=True)
-    page.see("#value .facts", "54,321")
-    assert page.texts("#value .figure") == [large.http().get("large/meter", "?version=54321").body.decode().strip()]
+    chosen = next(number for number in (54321, 24321, 84321) if is_spread(large, number))
+    page.fill("#goto", str(chosen), enter=True)
+    page.see("#value .facts", f"{chosen:,}")
+    assert page.texts("#value .figure") == [large.http().get("large/meter", f"?version={chosen}").body.decode().strip()]
     page.focus("#slider")
     page.press(*"+" * 9)
     page.see("#plot .note", "versions.")
-    exact = page.until(lambda: page.run(PLOTTED), lambda found: 54321 in found)
+    exact = page.until(lambda: page.run(PLOTTED), lambda found: chosen in found)
     assert exact == list(range(exact[0], exact[-1] + 1))
     page.press("ARROW_RIGHT")
-    page.see("#value .facts", "54,322")
+    page.see("#value .facts", f"{chosen + 1:,}")
     assert elements(page) < 1500
