@@ -170,7 +170,8 @@ def test_a_window_that_an_import_opens_waits_for_the_source_instead_of_the_laten
     farm.window("raw/scale", "totals/scale")
     passed = farm.now() // S * S - 60 * S
     pending = passed + 30 * S
-    farm.report("bridge", passed + S)
+    farm.write("raw/other", 0, passed)
+    wait_for(lambda: farm.report("bridge", passed + S) or read(farm, "raw/other", passed + S) == (b"0", True), 30, "it does not become final")
     rows = "time,value\n" + "".join(f"{at},{number}\n" for at, number in [(passed, 1), (passed + 1, 2), (pending, 10)])
     store.cli("import", "-", "--key", f"{farm.name}/raw/scale", "--time-column", "time", "--time-unit", "ns", "--value-column", "value", "--backfill", input=rows)
 
