@@ -7,12 +7,21 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct json_t;
+
 #define RESTORED_LOSSES_LEVEL 7U
 
 /* --- Keys that vanished together with their deletes --- */
 
 /* The `note` of a backup's NOTE block that names such a folder; see docs/design/formats.md. */
 #define VANISHED_NOTE "vanished"
+/* True in the BEGIN document of a backup that has all such notes. */
+#define VANISHED_NOTED "notes_vanished"
+
+/* The list of the notes that any other backup may lack. Its pools' policies and gaps are all the evidence, so the list
+ * errs toward GONE. `gaps` has, by pool, the `until_ns` of the last note as an integer. Give the notes to the shards
+ * after the backup's versions. NULL: no memory. */
+struct json_t *vanished_presume(const struct json_t *begin, const struct json_t *gaps);
 
 /* A kind of wire_retain, with one time. The operation's key is a pool's prefix and a slash. Before that time, a read
  * cannot trust the absence of a key from that pool's scope. */

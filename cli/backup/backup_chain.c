@@ -156,13 +156,17 @@ static void take_note(struct backup_chain *self)
         presume_deleted(self);
 }
 
-const json_t *backup_chain_note(const struct backup_chain *self)
+bool backup_chain_heeds(const struct backup_chain *self, const json_t *note)
 {
-    const json_t *note = self->file.note;
     const char *key = backup_text(note, backup_note_is(note, VANISHED_NOTE) ? "folder" : "key");
     const json_t *removed = key[0] != '\0' ? of_pool(self->removed, key, strlen(key))
                                            : json_object_get(self->removed, backup_text(note, "pool"));
-    return json_is_true(removed) ? NULL : note;
+    return !json_is_true(removed);
+}
+
+const json_t *backup_chain_note(const struct backup_chain *self)
+{
+    return backup_chain_heeds(self, self->file.note) ? self->file.note : NULL;
 }
 
 /* In a history with notes, each pool has a cut of its own, and a block has versions of one pool. */

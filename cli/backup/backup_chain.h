@@ -41,7 +41,9 @@ void backup_chain_close(struct backup_chain *self);
 /* Reads all of a chain of files. With `lambdas`, their files must be complete. `notes` may be NULL. Returns
  * the time of the last backup, or 0 after a complaint. */
 uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct backup_notes *notes);
-/* The current block's note, if it concerns what is restored; else NULL. */
+/* Does this note of the current backup concern what is restored? */
+bool backup_chain_heeds(const struct backup_chain *self, const json_t *note);
+/* The current block's note, if it does; else NULL. */
 const json_t *backup_chain_note(const struct backup_chain *self);
 /* The current block is KEYS. Does its list cover this key? */
 bool backup_chain_lists(const struct backup_chain *self, const char *key, size_t size);

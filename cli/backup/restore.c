@@ -220,7 +220,10 @@ static int post_block(struct restore *self, const struct bytes *whole, uint64_t 
                                    .quiet = {all_keys ? 400 : 0}};
     http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
     const int code = http_call(&self->common, &request, &answer);
-    self->old_gateway = self->old_gateway || (all_keys && answer.status == 400);
+    if (all_keys && answer.status == 400 && strstr(cli_text(&answer.body), "all_keys") != NULL)
+        self->old_gateway = true;
+    else if (all_keys && answer.status == 400)
+        http_complain(&self->common, &request, &answer, CURLE_OK);
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
@@ -240,6 +243,24 @@ static int send_block(void *arg, const struct backup_block *block, const struct 
     if (!tries_level_7 || self->old_gateway)
         code = is_note ? CLI_OK : post_block(self, &whole, cut, false);
     bytes_free(&whole);
+    return code;
+}
+
+static int send_presumed_notes(struct restore *self)
+{
+    const struct backup_chain *chain = &self->chain;
+    json_auto_t *notes = cli_must(vanished_presume(chain->file.begin, chain->gaps));
+    int code = CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < json_array_size(notes); i++) {
+        if (!backup_chain_heeds(chain, json_array_get(notes, i)))
+            continue;
+        char *text = cli_must(json_dumps(json_array_get(notes, i), JSON_COMPACT));
+        const struct bytes body = {.data = (uint8_t *)text, .size = strlen(text)};
+        const struct backup_block block =
+            backup_block_make(BACKUP_NOTE, chain->file.block.id, chain->file.block.number, text, body.size, 0);
+        code = send_block(self, &block, &body, 0);
+        free(text);
+    }
     return code;
 }
 
@@ -347,8 +368,13 @@ static int take_note(struct restore *self, const json_t *note)
                           backup_text(note, "prefix"));
     if (self->chain.file.block.kind == BACKUP_KEYS && !self->finishing)
         return restore_keys_take(&self->keys);
-    if (backup_note_is(note, VANISHED_NOTE) && !self->finishing)
-        return send_block(self, &self->chain.file.block, &self->chain.file.body, 0);
+    if (backup_note_is(note, VANISHED_NOTE) && !self->finishing) {
+        const int code = send_block(self, &self->chain.file.block, &self->chain.file.body, 0);
+        if (self->site.level < RESTORED_LOSSES_LEVEL || self->old_gateway)
+            restore_site_omit(&self->site, "the record of keys that retention had removed: it needs cluster level 7 "
+                                           "and its gateway");
+        return code;
+    }
     if (!backup_note_is(note, "replaced") || self->known || self->finishing)
         return CLI_OK;
     if (pool[0] != '\0') {
@@ -380,6 +406,8 @@ static int take_blocks(struct restore *self)
             self->lambdas.mark = (char)file->body.data[0];
         else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
             backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
+        else if (file->block.kind == BACKUP_END && !self->only_lambdas)
+            code = send_presumed_notes(self);
         else if ((file->block.count > 0 || self->chain.chunk_wanted) && !self->only_lambdas)
             code = send_versions(self, file);
     }

@@ -12,6 +12,7 @@
 #include "gateway/service/backup/restore_gate.h"
 #include "protocol/json_scan.h"
 #include "protocol/restored_losses.h"
+#include "protocol/wire.h"
 
 #define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */
 
@@ -129,6 +130,8 @@ struct restore {
     uint64_t cut_ns, versions;
     struct sluice_version *sent; /* the store has them; NULL: none */
     struct restore_gate gate;    /* each backup of the stream is one run */
+    json_t *begin, *gaps;        /* of the current backup, for vanished_presume */
+    json_t *presumed;            /* at its end, the notes that are still to be sent */
     bool waiting;                /* for the store */
     bool gone;
 };
@@ -137,31 +140,42 @@ static void restore_release(void *state)
 {
     struct restore *self = state;
     free(self->sent);
+    json_decref(self->begin);
+    json_decref(self->gaps);
+    json_decref(self->presumed);
     bytes_free(&self->parts);
     free(self);
 }
 
-/* The short members of a backup's beginning. Its list of pools and lambdas can be long, and is not parsed. */
-static json_t *begin_texts(struct json_text rest)
+static struct json_text member_of(struct json_text object, const char *name)
 {
-    enum { ITEMS_MAX = 256, TEXT_BYTES_MAX = 256 };
-    json_t *texts = json_object();
-    struct json_text item = json_scan_token(&rest), name = item;
-    for (unsigned count = 0; count < ITEMS_MAX && (item = json_scan_value(&rest)).size > 0; count++, name = item) {
-        if (*item.data != ':' || *name.data != '"' || name.size > TEXT_BYTES_MAX)
-            continue;
-        const struct json_text value = json_scan_value(&rest);
-        if (value.size <= TEXT_BYTES_MAX)
-            (void)json_object_setn_new(texts, name.data + 1, name.size - 2,
-                                       json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL));
+    (void)json_scan_token(&object);
+    for (struct json_text item, before = {0}; (item = json_scan_value(&object)).size > 0; before = item)
+        if (*item.data == ':' && before.size == strlen(name) + 2 && memcmp(before.data + 1, name, strlen(name)) == 0)
+            return json_scan_value(&object);
+    return (struct json_text){"", 0};
+}
+
+/* A backup's beginning can be long, so only these members are parsed. */
+static json_t *parse_members(struct json_text object, const char *const *names)
+{
+    json_t *members = json_object();
+    for (; *names != NULL; names++) {
+        const struct json_text value = member_of(object, *names);
+        if (json_scan_fits(value, JSON_SCAN_VALUES_MAX))
+            (void)json_object_set_new(members, *names, json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL));
     }
-    return texts;
+    return members;
 }
 
 /* The time of the cut that a backup begins with; false: its beginning says none. */
 static bool read_begin(struct restore *self, const void *body, size_t size)
 {
-    json_t *begin = begin_texts((struct json_text){body, size});
+    static const char *const outer[] = {"kind", "since", "at_ns", "cut_ns", "notes", VANISHED_NOTED, NULL};
+    static const char *const inner[] = {"pools", "shared_pools", NULL};
+    const struct json_text text = {body, size};
+    json_t *begin = parse_members(text, outer);
+    (void)json_object_set_new(begin, "content", parse_members(member_of(text, "content"), inner));
     const char *cut = json_string_value(json_object_get(begin, "cut_ns"));
     const char *since = json_string_value(json_object_get(begin, "since"));
     if (cut != NULL)
@@ -170,7 +184,10 @@ static bool read_begin(struct restore *self, const void *body, size_t size)
         (struct restore_gate){.step = RESTORE_BEGIN, .until_ns = archive_time(begin, "at_ns"), .skip_unrecorded = true};
     backup_id_text(self->block.id, self->gate.backup);
     snprintf(self->gate.since, sizeof(self->gate.since), "%s", since != NULL ? since : "");
-    json_decref(begin);
+    json_decref(self->begin);
+    json_decref(self->gaps);
+    self->begin = begin;
+    self->gaps = json_object();
     return cut != NULL;
 }
 
@@ -181,6 +198,9 @@ static bool read_note(struct restore *self, const void *body, size_t size, bool 
     const char *kind = json_string_value(json_object_get(note, "note"));
     if (archive_time(note, "until_ns") > self->cut_ns)
         self->cut_ns = archive_time(note, "until_ns");
+    const char *pool = json_string_value(json_object_get(note, "pool"));
+    if (pool != NULL && json_object_size(self->gaps) < JSON_SCAN_VALUES_MAX && strlen(pool) <= WIRE_KEY_BYTES_MAX)
+        (void)json_object_set_new(self->gaps, pool, json_integer((json_int_t)archive_time(note, "until_ns")));
     *vanished = kind != NULL && strcmp(kind, VANISHED_NOTE) == 0;
     return kind != NULL && strcmp(kind, "replaced") != 0;
 }
@@ -204,6 +224,31 @@ static void restored(void *arg, const struct sluice_answer *answer)
     } else {
         self->versions += self->block.count;
         restore_on(rpc);
+    }
+}
+
+/* Sends the presumed notes one after another, and then ends the run. */
+static void end_backup(void *arg, const struct sluice_answer *answer)
+{
+    struct rpc *rpc = arg;
+    struct restore *self = rpc->state;
+    struct sluice_client *client = rpc->shared->service->client;
+    if (self->gone || answer->status != SLUICE_OK) {
+        restored(rpc, answer);
+        return;
+    }
+    const struct sluice_call call = rpc_call(rpc)->store;
+    char *note = json_dumps(json_array_get(self->presumed, 0), JSON_COMPACT);
+    if (note != NULL) {
+        (void)json_array_remove(self->presumed, 0);
+        archive_restore_note(client, &call, note, strlen(note), end_backup, rpc);
+        free(note);
+    } else if (self->presumed == NULL || json_array_size(self->presumed) > 0) {
+        restored(rpc, &(struct sluice_answer){.status = SLUICE_MEMORY, .detail = sluice_status_text(SLUICE_MEMORY)});
+    } else {
+        self->gate.step = RESTORE_END;
+        memcpy(self->gate.last, self->gate.backup, sizeof(self->gate.last));
+        restore_gate_pass(client, &call, &self->gate, restored, rpc);
     }
 }
 
@@ -257,15 +302,16 @@ static int take_block(struct rpc *rpc)
     const struct sluice_call call = rpc_call(rpc)->store;
     self->waiting = true;
     if (self->block.kind == BACKUP_END) {
-        self->gate.step = RESTORE_END;
-        memcpy(self->gate.last, self->gate.backup, sizeof(self->gate.last));
-    }
-    if (stores)
+        json_decref(self->presumed);
+        self->presumed = vanished_presume(self->begin, self->gaps);
+        end_backup(rpc, &(struct sluice_answer){.status = SLUICE_OK});
+    } else if (stores) {
         archive_restore(client, &call, &self->block, self->sent, restored, rpc);
-    else if (vanished)
-        archive_restore_note(client, &call, &self->block, body, restored, rpc);
-    else
+    } else if (vanished) {
+        archive_restore_note(client, &call, body, self->block.body_size, restored, rpc);
+    } else {
         restore_gate_pass(client, &call, &self->gate, restored, rpc);
+    }
     return -1;
 }
 

@@ -178,8 +178,8 @@ static void on_admitted(void *arg, const struct sluice_answer *answer)
     if (answer->status != SLUICE_OK)
         on_restored(request, answer);
     else if (self->block.kind == BACKUP_NOTE)
-        archive_restore_note(request->call.service->client, &request->call.store, &self->block, self->body, on_restored,
-                             request);
+        archive_restore_note(request->call.service->client, &request->call.store, self->body, self->block.body_size,
+                             on_restored, request);
     else
         archive_restore(request->call.service->client, &request->call.store, &self->block, self->versions, on_restored,
                         request);

@@ -54,9 +54,9 @@ void archive_versions_have_all_keys(const struct backup_block *block, struct slu
 /* Gives them to the store. */
 void archive_restore(struct sluice_client *client, const struct sluice_call *call, const struct backup_block *block,
                      const struct sluice_version *versions, sluice_done done, void *arg);
-/* The same for a NOTE block that says where keys have vanished. Any other one is INVALID. */
-void archive_restore_note(struct sluice_client *client, const struct sluice_call *call,
-                          const struct backup_block *block, const void *body, sluice_done done, void *arg);
+/* The same for the body of a NOTE block that says where keys have vanished. Any other one is INVALID. */
+void archive_restore_note(struct sluice_client *client, const struct sluice_call *call, const void *body, size_t size,
+                          sluice_done done, void *arg);
 #define ARCHIVE_FAILURE_BYTES 1536
 /* Why the store did not take versions, with the key that it names. */
 const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES]);

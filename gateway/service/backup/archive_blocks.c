@@ -7,6 +7,7 @@
 #include "protocol/lambda/restored.h"
 #include "protocol/large.h"
 #include "protocol/map/shared_pools.h"
+#include "protocol/restored_losses.h"
 #include "protocol/restored_order.h"
 
 /* Room for the header of a block, whose body is appended next. */
@@ -129,7 +130,6 @@ void archive__put_objects(struct archive_writer *self, const struct sluice_answe
     archive__block_close(self, out, at, kind, versions ? (uint32_t)answer->object_count : 0);
 }
 
-/* The pools and, if they were asked for, the definitions of lambdas. */
 /* A backup's versions and notes go by the pools that have shards. The shared ones get a list of their own. */
 static bool separate_shared_pools(const struct map *map, json_t *content)
 {
@@ -146,6 +146,7 @@ static bool separate_shared_pools(const struct map *map, json_t *content)
     return json_array_size(shared) == 0 || json_object_set(content, "shared_pools", shared) == 0;
 }
 
+/* The pools and, if they were asked for, the definitions of lambdas. */
 static void put_content(const struct archive_writer *self, const char *pools, struct emit *out)
 {
     json_t *content = json_loads(pools, 0, NULL);
@@ -179,6 +180,7 @@ void archive__put_begin(struct archive_writer *self, const char *pools, struct e
     emit_text(out, "\",\"history\":\"");
     emit_u64(out, self->plan.history);
     emit_text(out, self->plan.by_pool && self->plan.notes ? "\",\"notes\":true" : "\"");
+    emit_text(out, self->plan.format_9 ? ",\"" VANISHED_NOTED "\":true" : "");
     emit_text(out, ",\"content\":");
     put_content(self, pools, out);
     emit_char(out, '}');

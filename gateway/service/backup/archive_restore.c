@@ -68,10 +68,10 @@ void archive_restore(struct sluice_client *client, const struct sluice_call *cal
                                arg);
 }
 
-void archive_restore_note(struct sluice_client *client, const struct sluice_call *call,
-                          const struct backup_block *block, const void *body, sluice_done done, void *arg)
+void archive_restore_note(struct sluice_client *client, const struct sluice_call *call, const void *body, size_t size,
+                          sluice_done done, void *arg)
 {
-    sluice__restore_vanished(client, call, body, block->body_size, done, arg);
+    sluice__restore_vanished(client, call, body, size, done, arg);
 }
 
 const char *archive_failure(const struct sluice_answer *answer, char out[ARCHIVE_FAILURE_BYTES])

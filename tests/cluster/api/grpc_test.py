@@ -298,14 +298,15 @@ def test_a_backup_comes_back_into_an_empty_store():
             other.store.Restore(iter(later), timeout=60)
 
 
-def test_a_restore_keeps_the_gap_of_a_key_that_retention_removed():
+@pytest.mark.parametrize("options", [{}, {"history": True}, {"history": True, "whole_site": True}], ids="-".join)
+def test_a_restore_keeps_the_gap_of_a_key_that_retention_removed(options):
     with Empty(nodes=1, sluiced_options=("--history-ms-min", "200")) as source, Empty(nodes=1) as target:
         each, other = (Client(f"127.0.0.1:{cluster.grpc_port}") for cluster in (source, target))
         at = each.put("k", b"1").time_ns
         source.cli("rm", "k")
         source.cli("pool", "set", "/", "--policy", '{"retention": {"count": 1}}')
         wait_for(lambda: source.http().call("GET", "/v1/history/k").status == 404, 30, "retention keeps the delete")
-        other.store.Restore(iter(list(each.store.Backup(pb.BackupRequest(history=True, whole_site=True), timeout=60))), timeout=60)
+        other.store.Restore(iter(list(each.store.Backup(pb.BackupRequest(**options), timeout=60))), timeout=60)
         assert target.http().get("k", f"?at={at}").status == 410
 
 

@@ -3,7 +3,7 @@
 import struct
 
 import pytest
-from history_kit import hasty, history, pool
+from history_kit import hasty, history, pool, use_programs
 from mirror_sites import Site
 from waiting import wait_for
 
@@ -97,6 +97,87 @@ def test_a_key_that_came_and_vanished_between_two_backups_is_gone(tmp_path, pref
         restore(target, tmp_path, way)
         expected = {f"objects/{key}?at={at}": 410, f"objects?prefix={prefix}/&at={at}": 410, "objects/p/shared/stays": 200}
         assert statuses(source, expected) == statuses(target, expected) == expected
+
+
+def lose(site, key):
+    at = put(site, key)
+    site.cli("rm", key)
+    wait_for(lambda: site.ask("GET", f"history/{key}").status == 404, 30, "retention keeps the delete")
+    return at
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+def test_the_backup_of_an_earlier_release_gives_no_absence_that_retention_may_have_caused(tmp_path, release, options):
+    with use_programs(hasty(), release.build) as source, Site() as target:
+        pool(source, "p", shards=3, retention={"count": 1})
+        pool(source, "empty", retention={"count": 5})
+        if options:  # In a cut, any key would tell its shard of the gap.
+            put(source, "p/stays")
+        at = lose(source, "p/k")
+        expected = {f"objects/p/k?at={at}": 410, f"objects?prefix=p/&at={at}": 410, f"objects/empty/k?at={at}": 404,
+                    f"objects?prefix=empty/&at={at}": 200, "objects/p/k": 404, "objects?prefix=p/": 200}  # fmt: skip
+        assert statuses(source, expected) == expected
+        source.cli("backup", *options, tmp_path, build=release.build)
+        for _ in range(2):
+            target.cli("restore", tmp_path)
+            assert statuses(target, expected) == expected
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("way", ["files", "appended"])
+def test_a_chain_of_the_last_release_cuts_only_the_pools_that_can_have_lost_keys(tmp_path, released_6, way):
+    with use_programs(hasty(), released_6) as source, Site() as target:
+        pool(source, "p", shards=2)
+        pool(source, "p/apart")
+        pool(source, "lifted", shards=2)
+        for key in "p/own", "p/a/k", "p/a/inner/k", "p/b/k":
+            put(source, key)
+        for prefix, count in ("p/a", 1), ("p/a/inner", 100), ("p/b", 100):
+            limit(source, prefix, {"count": count})
+        first = let_vanish(source, "lifted", "lifted/k")
+        source.cli("backup", "--history", tmp_path, build=released_6)
+        at = lose(source, "p/a/gone")
+        source.cli("backup", "--since", tmp_path, tmp_path, build=released_6)
+        expected = {f"objects/lifted/k?at={first}": 410, f"objects/p/a/gone?at={at}": 410, f"objects?prefix=p/a/&at={at}": 410,
+                    f"objects/p/none?at={at}": 404, f"objects?prefix=p/b/&at={at}": 200, f"objects?prefix=p/a/inner/&at={at}": 200,
+                    f"objects?prefix=p/apart/&at={at}": 200, f"objects?prefix=lifted/&at={at}": 200}  # fmt: skip
+        restore(target, tmp_path, way)
+        assert statuses(source, expected) == statuses(target, expected) == expected
+
+
+def test_a_backup_of_this_release_cuts_no_pool_on_suspicion(tmp_path):
+    with Site() as source, Site() as target:
+        pool(source, "p", retention={"count": 1})
+        at = put(source, "other")
+        source.cli("backup", tmp_path)
+        target.cli("restore", tmp_path)
+        assert target.ask("GET", f"objects?prefix=p/&at={at}").status == 200
+
+
+@pytest.mark.deep
+def test_a_restore_through_an_earlier_gateway_says_that_it_leaves_the_notes_out(tmp_path, released_6):
+    target = Site()
+    target.gateway.command[0] = str(released_6 / "sluice-gateway")
+    with hasty() as source, target:
+        pool(source, "p")
+        let_vanish(source, "p", "p/k")
+        put(source, "p/stays")
+        source.cli("backup", "--history", tmp_path)
+        assert "the record of keys that retention had removed" in target.cli("restore", tmp_path).stderr
+        assert history(target, "p/stays") == history(source, "p/stays")
+
+
+@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+def test_a_key_that_was_only_deleted_is_not_absent_before_its_delete(tmp_path, options):
+    with Site() as source, Site() as target:
+        pool(source, "p", shards=2)
+        at = put(source, "p/k")
+        source.cli("rm", "p/k")
+        source.cli("backup", *options, tmp_path)
+        target.cli("restore", tmp_path)
+        reads = f"objects/p/k?at={at}", f"objects?prefix=p/&at={at}"
+        assert set(statuses(target, reads).values()) == {200 if options else 410}
 
 
 def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
