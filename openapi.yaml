@@ -4315,7 +4315,8 @@ components:
     Outdated:
       description: >-
         The lambdas whose results no longer match their inputs, as far as the token may see them. Absent if there are
-        none. To recompute them, patch each in this order with its `from` and `to`, and `"replace": true`.
+        none. To recompute them, patch each one without an `obstacle` in this order with its `from` and `to`, and
+        `"replace": true`.
       type: array
       items:
         type: object
@@ -4328,6 +4329,7 @@ components:
           later_stages: {description: The lambdas that follow by themselves., type: array, items: {type: string}}
           command: {description: The same for a shell., type: string}
           obstacle: {description: "Instead of `command`: why its results cannot be replaced.", type: string}
+          unknown_outputs: {description: "With `obstacle`: the lambda has written nothing yet, so the list may lack the lambdas behind it. Once it has written, their status has `outdated`.", type: boolean}
     LambdaDryRun:
       type: object
       required: [name, settings, current, registrations]

@@ -70,8 +70,8 @@ static void check_outdated(struct findings *out, const json_t *lambdas)
         const json_t *each = json_array_get(list, i);
         const bool has_command = *member_text(each, "command") != '\0';
         findings_add(out, has_command ? FINDING_WARNING : FINDING_NOTE, "lambdas",
-                     "results of %s since %s may lack inputs that an earlier stage wrote too late",
-                     member_text(each, "lambda"), member_text(each, "from"));
+                     "results of %s since %s may lack inputs that were written too late", member_text(each, "lambda"),
+                     member_text(each, "from"));
         if (has_command)
             findings_advise(out, "`%s` recomputes them.", member_text(each, "command"));
         else

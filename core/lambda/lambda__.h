@@ -26,6 +26,7 @@
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
+#include "protocol/lambda/outdated.h"
 
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */
 #define LAMBDA__EXTRA_IDLE_NS (5 * NS_PER_S)   /* an additional thread leaves after so long without work */
@@ -198,7 +199,6 @@ struct lambda__unfired {
     enum sluice_status status;
 };
 
-/* What belongs to a name over all its versions. Lives as long as the host. */
 /* The lowest event times of the results that later stages may not have waited for; 0: there is none. */
 struct lambda__unawaited {
     uint64_t new_from, new_at; /* at keys that the lambda had not written before, and when the first run had ended */
@@ -206,6 +206,17 @@ struct lambda__unawaited {
     uint64_t passed_from;      /* of events that had been parked, or had waited too long for the lambda to run */
 };
 
+/* What the response to an import could know about a lambda's outputs, and the results for which it did not know all. */
+struct lambda__unadvised {
+    struct json_t *listed; /* a copy of the map's; NULL before the first map */
+    struct json_t *former; /* those before the last changes, which gateways may have used up to `former_until` */
+    uint64_t former_until;
+    uint64_t imported_at; /* the earliest origin of such results since the last look; 0: there is none */
+    struct outdated_results results;
+    uint64_t look_ns; /* monotonic: the next look is not before */
+};
+
+/* What belongs to a name over all its versions. Lives as long as the host. */
 struct lambda__slot {
     struct lambda__slot *next;
     struct lambda_host *host;
@@ -242,10 +253,11 @@ struct lambda__slot {
     uint64_t throttled_ns;           /* when the event that was throttled last may begin */
     struct lambda__branching branching;
     struct lambda__unfired unfired;
-    struct json_t *outputs;                 /* what it has written on this node; see protocol/lambda/stages.h */
-    bool has_unlisted_outputs;              /* the map lacks some of that */
-    uint64_t outputs_ns;                    /* monotonic: they are not sent again before */
-    struct lambda__unawaited unawaited;     /* since the last look; see watermarks/missed__.h */
+    struct json_t *outputs;             /* what it has written on this node; see protocol/lambda/stages.h */
+    bool has_unlisted_outputs;          /* the map lacks some of that */
+    uint64_t outputs_ns;                /* monotonic: they are not sent again before */
+    struct lambda__unawaited unawaited; /* since the last look; see watermarks/missed__.h */
+    struct lambda__unadvised unadvised;
     struct json_t *suspects;                /* as found there, until they are marked; may be NULL */
     char awaited[LAMBDA__AWAITED_BYTES];    /* what its joins last waited for, other than a lateness; may be empty */
     uint32_t graph_crc;                     /* of the document that they follow */

@@ -20,7 +20,10 @@ void lambda__slot_clear(struct lambda__slot *slot)
     slot->last_failure[0] = slot->awaited[0] = '\0';
     json_decref(slot->outputs);
     json_decref(slot->suspects);
+    json_decref(slot->unadvised.listed);
+    json_decref(slot->unadvised.former);
     slot->outputs = slot->suspects = NULL;
+    slot->unadvised = (struct lambda__unadvised){0};
     slot->unawaited = (struct lambda__unawaited){0};
     slot->has_unlisted_outputs = false;
     pthread_mutex_lock(&slot->host->report_lock);

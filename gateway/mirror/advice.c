@@ -134,7 +134,7 @@ bool advice__record(const struct advice *self, const struct local_store *store, 
     if (json_array_size(list) == 0 && json_array_size(json_object_get(before, OUTDATED)) > 0)
         warned = 0; /* the operator has acted on the last warning */
     for (enum outdated_cause cause = 0; cause < sizeof(self->causes) / sizeof(self->causes[0]); cause++) {
-        json_auto_t *more = outdated_list(&self->causes[cause], map, cause, NULL);
+        json_auto_t *more = outdated_known(&self->causes[cause], map, cause);
         news |= more != NULL;
         if (!merge(&list, more, now))
             return false;

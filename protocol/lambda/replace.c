@@ -40,7 +40,9 @@ bool replace_merge(json_t **all, const json_t *more)
         *all = *all != NULL ? *all : json_array();
         for (size_t k = 0; k < json_array_size(*all); k++) {
             json_t *each = json_array_get(*all, k);
-            known = compare_texts(each, added, "lambda") == 0 ? each : known;
+            if (compare_texts(each, added, "lambda") == 0 &&
+                json_object_get(each, OUTDATED_UNKNOWN) == json_object_get(added, OUTDATED_UNKNOWN))
+                known = each;
             at += json_integer_value(json_object_get(each, "stage")) <= stage;
         }
         if (known != NULL ? !extend_entry(known, added) : json_array_insert(*all, at, added) != 0)
@@ -143,7 +145,8 @@ size_t replace_depth(const struct map *map, const struct map_lambda *lambda)
 {
     size_t depth = 0;
     for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
-        depth += each != lambda && each->outputs != NULL && stages_reaches(map, each, lambda);
+        depth +=
+            each != lambda && (each->outputs != NULL || each->permissions != NULL) && stages_reaches(map, each, lambda);
     return depth;
 }
 

@@ -34,7 +34,8 @@ _quoted = functools.lru_cache(4096)(json.dumps)
 class Outdated:
     """A lambda whose results no longer match its inputs between the event times `start` and `end`.
 
-    `Client.recompute` replaces them, and `later_stages` follow by themselves. `obstacle` says why that is impossible."""
+    `Client.recompute` replaces them, and `later_stages` follow by themselves. `obstacle` says why that is impossible.
+    With `unknown_outputs`, the lambda has written nothing yet, so the list may lack the lambdas behind it."""
 
     name: str
     start: str
@@ -42,6 +43,7 @@ class Outdated:
     stage: int = 0
     later_stages: tuple[str, ...] = ()
     obstacle: str | None = None
+    unknown_outputs: bool = False
 
     @property
     def command(self) -> str | None:
@@ -58,11 +60,12 @@ class Withdrawn(int):
 
 def merge_outdated(known: Iterable[Outdated], response: Mapping[str, Any]) -> list[Outdated]:
     """Adds those of a response, in the order in which to recompute them. "0" sorts before any date, and "now" after."""
-    by_name = {each.name: each for each in known}
+    by_name = {(each.name, each.unknown_outputs): each for each in known}
     for entry in response.get("outdated", ()):
-        added = Outdated(entry["lambda"], entry["from"], entry["to"], entry["stage"], tuple(entry["later_stages"]), entry.get("obstacle"))
-        before = by_name.get(added.name, added)
-        by_name[added.name] = dataclasses.replace(added, start=min(added.start, before.start), end=max(added.end, before.end))
+        added = Outdated(entry["lambda"], entry["from"], entry["to"], entry["stage"], tuple(entry["later_stages"]), entry.get("obstacle"),
+                         entry.get("unknown_outputs", False))
+        before = by_name.get((added.name, added.unknown_outputs), added)
+        by_name[added.name, added.unknown_outputs] = dataclasses.replace(added, start=min(added.start, before.start), end=max(added.end, before.end))
     return sorted(by_name.values(), key=lambda each: each.stage)
 
 

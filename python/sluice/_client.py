@@ -546,6 +546,9 @@ class Client:
         It takes the `outdated` of `put_many` or `withdraw`, or what `put_lambda` or `set_lambda` returns with `replace=True`."""
         found = []
         for each in _bulk.merge_outdated((), outdated) if isinstance(outdated, Mapping) else outdated:
+            if each.unknown_outputs:
+                warn(f"results behind {each.name} may remain outdated: {each.obstacle}", each.name)
+                continue
             if each.obstacle:
                 found.append(f"{each.name}: {each.obstacle}")
                 continue

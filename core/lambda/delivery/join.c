@@ -239,6 +239,29 @@ static uint64_t event_time_of_result(const struct lambda__event *event, const st
     return event->replays || event->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin.object_time : 0;
 }
 
+/* Does it come from an import or a correction? The events of an earlier stage's backfill have the same marks, but
+ * usually an origin from before the lambda. */
+static bool is_imported(const struct lambda__event *event)
+{
+    const uint32_t marks = run_origin_marks(&event->origin);
+    return marks != 0 && (marks & RUN_ORIGIN_RECOMPUTES) == 0 && backfill_start(event) == 0 &&
+           ((event->origin.hops == 0 && !event->timer) || event->origin.time > event->lambda->registered_ns);
+}
+
+static void note_imported(const struct lambda__event *event, const struct lambda__effect *effect)
+{
+    struct lambda__slot *slot = event->item.feed->slot;
+    struct lambda__unadvised *self = &slot->unadvised;
+    const uint64_t time = event->origin.time, event_time = event_time_of_result(event, effect);
+    if (!slot->has_unlisted_outputs && time > self->former_until)
+        return;
+    slot->delivery->actions->needs_watermarks |= self->imported_at == 0;
+    lower(&self->imported_at, time);
+    self->results.amends |= (run_origin_marks(&event->origin) & (RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES)) != 0;
+    if ((run_origin_marks(&event->origin) & RUN_ORIGIN_AMENDS) == 0 && event_time != 0 && event_time < time)
+        self->results.age_ns = MAX(self->results.age_ns, time - event_time);
+}
+
 void lambda__join_note_outputs(const struct lambda__event *event, const struct lambda__outbox *outbox)
 {
     struct lambda__slot *slot = event->item.feed->slot;
@@ -254,10 +277,13 @@ void lambda__join_note_outputs(const struct lambda__event *event, const struct l
         if (!outputs_cover(slot->outputs, effect->key, effect->key_size) &&
             outputs_add(&slot->outputs, effect->key, effect->key_size)) {
             lower(&slot->unawaited.new_from, event_time_of_result(event, effect));
-            slot->unawaited.new_is_overdue |= is_older(event, STAGE_TENTATIVE_WAIT_NS);
+            slot->unawaited.new_is_overdue |= is_older(event, STAGE_TENTATIVE_WAIT_NS) ||
+                                              (run_origin_marks(&event->origin) & RUN_ORIGIN_RECOMPUTES) != 0;
             lower(&slot->unawaited.new_at, lambda__delivery(event)->wall_ns);
             slot->delivery->actions->needs_watermarks = slot->has_unlisted_outputs = true;
         }
+        if (is_imported(event))
+            note_imported(event, effect);
     }
 }
 

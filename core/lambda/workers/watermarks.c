@@ -22,6 +22,7 @@
 #define PAUSE_MAX_NS (200 * NS_PER_MS)
 #define SOURCES_NS   (500 * NS_PER_MS)
 #define OUTPUTS_NS   (1 * NS_PER_S) /* of a request, and until it is repeated */
+#define MAP_LAG_NS   (1 * NS_PER_S) /* of a gateway behind this node */
 #define LOG_AFTER_NS (5 * NS_PER_S)
 #define LOG_EVERY_NS (60 * NS_PER_S)
 #define VERSIONS     4U
@@ -177,6 +178,32 @@ static void note_missed(struct lambda__watermarks *self, struct lambda__slot *sl
     }
 }
 
+/* An import's results can keep coming for hours, so this looks at them once in a while. */
+static void note_unadvised(struct lambda__watermarks *self, struct lambda__slot *slot)
+{
+    struct lambda__unadvised *unadvised = &slot->unadvised;
+    const uint64_t now_ns = clock_monotonic_ns();
+    if (unadvised->imported_at == 0)
+        return;
+    if (now_ns < unadvised->look_ns) {
+        self->due_ns = MIN(self->due_ns, unadvised->look_ns);
+        return;
+    }
+    const struct outdated_results results = unadvised->results;
+    json_auto_t *advised =
+        json_deep_copy(unadvised->imported_at <= unadvised->former_until ? unadvised->former : unadvised->listed);
+    json_auto_t *outputs = json_deep_copy(slot->outputs);
+    json_auto_t *suspects = slot->suspects != NULL ? slot->suspects : json_object();
+    unadvised->imported_at = 0;
+    unadvised->results = (struct outdated_results){0};
+    unadvised->look_ns = now_ns + OUTPUTS_NS;
+    slot->suspects = NULL;
+    lambda__unlock(self->host);
+    missed_suspect_unadvised(&self->readers.survey, slot->name, advised, outputs, results, suspects);
+    pthread_mutex_lock(&self->host->lock);
+    slot->suspects = json_object_size(suspects) > 0 ? json_incref(suspects) : NULL;
+}
+
 static void note_source(void *arg, const struct map_timing *timing)
 {
     struct lambda__watermarks *self = arg;
@@ -219,6 +246,7 @@ static void make_round(struct lambda__watermarks *self)
     if (self->has_new_map)
         take_map(self);
     for (struct lambda__slot *slot = self->host->delivery.slots; slot != NULL; slot = slot->next) {
+        note_unadvised(self, slot);
         note_missed(self, slot);
         list_outputs(self, slot);
     }
@@ -306,8 +334,29 @@ static bool has_sources(const struct map *map, const char *prefixes)
     return found;
 }
 
+static void note_lateness(void *arg, const struct map_timing *timing)
+{
+    *(bool *)arg |= timing->lateness_ns != 0;
+}
+
+static void unadvised_follow(struct lambda__unadvised *self, const json_t *outputs)
+{
+    const uint64_t now = clock_realtime_ns();
+    if (self->listed != NULL && (outputs == NULL || json_equal(self->listed, outputs)))
+        return;
+    if (self->listed != NULL && now > self->former_until) {
+        json_decref(self->former);
+        self->former = json_incref(self->listed);
+    }
+    self->former_until = self->listed != NULL ? now + MAP_LAG_NS : 0;
+    json_decref(self->listed);
+    self->listed = outputs != NULL ? json_deep_copy(outputs) : json_array();
+}
+
 static void outputs_follow(struct lambda__slot *slot, const struct map_lambda *entry)
 {
+    if (entry != NULL)
+        unadvised_follow(&slot->unadvised, entry->outputs);
     slot->has_unlisted_outputs = false;
     slot->outputs_ns = 0;
     for (size_t i = 0; entry != NULL && i < json_array_size(slot->outputs); i++) {
@@ -340,6 +389,7 @@ void lambda__watermarks_follow(struct lambda_host *host, const struct map *map)
 {
     struct lambda__watermarks *self = map->level >= STAGES_LEVEL ? host->watermarks : NULL;
     bool waits = has_sources(map, "/\n");
+    map_timings_each(map, "", 0, note_lateness, &waits); /* an import's results can be late */
     host->map_epoch = map->epoch;
     for (struct lambda__slot *slot = host->delivery.slots; slot != NULL; slot = slot->next) {
         const struct map_lambda *entry = map_lambda_find(map, slot->name);

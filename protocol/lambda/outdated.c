@@ -3,7 +3,7 @@
  * - new old events, for which it runs by itself;
  * - outdated results, which a backfill of its own or of an earlier stage replaces;
  * - the part of those that only a backfill of its own replaces. */
-#include "client/lambda/outdated.h"
+#include "protocol/lambda/outdated.h"
 
 #include <jansson.h>
 #include <stdlib.h>
@@ -94,6 +94,7 @@ struct stage {
 struct walk {
     const struct map *map;
     bool is_late;
+    bool names_unknown;
     uint64_t lateness_ns; /* as in struct outdated */
     size_t count;
     struct stage stages[STAGES_LAMBDAS_MAX];
@@ -148,11 +149,17 @@ static struct withdrawn_range joined_range(const struct map *map, const struct m
     return changed.to != 0 ? (struct withdrawn_range){from, REPLACE_NO_END} : changed;
 }
 
-static bool makes_late_results(const struct walk *self, const struct stage *stage)
+/* Any other lambda may only act on the outside world, which a backfill would repeat. */
+static bool has_results(const struct map_lambda *lambda)
+{
+    return lambda->outputs != NULL || stages_waits(lambda);
+}
+
+static bool makes_late_results(const struct walk *self, const struct stage *stage, const json_t *outputs)
 {
     struct latenesses found = {0};
-    for (size_t i = 0; i < json_array_size(stage->lambda->outputs); i++) {
-        const json_t *entry = json_array_get(stage->lambda->outputs, i);
+    for (size_t i = 0; i < json_array_size(outputs); i++) {
+        const json_t *entry = json_array_get(outputs, i);
         map_timings_each(self->map, json_string_value(entry), json_string_length(entry), note_lateness, &found);
     }
     return found.least != 0 && (!self->is_late || found.least < self->lateness_ns) &&
@@ -163,7 +170,7 @@ static void pass_on(struct walk *self, struct stage *stage)
 {
     const struct map_lambda *lambda = stage->lambda;
     const bool has_windows = replace_has_windows(lambda);
-    if (stage->imported.to != 0 && (has_windows ? self->is_late : makes_late_results(self, stage)))
+    if (stage->imported.to != 0 && (has_windows ? self->is_late : makes_late_results(self, stage, lambda->outputs)))
         extend(&stage->own, stage->imported);
     struct withdrawn_range replaced = stage->followed;
     extend(&replaced, stage->own);
@@ -172,7 +179,8 @@ static void pass_on(struct walk *self, struct stage *stage)
     for (struct stage *next = stage + 1; next < self->stages + self->count; next++) {
         if (stages_triggers(lambda, next->lambda)) {
             extend(&next->imported, has_windows ? (struct withdrawn_range){0} : stage->imported);
-            extend(replace_follows(self->map, lambda, next->lambda) ? &next->followed : &next->own, replaced);
+            const bool follows = has_results(lambda) && replace_follows(self->map, lambda, next->lambda);
+            extend(follows ? &next->followed : &next->own, replaced);
         }
         if (stages_joins(lambda, next->lambda)) {
             struct withdrawn_range changed = replaced;
@@ -189,12 +197,12 @@ static int by_depth(const void *left, const void *right)
                                 : strcmp(a->lambda->name, b->lambda->name);
 }
 
-/* Only lambdas that are known to write have results. NULL: no memory. */
+/* NULL: no memory. */
 static struct walk *walk_create(const struct map *map)
 {
     struct walk *self = calloc(1, sizeof(*self));
     for (size_t i = 0; self != NULL && i < MIN(map->lambda_count, STAGES_LAMBDAS_MAX); i++)
-        if (map->lambdas[i].outputs != NULL || (map->lambdas[i].watch_count > 0 && stages_waits(&map->lambdas[i])))
+        if (map->lambdas[i].outputs != NULL || map->lambdas[i].watch_count > 0)
             self->stages[self->count++] =
                 (struct stage){.lambda = &map->lambdas[i], .depth = replace_depth(map, &map->lambdas[i])};
     if (self != NULL) {
@@ -202,6 +210,28 @@ static struct walk *walk_create(const struct map *map)
         qsort(self->stages, self->count, sizeof(*self->stages), by_depth);
     }
     return self;
+}
+
+static bool needs_backfill(const struct stage *stage)
+{
+    const bool is_covered = stage->followed.from <= stage->own.from && stage->followed.to >= stage->own.to;
+    return stage->own.to != 0 && !is_covered && has_results(stage->lambda);
+}
+
+/* Could the first results of this stage outdate a lambda that the walk has not reached? */
+static bool may_hide_readers(const struct walk *self, const struct stage *stage)
+{
+    if (stage->lambda->outputs != NULL || (stage->own.to == 0 && stage->imported.to == 0))
+        return false;
+    json_auto_t *anywhere = json_pack("[s]", "");
+    struct map_lambda assumed = *stage->lambda;
+    assumed.outputs = assumed.permissions != NULL ? json_object_get(assumed.permissions, "write") : anywhere;
+    for (const struct stage *each = self->stages; each < self->stages + self->count; each++)
+        if ((self->is_late || stage->own.to != 0) && each != stage && stages_waits(each->lambda) && each->own.to == 0 &&
+            each->followed.to == 0 && stages_reaches(self->map, &assumed, each->lambda))
+            return true;
+    return stage->imported.to != 0 && !replace_has_windows(stage->lambda) &&
+           makes_late_results(self, stage, assumed.outputs);
 }
 
 /* --- The list --- */
@@ -227,35 +257,58 @@ static json_t *followers_json(const struct map *map, const struct map_lambda *la
     return list;
 }
 
+static json_t *entry_json(const struct stage *stage, struct withdrawn_range range, json_t *followers, json_t *obstacle)
+{
+    json_auto_t *entry = json_pack("{s:s, s:o, s:o, s:I, s:o, s:o*}", "lambda", stage->lambda->name, "from",
+                                   bound_json(range.from, false), "to", bound_json(range.to, true), "stage",
+                                   (json_int_t)stage->depth, "later_stages", followers, "obstacle", obstacle);
+    return entry != NULL && replace_set_command(entry) ? json_incref(entry) : NULL;
+}
+
+static json_t *backfill_json(const struct map *map, const struct stage *stage, const json_t *grants)
+{
+    const char *obstacle = replace_obstacle(map, stage->lambda);
+    return entry_json(stage, stage->own, followers_json(map, stage->lambda, grants),
+                      obstacle != NULL ? json_sprintf("it %s", obstacle) : NULL);
+}
+
+static json_t *unknown_json(const struct stage *stage)
+{
+    struct withdrawn_range range = stage->own;
+    extend(&range, stage->imported);
+    json_t *entry = entry_json(stage, range, json_array(),
+                               json_string("it has written no result yet; once it has, `sluice doctor` names any "
+                                           "further lambdas to recompute"));
+    (void)json_object_set_new(entry, OUTDATED_UNKNOWN, json_true());
+    return entry;
+}
+
 /* Frees the walk. `started`, which may be NULL, has its backfill already. */
 static json_t *walk_finish(struct walk *self, const struct map_lambda *started, const json_t *grants)
 {
     json_auto_t *list = json_array();
-    for (struct stage *each = self->stages; each < self->stages + self->count; each++) {
+    for (struct stage *each = self->stages; each < self->stages + self->count; each++)
         pass_on(self, each);
-        const bool is_covered = each->followed.from <= each->own.from && each->followed.to >= each->own.to;
-        if (is_covered || each->own.to == 0 || each->lambda == started || !grants_own_lambda(grants, each->lambda))
+    for (const struct stage *each = self->stages; each < self->stages + self->count; each++) {
+        if (!grants_own_lambda(grants, each->lambda))
             continue;
-        const char *obstacle = replace_obstacle(self->map, each->lambda);
-        json_auto_t *entry =
-            json_pack("{s:s, s:o, s:o, s:I, s:o, s:o*}", "lambda", each->lambda->name, "from",
-                      bound_json(each->own.from, false), "to", bound_json(each->own.to, true), "stage",
-                      (json_int_t)each->depth, "later_stages", followers_json(self->map, each->lambda, grants),
-                      "obstacle", obstacle != NULL ? json_sprintf("it %s", obstacle) : NULL);
-        if (entry != NULL && replace_set_command(entry))
-            (void)json_array_append(list, entry);
+        if (needs_backfill(each) && each->lambda != started)
+            (void)json_array_append_new(list, backfill_json(self->map, each, grants));
+        if (self->names_unknown && may_hide_readers(self, each))
+            (void)json_array_append_new(list, unknown_json(each));
     }
     free(self);
     return json_array_size(list) > 0 ? json_incref(list) : NULL;
 }
 
-json_t *outdated_list(const struct outdated *self, const struct map *map, enum outdated_cause cause,
-                      const json_t *grants)
+static json_t *list_for(const struct outdated *self, const struct map *map, enum outdated_cause cause,
+                        const json_t *grants, bool names_unknown)
 {
     struct walk *walk = self->readers.size > 0 && map != NULL ? walk_create(map) : NULL;
     if (walk == NULL)
         return NULL;
     walk->lateness_ns = self->lateness_ns;
+    walk->names_unknown = names_unknown;
     walk->is_late = cause == OUTDATED_BY_LATE_IMPORT;
     for (struct stage *each = walk->stages; each < walk->stages + walk->count; each++) {
         const struct reader *reader = find_reader(self, each->lambda->name);
@@ -267,14 +320,28 @@ json_t *outdated_list(const struct outdated *self, const struct map *map, enum o
     return walk_finish(walk, NULL, grants);
 }
 
+json_t *outdated_list(const struct outdated *self, const struct map *map, enum outdated_cause cause,
+                      const json_t *grants)
+{
+    return list_for(self, map, cause, grants, true);
+}
+
+json_t *outdated_known(const struct outdated *self, const struct map *map, enum outdated_cause cause)
+{
+    return list_for(self, map, cause, NULL, false);
+}
+
 json_t *outdated_by_replace(const struct map *map, const struct map_lambda *lambda, struct withdrawn_range range,
                             const json_t *grants)
 {
     struct walk *walk = walk_create(map);
-    for (size_t i = 0; walk != NULL && i < walk->count; i++)
+    if (walk == NULL)
+        return NULL;
+    walk->names_unknown = true;
+    for (size_t i = 0; i < walk->count; i++)
         if (walk->stages[i].lambda == lambda)
             walk->stages[i].own = range;
-    return walk != NULL ? walk_finish(walk, lambda, grants) : NULL;
+    return walk_finish(walk, lambda, grants);
 }
 
 json_t *outdated_by_lag(const struct map *map, const struct map_lambda *stage, uint64_t from, const json_t *grants)
@@ -287,4 +354,55 @@ json_t *outdated_by_lag(const struct map *map, const struct map_lambda *stage, u
             walk->stages[i].own = joined_range(map, each, (struct withdrawn_range){missed, REPLACE_NO_END});
     }
     return walk != NULL ? walk_finish(walk, NULL, grants) : NULL;
+}
+
+/* --- Outputs that the list could not know --- */
+
+static bool add_outdated(json_t *names, const struct map *map, const struct map_lambda *stage, bool is_late,
+                         uint64_t from)
+{
+    struct walk *walk = walk_create(map);
+    bool good = walk != NULL;
+    if (good)
+        walk->is_late = is_late;
+    for (size_t i = 0; good && i < walk->count; i++) {
+        struct stage *each = &walk->stages[i];
+        if (each->lambda == stage) /* the results of a window have no other way to later stages */
+            *(is_late && replace_has_windows(stage) ? &each->own : &each->imported) =
+                (struct withdrawn_range){from, REPLACE_NO_END};
+        pass_on(walk, each);
+        good = !needs_backfill(each) || json_object_set_new(names, each->lambda->name, json_true()) == 0;
+    }
+    free(walk);
+    return good;
+}
+
+/* `stage` is in the map, which is the caller's own copy. */
+static json_t *outdated_with(const struct map *map, struct map_lambda *stage, json_t *outputs,
+                             struct outdated_results results)
+{
+    const uint64_t now = clock_realtime_ns();
+    json_auto_t *names = json_object();
+    stage->outputs = json_array_size(outputs) > 0 ? outputs : NULL;
+    return (!results.amends || add_outdated(names, map, stage, true, 1)) &&
+                   (results.age_ns == 0 || add_outdated(names, map, stage, false, now - MIN(results.age_ns, now - 1)))
+               ? json_incref(names)
+               : NULL;
+}
+
+json_t *outdated_by_outputs(const struct map *map, const char *stage, json_t *before, json_t *after,
+                            struct outdated_results results)
+{
+    struct map view = *map;
+    view.lambdas = calloc(map->lambda_count + 1, sizeof(*map->lambdas));
+    if (view.lambdas == NULL)
+        return NULL;
+    memcpy(view.lambdas, map->lambdas, map->lambda_count * sizeof(*map->lambdas));
+    struct map_lambda *changed = map_lambda_find(&view, stage);
+    json_auto_t *named = changed != NULL ? outdated_with(&view, changed, before, results) : json_object();
+    json_auto_t *all = changed != NULL ? outdated_with(&view, changed, after, results) : json_object();
+    free(view.lambdas);
+    for (void *at = json_object_iter(named); at != NULL; at = json_object_iter_next(named, at))
+        (void)json_object_del(all, json_object_iter_key(at));
+    return named != NULL ? json_incref(all) : NULL;
 }

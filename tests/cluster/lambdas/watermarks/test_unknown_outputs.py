@@ -1,0 +1,146 @@
+"""An import's advice says when a stage has written nothing yet, and the stage's results then complete it."""
+
+import shlex
+import time
+
+import pytest
+import sluice
+from delivery_kit import wait_idle, wait_status
+from harness import Cluster
+from lambda_upload import lambda_status
+from reads_kit import put
+from waiting import wait_for
+from watermarks_kit import S, Farm
+
+SHORT = {"lateness": "300ms"}
+SINK = """
+from sluice_lambda import config, on_key
+
+@on_key(config()["from"])
+def notify(event, context):
+    pass
+"""
+
+
+@pytest.fixture(scope="module")
+def store():
+    with Cluster(nodes=1) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def farm(store, tmp_path):
+    """Each test has the cluster's lambdas to itself."""
+    yield lambda **pools: Farm(store, tmp_path, **pools)
+    client = sluice.Client(store.url)
+    for each in client.request("GET", "/v1/lambdas")["lambdas"]:
+        client.delete_lambda(each["name"], force=True)
+
+
+def load(farm, rows):
+    """The advice for an import of readings whose time is final."""
+    wait_for(lambda: put(farm.client, f"{farm.name}/raw/probe", b"0", S).get("late"), 30, "no time is final")
+    rows = [(f"{farm.name}/raw/scale", value, at) for at, value in rows.items()]
+    return sluice.Client(farm.cluster.url).put_many(rows, backfill=True).outdated
+
+
+def summary(outdated):
+    return [(each.name, each.unknown_outputs) for each in outdated]
+
+
+def follow_marks(store, name, count):
+    marked = wait_status(store, name, lambda now: len(now.get("outdated", [])) == count)["outdated"]
+    doctor = store.cli("doctor", "--only", "cluster", status=None).stdout
+    for each in marked:
+        assert each["command"] in " ".join(doctor.split())
+        store.cli(*shlex.split(each["command"])[1:])
+    assert "outdated" not in lambda_status(store, name)
+    return {each["lambda"] for each in marked}
+
+
+def readings(farm, key):
+    versions = sluice.Client(farm.cluster.url).history(f"{farm.name}/{key}", clock="event", values=True)
+    return [int(each.value) for each in versions if not each.deleted]
+
+
+def past_frames(farm):
+    """A join that has found no weight for two frames. Returns it and their times."""
+    join, times = farm.join(), [farm.now() - 3600 * S, farm.now() - 1800 * S]
+    for cow, at in enumerate(times, 1):
+        farm.write("cams/gate", cow, at)
+        assert farm.pair(cow)["weight"] is None
+    return join, times
+
+
+@pytest.mark.parametrize("first", ["imported", pytest.param("live", marks=pytest.mark.deep)])
+def test_the_readers_behind_a_new_stage_are_named_once_it_has_written(store, farm, first):
+    farm = farm(raw=SHORT, weights=SHORT)
+    join, times = past_frames(farm)
+    farm.gate.touch()
+    stage, window = farm.stage(), farm.window("weights/scale", "sums/scale")
+    if first == "live":
+        farm.write("raw/scale", 0, farm.now() + S // 10)
+    outdated = load(farm, {times[1]: 2}) + load(farm, {times[0]: 1})
+    assert summary(outdated) == [(stage, True)] * 2 and outdated[0].command is None
+    with pytest.warns(sluice.InputWarning, match=f"behind {stage}.*sluice doctor"):
+        sluice.Client(store.url).recompute(outdated)
+    farm.gate.unlink()
+    assert follow_marks(store, join, 2) == {join, window}
+    farm.expect([1, 2])
+    assert [each for each in readings(farm, "sums/scale") if each] == [1, 2]
+
+
+@pytest.mark.deep
+def test_so_are_the_readers_of_a_prefix_that_is_new_to_a_stage(store, farm):
+    farm = farm(raw=SHORT, weights=SHORT)
+    join, times = past_frames(farm)
+    stage = farm.stage(writes="elsewhere/scale")
+    farm.write("raw/scale", 0, farm.now() + S // 10)
+    wait_status(store, stage, lambda now: now.get("outputs"))
+    farm.stage()
+    load(farm, {times[0]: 1, times[1]: 2})
+    assert follow_marks(store, join, 1) == {join}
+    farm.expect([1, 2])
+
+
+@pytest.mark.deep
+def test_a_new_stage_whose_results_an_import_left_late_is_named(store, farm):
+    farm = farm(weights=SHORT)
+    wait_for(lambda: put(farm.client, f"{farm.name}/weights/probe", b"0", S).get("late"), 30, "no time is final")
+    farm.gate.touch()
+    stage = farm.stage()
+    rows = f"time,kg\n{farm.now() - 3600 * S},7\n"
+    told = store.cli("import", "-", "--key", f"{farm.name}/raw/scale", "--time-column", "time", "--value-column", "kg", input=rows).stderr
+    assert f"may outdate results behind {stage}" in told and "--replace" not in told
+    farm.gate.unlink()
+    wait_idle(store, stage, 1)
+    assert readings(farm, "weights/scale") == []
+    assert follow_marks(store, stage, 1) == {stage}
+    assert readings(farm, "weights/scale") == [7]
+
+
+def test_a_write_permission_lets_the_advice_name_the_join_at_once(store, farm):
+    farm = farm(raw=SHORT, weights=SHORT)
+    join, times = past_frames(farm)
+    farm.stage(gated=False, isolation="process", permissions={"read": [f"{farm.name}/raw/"], "write": [f"{farm.name}/weights/"]})
+    outdated = load(farm, {times[0]: 1, times[1]: 2})
+    assert summary(outdated) == [(join, False)]
+    sluice.Client(store.url).recompute(outdated)
+    farm.expect([1, 2])
+    assert "outdated" not in lambda_status(store, join)
+
+
+@pytest.mark.deep
+def test_a_known_stage_leaves_no_mark_and_a_lambda_that_cannot_feed_a_reader_no_doubt(store, farm):
+    farm = farm(raw=SHORT, weights=SHORT)
+    farm.install("notify", SINK, {"from": f"{farm.name}/raw/scale"}, isolation="process", permissions={"read": [f"{farm.name}/raw/"]})
+    join, times = past_frames(farm)
+    stage = farm.stage()
+    farm.write("raw/scale", 0, farm.now() + S // 10)
+    wait_status(store, stage, lambda now: now.get("outputs"))
+    time.sleep(1.5)  # Until then, the nodes reckon with a gateway that does not know these outputs.
+    outdated = load(farm, {times[0]: 1, times[1]: 2})
+    assert summary(outdated) == [(join, False)]
+    sluice.Client(store.url).recompute(outdated)
+    farm.expect([1, 2])
+    assert "outdated" not in lambda_status(store, join)
