@@ -470,6 +470,8 @@ void task__refuse(struct task *self, enum sluice_status status, const char *why)
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
                     struct sluice_object *out);
+/* For a backup: gives the tombstone of a purge its type; see protocol/restored_losses.h. */
+void record__show_purge(const struct wire_record_view *view, struct sluice_object *object);
 /* For a backup: puts the label of a result's origin before the object's labels, which can then exceed their limit. */
 void record__show_origin(const struct wire_record_view *view, struct sluice_object *object);
 /* A wire_query with its texts, in one piece of memory. NULL: no memory. */

@@ -6,6 +6,7 @@
 #include "client/objects/reads.h"
 #include "core/base/text.h"
 #include "protocol/lambda/restored.h"
+#include "protocol/restored_losses.h"
 #include "protocol/stored_type.h"
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
@@ -42,6 +43,14 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
         .labels = type.labels,
         .labels_size = type.labels_size,
     };
+    if (out->deleted && purge_type_read(out->content_type, out->content_type_size, &(uint64_t){0}))
+        out->content_type_size = 0;
+}
+
+void record__show_purge(const struct wire_record_view *view, struct sluice_object *object)
+{
+    if (object->deleted)
+        object->content_type_size = stored_type_read(view->content_type, view->record->content_type_size).type_size;
 }
 
 void record__show_origin(const struct wire_record_view *view, struct sluice_object *object)

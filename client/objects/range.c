@@ -332,6 +332,8 @@ static void merge(struct range_job *self)
         }
         struct sluice_object object;
         record__object(&run->view, self->values, run->page, &object);
+        if (self->tags_from != 0)
+            record__show_purge(&run->view, &object);
         if (self->tags_from == RANGE_WITH_ORIGINS)
             record__show_origin(&run->view, &object);
         object.ranged =

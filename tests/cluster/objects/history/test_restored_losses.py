@@ -1,10 +1,14 @@
 """Where the original store or its backup has lost history, the restored store says so, and nowhere else."""
 
+import os
+import shutil
 import struct
 
 import pytest
+from grpc_stubs import Client, pb
 from history_kit import hasty, history, pool, use_programs
-from mirror_sites import Site
+from mirror_sites import Mirror, Site
+from slow_disk import slow_disk
 from waiting import wait_for
 
 BLOCK_HEADER_BYTES = 64
@@ -201,6 +205,63 @@ def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
                 copy.cli("restore", tmp_path / str(number))
                 assert statuses(copy, expected) == expected
             assert [(each["version"], each.get("content_type")) for each in copy.ask("GET", "history/p/d/k").json["versions"]] == versions
+
+
+def lose_two_keys(source, folder):
+    """Backs up a pool that has lost one key to retention and one to a purge. Returns the reads that they fail."""
+    pool(source, "p", shards=2)
+    vanished = let_vanish(source, "p", "p/vanished")
+    purged = put(source, "p/purged")
+    put(source, "p/stays")
+    source.cli("purge", "p/purged")
+    source.cli("backup", "--history", folder)
+    return dict.fromkeys([f"objects/p/vanished?at={vanished}", f"objects/p/purged?at={purged}", f"objects?prefix=p/&at={purged}"], 410)
+
+
+def test_grpc_and_a_mirror_get_a_restored_purge_as_they_got_the_original(tmp_path):
+    def tombstones(site):
+        versions = Client(f"127.0.0.1:{site.grpc_port}").store.History(pb.HistoryRequest(key="p/purged"), timeout=60)
+        return [(each.version, each.deleted, each.content_type) for each in versions]
+
+    def mirrored(site):
+        with Site() as copy, Mirror("p", site, copy, "to") as mirror:
+            mirror.add()
+            return mirror.arrived()
+
+    with hasty() as source, Site() as target:
+        lose_two_keys(source, tmp_path)
+        target.cli("restore", tmp_path)
+        assert tombstones(target) == tombstones(source) and len(tombstones(source)) == 1
+        assert mirrored(target) == mirrored(source) != {}
+
+
+@pytest.mark.deep
+def test_the_losses_outlast_a_crash_of_all_nodes_on_slow_disks(tmp_path):
+    target = Site(nodes=3)
+    slow_disk(target, ms=20)
+    with hasty() as source, target:
+        expected = lose_two_keys(source, tmp_path)
+        target.cli("restore", tmp_path)
+        for node in target.nodes.values():
+            node.kill()
+        for node in target.nodes.values():
+            node.start()
+        assert statuses(target, expected) == expected
+
+
+@pytest.mark.deep
+def test_a_restore_that_a_full_disk_has_stopped_still_brings_the_losses(disk, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("backups")
+    (disk / "data").mkdir()
+    with hasty() as source, Site("--segment-bytes", "2M", data=disk / "data") as target:
+        expected = lose_two_keys(source, folder)
+        with open(disk / "other", "wb") as other:
+            os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - (8 << 20))
+        wait_for(lambda: "full" in target.cli("doctor", "--only", "cluster", status=None).stdout, 60, "the disk is not full")
+        assert "disk" in target.cli("restore", "--timeout", "2s", folder, status=1).stderr
+        (disk / "other").unlink()
+        wait_for(lambda: target.cli("restore", folder, status=None).returncode == 0, 60, "the disk stays full")
+        assert statuses(target, expected) == expected
 
 
 def test_a_new_pool_takes_over_a_restored_purge_without_its_tombstone(tmp_path):
