@@ -213,7 +213,8 @@ struct lambda__unadvised {
     uint64_t former_until;
     uint64_t imported_at; /* the earliest origin of such results since the last look; 0: there is none */
     struct outdated_results results;
-    uint64_t look_ns; /* monotonic: the next look is not before */
+    struct json_t *named; /* for each lambda that a look has found, the last origin that its mark covers; may be NULL */
+    uint64_t look_ns;     /* monotonic: the next look is not before */
 };
 
 /* What belongs to a name over all its versions. Lives as long as the host. */

@@ -22,6 +22,7 @@ void lambda__slot_clear(struct lambda__slot *slot)
     json_decref(slot->suspects);
     json_decref(slot->unadvised.listed);
     json_decref(slot->unadvised.former);
+    json_decref(slot->unadvised.named);
     slot->outputs = slot->suspects = NULL;
     slot->unadvised = (struct lambda__unadvised){0};
     slot->unawaited = (struct lambda__unawaited){0};

@@ -68,15 +68,6 @@ void missed_suspect(const struct survey *survey, const char *stage, const json_t
     }
 }
 
-void missed_suspect_unadvised(const struct survey *survey, const char *stage, json_t *advised, json_t *outputs,
-                              struct outdated_results results, json_t *suspects)
-{
-    json_auto_t *names =
-        survey->map != NULL ? outdated_by_outputs(survey->map, stage, advised, outputs, results) : NULL;
-    for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at))
-        suspect(suspects, json_object_iter_key(at), 1);
-}
-
 struct finality {
     const struct survey *survey;
     uint64_t event_time;

@@ -9,10 +9,6 @@
  * the stage. The survey's map must not have the new ones yet. */
 void missed_suspect(const struct survey *survey, const char *stage, const struct json_t *outputs,
                     const struct lambda__unawaited *results, struct json_t *suspects);
-/* Adds those that the advice for an import has left out, because the stage then had only the outputs `advised`. Other
- * shards and later events may have any older row of that import, so all their results are suspect. */
-void missed_suspect_unadvised(const struct survey *survey, const char *stage, struct json_t *advised,
-                              struct json_t *outputs, struct outdated_results results, struct json_t *suspects);
 /* Marks those that may have passed that event time, and removes the ones that need no further attempt. */
 void missed_mark(const struct survey *survey, struct json_t *suspects);
 

@@ -178,30 +178,44 @@ static void note_missed(struct lambda__watermarks *self, struct lambda__slot *sl
     }
 }
 
-/* An import's results can keep coming for hours, so this looks at them once in a while. */
+/* Other shards and later events may have any older row of the import, so all of the lambda's results are suspect. One
+ * mark is enough for the rows that came before it, because a replacing backfill waits for them. */
+static void suspect_whole(struct lambda__slot *slot, const char *name, uint64_t imported_at)
+{
+    struct lambda__unadvised *unadvised = &slot->unadvised;
+    if ((uint64_t)json_integer_value(json_object_get(unadvised->named, name)) >= imported_at)
+        return;
+    unadvised->named = unadvised->named != NULL ? unadvised->named : json_object();
+    slot->suspects = slot->suspects != NULL ? slot->suspects : json_object();
+    if (json_object_set_new(slot->suspects, name, json_integer(1)) == 0)
+        (void)json_object_set_new(unadvised->named, name, json_integer((json_int_t)(clock_realtime_ns() + MAP_LAG_NS)));
+}
+
+/* Suspects the lambdas that the advice for an import has left out. Its results can keep coming for hours, so this looks
+ * at them only once in a while. */
 static void note_unadvised(struct lambda__watermarks *self, struct lambda__slot *slot)
 {
     struct lambda__unadvised *unadvised = &slot->unadvised;
-    const uint64_t now_ns = clock_monotonic_ns();
-    if (unadvised->imported_at == 0)
+    const struct map *map = self->readers.survey.map;
+    const uint64_t now_ns = clock_monotonic_ns(), imported_at = unadvised->imported_at;
+    if (imported_at == 0)
         return;
     if (now_ns < unadvised->look_ns) {
         self->due_ns = MIN(self->due_ns, unadvised->look_ns);
         return;
     }
     const struct outdated_results results = unadvised->results;
-    json_auto_t *advised =
-        json_deep_copy(unadvised->imported_at <= unadvised->former_until ? unadvised->former : unadvised->listed);
-    json_auto_t *outputs = json_deep_copy(slot->outputs);
-    json_auto_t *suspects = slot->suspects != NULL ? slot->suspects : json_object();
+    json_auto_t *before =
+        json_deep_copy(imported_at <= unadvised->former_until ? unadvised->former : unadvised->listed);
+    json_auto_t *after = json_deep_copy(slot->outputs);
     unadvised->imported_at = 0;
     unadvised->results = (struct outdated_results){0};
     unadvised->look_ns = now_ns + OUTPUTS_NS;
-    slot->suspects = NULL;
     lambda__unlock(self->host);
-    missed_suspect_unadvised(&self->readers.survey, slot->name, advised, outputs, results, suspects);
+    json_auto_t *names = map != NULL ? outdated_by_outputs(map, slot->name, before, after, results) : NULL;
     pthread_mutex_lock(&self->host->lock);
-    slot->suspects = json_object_size(suspects) > 0 ? json_incref(suspects) : NULL;
+    for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at))
+        suspect_whole(slot, json_object_iter_key(at), imported_at);
 }
 
 static void note_source(void *arg, const struct map_timing *timing)

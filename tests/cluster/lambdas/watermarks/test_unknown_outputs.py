@@ -72,7 +72,8 @@ def past_frames(farm):
     return join, times
 
 
-@pytest.mark.parametrize("first", ["imported", pytest.param("live", marks=pytest.mark.deep)])
+@pytest.mark.deep
+@pytest.mark.parametrize("first", ["imported", "live"])
 def test_the_readers_behind_a_new_stage_are_named_once_it_has_written(store, farm, first):
     farm = farm(raw=SHORT, weights=SHORT)
     join, times = past_frames(farm)
@@ -88,6 +89,8 @@ def test_the_readers_behind_a_new_stage_are_named_once_it_has_written(store, far
     assert follow_marks(store, join, 2) == {join, window}
     farm.expect([1, 2])
     assert [each for each in readings(farm, "sums/scale") if each] == [1, 2]
+    time.sleep(1.5)  # The node looks at the import's remaining results after a second.
+    assert "outdated" not in lambda_status(store, join) and "outdated" not in lambda_status(store, window)
 
 
 @pytest.mark.deep
