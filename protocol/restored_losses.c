@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/text.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/wire.h"
 
@@ -16,10 +15,12 @@ static const char *text_of(const json_t *object, const char *name)
     return json_string_value(json_object_get(object, name)) ?: "";
 }
 
+/* Is the second pool strictly inside the first? */
 static bool holds(const json_t *outer, const json_t *inner)
 {
     const char *prefix = text_of(outer, "prefix"), *key = text_of(inner, "prefix");
-    return text_prefix_holds(prefix, strlen(prefix), key, strlen(key));
+    const size_t size = strlen(prefix);
+    return size == 0 ? key[0] != '\0' : strncmp(prefix, key, size) == 0 && key[size] == '/';
 }
 
 static json_t *folder_of(const json_t *pool)

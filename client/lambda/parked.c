@@ -7,9 +7,9 @@
 
 #include "client/grants__.h"
 #include "client/lambda/lambda__.h"
+#include "client/lambda/outdated.h"
 #include "client/lambda/pinning__.h"
 #include "client/objects/objects__.h"
-#include "protocol/lambda/outdated.h"
 #include "protocol/lambda/parked.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */

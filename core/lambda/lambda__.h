@@ -26,7 +26,7 @@
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
-#include "protocol/lambda/outdated.h"
+#include "protocol/lambda/impact.h"
 
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */
 #define LAMBDA__EXTRA_IDLE_NS (5 * NS_PER_S)   /* an additional thread leaves after so long without work */
@@ -212,7 +212,7 @@ struct lambda__unadvised {
     struct json_t *former; /* those before the last changes, which gateways may have used up to `former_until` */
     uint64_t former_until;
     uint64_t imported_at; /* the earliest origin of such results since the last look; 0: there is none */
-    struct outdated_results results;
+    struct impact_results results;
     struct json_t *named; /* for each lambda that a look has found, the last origin that its mark covers; may be NULL */
     uint64_t look_ns;     /* monotonic: the next look is not before */
 };

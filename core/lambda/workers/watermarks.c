@@ -204,15 +204,16 @@ static void note_unadvised(struct lambda__watermarks *self, struct lambda__slot 
         self->due_ns = MIN(self->due_ns, unadvised->look_ns);
         return;
     }
-    const struct outdated_results results = unadvised->results;
+    const struct impact_results results = unadvised->results;
     json_auto_t *before =
         json_deep_copy(imported_at <= unadvised->former_until ? unadvised->former : unadvised->listed);
     json_auto_t *after = json_deep_copy(slot->outputs);
     unadvised->imported_at = 0;
-    unadvised->results = (struct outdated_results){0};
+    unadvised->results = (struct impact_results){0};
     unadvised->look_ns = now_ns + OUTPUTS_NS;
     lambda__unlock(self->host);
-    json_auto_t *names = map != NULL ? outdated_by_outputs(map, slot->name, before, after, results) : NULL;
+    json_auto_t *names =
+        map != NULL ? impact_of_outputs(map, slot->name, before, after, results, clock_realtime_ns()) : NULL;
     pthread_mutex_lock(&self->host->lock);
     for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at))
         suspect_whole(slot, json_object_iter_key(at), imported_at);

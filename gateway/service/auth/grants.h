@@ -2,8 +2,8 @@
 #ifndef GATEWAY_SERVICE_GRANTS_H
 #define GATEWAY_SERVICE_GRANTS_H
 
+#include "client/lambda/outdated.h"
 #include "gateway/service/call.h"
-#include "protocol/lambda/outdated.h"
 
 /* For an operation with SCOPE_ANYWHERE, restricts the calls of libsluice until grants_leave, as sluice_act_for
  * describes. If the operation needs the role admin, only an admin of all keys is unrestricted; otherwise any role for

@@ -1,6 +1,6 @@
 /* Which lambdas' results a change of old readings outdates, and the replacing backfills that recompute them. */
-#ifndef PROTOCOL_OUTDATED_H
-#define PROTOCOL_OUTDATED_H
+#ifndef CLIENT_OUTDATED_H
+#define CLIENT_OUTDATED_H
 
 #include "core/base/memory/buf.h"
 #include "protocol/lambda/replace.h"
@@ -33,15 +33,5 @@ struct json_t *outdated_by_replace(const struct map *map, const struct map_lambd
  * that the map marks. */
 struct json_t *outdated_by_lag(const struct map *map, const struct map_lambda *stage, uint64_t from,
                                const struct json_t *grants);
-
-/* The results of a stage that come from an import or a correction. */
-struct outdated_results {
-    bool amends;     /* one of them changes what was final */
-    uint64_t age_ns; /* the largest distance of another one's event time from its origin's commit timestamp */
-};
-/* The lambdas that those outdate if the stage has the outputs `after`, but not if it has `before`, which may be empty.
- * They are the keys of an object. NULL: no memory. */
-struct json_t *outdated_by_outputs(const struct map *map, const char *stage, struct json_t *before,
-                                   struct json_t *after, struct outdated_results results);
 
 #endif
