@@ -150,7 +150,7 @@ def test_a_known_stage_leaves_no_mark_and_a_lambda_that_cannot_feed_a_reader_no_
 
 
 def test_a_correction_advises_no_backfill_of_a_lambda_that_never_writes(store, farm):
-    farm = farm()
+    farm = farm(weights=SHORT)
     sink = farm.install("notify", SINK, {"from": f"{farm.name}/raw/scale"})
     client, key, at = sluice.Client(store.url), f"{farm.name}/raw/scale", farm.now() - 3600 * S
     client.put_many([(key, 1, at)])
