@@ -198,6 +198,7 @@ Test(order, without_one_events_of_a_key_run_side_by_side_and_overtake_each_other
     open_bed("free", NULL);
     atomic_store(&bed.held, 1);
     offer(1, 0);
+    EVENTUALLY(is_running(1), "1 does not begin");
     for (unsigned i = 0; i < 100; i++)
         offer(1, i % 10 == 0 ? 2 : 0);
     for (uint64_t revision = 2; revision <= 101; revision++)
