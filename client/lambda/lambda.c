@@ -27,6 +27,7 @@
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)
+#define STOP_WAIT_NS    (5 * NS_PER_S)
 #define PARKED_MS       2000u /* so long a status waits for what is parked */
 
 static void lambda_deinit(struct job *job)
@@ -162,6 +163,23 @@ static void gather_subscriptions(struct timer *timer)
     lambda_job__gather_statuses(LIST__OF(timer, struct lambda_job, again), subscriptions_known);
 }
 
+/* A node that lacks the new map would still run it for the caller's next write. */
+static bool may_still_run(const struct lambda_job *self)
+{
+    const struct map *map = self->job.client->map;
+    bool runs = false;
+    for (size_t i = 0; self->gather.count == 0 && i < map->node_count; i++) /* none was asked yet */
+        runs |= map->nodes[i].state == MAP_NODE_UP;
+    for (size_t i = 0; !runs && i < self->gather.count; i++) {
+        const struct gather_node *node = &self->gather.nodes[i];
+        const struct peer *peer = link__peer(self->job.client, node->node);
+        const char *state = json_string_value(json_object_get(lambda__entry(node, self->job.name), "state"));
+        runs =
+            node->json == NULL ? peer != NULL && peer->link != NULL : state != NULL && strcmp(state, "disabled") != 0;
+    }
+    return runs;
+}
+
 static void changed_shows(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
@@ -171,9 +189,11 @@ static void changed_shows(struct job *job)
         copies__delete(&self->copies, job, changed_shows);
         return;
     }
-    if (triggers__pending(&self->gather, job->client->map, lambda) && triggers__can_wait(job)) {
+    const uint64_t now = clock_monotonic_ns();
+    const bool stops = (lambda == NULL || !lambda->enabled) && now < self->settled_by_ns && may_still_run(self);
+    if ((stops || triggers__pending(&self->gather, job->client->map, lambda)) && triggers__can_wait(job)) {
         self->again.fire = gather_subscriptions;
-        timer__set(&job->client->timers, &self->again, clock_monotonic_ns() + SETTLE_EVERY_NS);
+        timer__set(&job->client->timers, &self->again, now + (stops && self->gather.count == 0 ? 0 : SETTLE_EVERY_NS));
         return;
     }
     job__answer_document(job, lambda == NULL
@@ -201,6 +221,7 @@ static void send_change(struct lambda_job *self, json_t *document)
 static void delete_lambda(struct job *job, bool force, void (*go)(struct job *job))
 {
     struct lambda_job *self = (struct lambda_job *)job;
+    self->settled_by_ns = clock_monotonic_ns() + STOP_WAIT_NS;
     if (!grants__admit(job, &self->change, go))
         return;
     self->change.there = map_lambda_find(job->client->map, job->name) != NULL;
@@ -238,6 +259,7 @@ static void enable_go(struct job *job)
 static void disable_go(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
+    self->settled_by_ns = clock_monotonic_ns() + STOP_WAIT_NS;
     if (grants__admit(job, &self->change, disable_go))
         send_change(self,
                     json_pack("{s:s, s:s, s:b}", "change", "lambda_enable", "name", self->job.name, "enabled", 0));

@@ -185,10 +185,11 @@ static void suspect_whole(struct lambda__slot *slot, const char *name, uint64_t 
     struct lambda__unadvised *unadvised = &slot->unadvised;
     if ((uint64_t)json_integer_value(json_object_get(unadvised->named, name)) >= imported_at)
         return;
+    const uint64_t covered = clock_realtime_ns() + MAP_LAG_NS;
     unadvised->named = unadvised->named != NULL ? unadvised->named : json_object();
     slot->suspects = slot->suspects != NULL ? slot->suspects : json_object();
     if (json_object_set_new(slot->suspects, name, json_integer(1)) == 0)
-        (void)json_object_set_new(unadvised->named, name, json_integer((json_int_t)(clock_realtime_ns() + MAP_LAG_NS)));
+        (void)json_object_set_new(unadvised->named, name, json_integer((json_int_t)covered));
 }
 
 /* Suspects the lambdas that the advice for an import has left out. Its results can keep coming for hours, so this looks
