@@ -23,10 +23,9 @@ static bool holds(const json_t *outer, const json_t *inner)
     return size == 0 ? key[0] != '\0' : strncmp(prefix, key, size) == 0 && key[size] == '/';
 }
 
-static json_t *folder_of(const json_t *pool)
+json_t *vanished_folder(const char *pool)
 {
-    const char *prefix = text_of(pool, "prefix");
-    return json_sprintf("%s%s", prefix, prefix[0] != '\0' ? "/" : "");
+    return json_sprintf("%s%s", pool, pool[0] != '\0' ? "/" : "");
 }
 
 static size_t limit_count(const json_t *pool)
@@ -78,12 +77,14 @@ static bool presume_in(json_t *notes, const json_t *scopes, uint64_t time, bool 
         for (size_t k = 0; good && k < json_array_size(scopes); k++) {
             const json_t *other = json_array_get(scopes, k);
             owns_gap = owns_gap && (k == i || limit_count(other) == 0);
-            good = k == i || !holds(scope, other) || json_array_append_new(except, folder_of(other)) == 0;
+            good = k == i || !holds(scope, other) ||
+                   json_array_append_new(except, vanished_folder(text_of(other, "prefix"))) == 0;
         }
         if (good && (is_volatile || owns_gap || removes_keys(scope)))
-            good = json_array_append_new(notes, json_pack("{s:s, s:o, s:O, s:o}", "note", VANISHED_NOTE, "folder",
-                                                          folder_of(scope), "except", except, "time_ns",
-                                                          json_sprintf("%llu", (unsigned long long)time))) == 0;
+            good =
+                json_array_append_new(notes, json_pack("{s:s, s:o, s:O, s:o}", "note", VANISHED_NOTE, "folder",
+                                                       vanished_folder(text_of(scope, "prefix")), "except", except,
+                                                       "time_ns", json_sprintf("%llu", (unsigned long long)time))) == 0;
     }
     return good;
 }

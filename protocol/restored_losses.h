@@ -18,6 +18,9 @@ struct json_t;
 /* True in the BEGIN document of a backup that has all such notes. */
 #define VANISHED_NOTED "notes_vanished"
 
+/* The folder of the pool with this prefix, as notes name it. NULL: no memory. */
+struct json_t *vanished_folder(const char *pool);
+
 /* The list of the notes that any other backup may lack. Its pools' policies and gaps are all the evidence, so the list
  * errs toward GONE. `gaps` has, by pool, the `until_ns` of the last note as an integer. Give the notes to the shards
  * after the backup's versions. NULL: no memory. */
@@ -31,9 +34,14 @@ struct json_t *vanished_presume(const struct json_t *begin, const struct json_t 
 
 /* In a backup, the tombstone of a purge has a content type that holds the `from_time` of its floor. If it is the first
  * version of its key, the restore makes that floor again. It must be alone in its command, which is UNPROCESSABLE
- * otherwise. */
+ * otherwise.
+ *
+ * Older backups have no such type. A key's first version that is a tombstone with a number above 1, and is later than
+ * the backup's gap, then counts as a purge whose `from_time` is its own time. */
 #define PURGE_TYPE_PREFIX "application/vnd.sluice.purge;from="
 #define PURGE_TYPE_BYTES  (sizeof(PURGE_TYPE_PREFIX) - 1 + 16)
+/* In place of `from_time`: it is no purge, but a lambda's delete of a key that may have had no version. */
+#define PURGE_TYPE_NONE UINT64_MAX
 /* A shard that has this many floors notes a gap in the key's whole scope instead. */
 #define RESTORED_PURGES_MAX 4096U
 

@@ -176,7 +176,8 @@ static void send_command(struct part *part, void (*done)(struct ask *ask, const 
 static bool is_purge(const struct sluice_version *version)
 {
     uint64_t from_time;
-    return version->deleted && purge_type_read(version->content_type, version->content_type_size, &from_time);
+    return version->deleted && purge_type_read(version->content_type, version->content_type_size, &from_time) &&
+           from_time != PURGE_TYPE_NONE;
 }
 
 /* The next command of this shard. False: no memory. */

@@ -38,6 +38,12 @@ const struct floor *floors_newest(const struct versions *self);
 const struct floor *floors_oldest(const struct versions *self);
 uint32_t floors_count(const struct versions *self);
 
+/* A restore has made it from a backup that did not say since when the key had existed. It covers no single time. */
+static inline bool floor_lacks_start(const struct floor *self)
+{
+    return self->mark.from_time == self->mark.time;
+}
+
 /* May one of the removed versions have been the key's latest at some time from `from` to `to`, inclusive? */
 static inline bool floor_covers(const struct floor *self, uint64_t from, uint64_t to)
 {

@@ -76,7 +76,7 @@ static enum sluice_status first_time(struct machine *self, struct slice key, uin
 {
     struct version first;
     const struct floor *floor = floors_find(self->versions, key);
-    *out = floor == NULL ? 0 : floor->mark.from_time;
+    *out = floor == NULL || floor_lacks_start(floor) ? 0 : floor->mark.from_time;
     enum sluice_status status = versions_by_version(self->versions, key, 1, false, &first);
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;

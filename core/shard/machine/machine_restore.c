@@ -256,15 +256,19 @@ static enum sluice_status close_hidden_gap(struct machine *self, const struct ve
                         : SLUICE_OK;
 }
 
-/* The version is the first of its key. If a purge wrote it, earlier times get the results that the source gave. */
+/* The version is the first of its key. If a purge wrote it, earlier times get the results that the source gave, as
+ * far as the backup tells. */
 static enum sluice_status take_first(struct machine *self, const struct version *version, struct taking *taking,
                                      struct facts *facts)
 {
-    uint64_t from_time = 0;
-    if (!taking->level_7 || (version->flags & VERSION_TOMBSTONE) == 0 || !wire_restored_in_order(taking->head) ||
-        !purge_type_read(version->content_type, version->content_type_size, &from_time))
+    uint64_t from_time = version->time;
+    if (!taking->level_7 || (version->flags & VERSION_TOMBSTONE) == 0 || !wire_restored_in_order(taking->head))
         return SLUICE_OK;
-    taking->after_gap = false;
+    const bool is_marked = purge_type_read(version->content_type, version->content_type_size, &from_time);
+    if (is_marked ? from_time == PURGE_TYPE_NONE
+                  : version->version == 1 || version->time <= taking->head->cut || is_stand_in(version))
+        return SLUICE_OK;
+    taking->after_gap = taking->after_gap && !is_marked;
     taking->crowded = !taking->alone;
     taking->lacks_floor = floors_count(self->versions) >= RESTORED_PURGES_MAX;
     return taking->crowded || taking->lacks_floor ? SLUICE_OK : machine__restore_purge(self, version, from_time, facts);

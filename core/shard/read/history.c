@@ -1,6 +1,7 @@
 #include "core/shard/read/history.h"
 
 #include "core/shard/machine/machine_scopes.h"
+#include "core/shard/read/purged.h"
 #include "core/versions/readings/order.h"
 #include "core/versions/rules/scopes.h"
 
@@ -33,6 +34,8 @@ static enum sluice_status check_start(struct versions *versions, struct slice ke
 enum sluice_status history__walk(struct replica *self, struct slice key, const struct versions_span *span,
                                  versions_visit visit, void *arg)
 {
+    if (span->time_from > 0 && span->version_from <= 1 && purged__may_cover(self, key, span->time_from))
+        return SLUICE_GONE;
     const bool in_gap =
         span->time_from > 0 && span->version_from <= 1 && self->machine != NULL &&
         span->time_from < machine_restored_cut(self->machine, scope_bit(versions_scope_of(self->versions, key)));

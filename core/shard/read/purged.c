@@ -5,6 +5,7 @@
 #include "core/base/audit.h"
 #include "core/shard/read/read__.h"
 #include "core/versions/floors.h"
+#include "protocol/lambda/precedence.h"
 #include "protocol/restored_losses.h"
 #include "protocol/stored_type.h"
 
@@ -54,18 +55,27 @@ uint64_t purged__from_range(const struct replica *replica, const struct wire_que
     return 0;
 }
 
-struct version purged__marked(const struct replica *replica, const struct version *tombstone,
-                              char field[WIRE_STORED_TYPE_BYTES_MAX])
+bool purged__may_cover(const struct replica *replica, struct slice key, uint64_t time)
+{
+    const struct floor *floor = floors_find(replica->versions, key);
+    return floor != NULL && floor_lacks_start(floor) && time < floor->mark.time &&
+           !machine_restored_hold(replica->machine, time, time + 1);
+}
+
+struct version purged__marked(const struct replica *replica, const struct wire_command *command,
+                              const struct version *tombstone, char field[WIRE_STORED_TYPE_BYTES_MAX])
 {
     const struct floor *floor = floors_find(replica->versions, (struct slice){tombstone->key, tombstone->key_size});
     struct version marked = *tombstone;
-    if (floor == NULL || floor->mark.number != tombstone->version || floor->mark.spares_held != 0)
+    const bool is_purge = floor != NULL && floor->mark.number == tombstone->version && floor->mark.spares_held == 0;
+    const struct wire_run *run = wire_run_of(command);
+    if (!is_purge && (run == NULL || (run->flags & WIRE_RUN_TOMBSTONE) == 0))
         return marked;
     char type[PURGE_TYPE_BYTES + 1];
     struct stored_type parts = stored_type_read(tombstone->content_type, tombstone->content_type_size);
     if (parts.type_size > 0) /* a restored one has its type already */
         return marked;
-    purge_type_write(floor->mark.from_time, type);
+    purge_type_write(is_purge ? floor->mark.from_time : PURGE_TYPE_NONE, type);
     parts.type = type;
     parts.type_size = PURGE_TYPE_BYTES;
     stored_type_put(&parts, field);

@@ -5,6 +5,7 @@
 
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
+#include "core/shard/read/purged.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_author.h"
 #include "core/shard/replication/repair.h"
@@ -262,7 +263,9 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
         status = (query->kind == WIRE_QUERY_KIND_JOIN ? versions_joined_at : versions_by_object_time)(
             self->versions, key, at, query->to, with_value, version);
     } else if (query->flags & WIRE_QUERY_AT) {
-        status = versions_by_time(self->versions, key, query->at, with_value, version);
+        status = purged__may_cover(self, key, query->at)
+                     ? SLUICE_GONE
+                     : versions_by_time(self->versions, key, query->at, with_value, version);
     } else {
         status = versions_latest(self->versions, key, with_value, version);
     }

@@ -26,15 +26,10 @@
 #define CLOCK_ERROR_NS (2 * HLC_AHEAD_MAX_NS) /* between the leaders of the map and of a shard */
 
 /* The start of a pool's keys. */
-static json_t *folder_json(const char *pool)
-{
-    return json_sprintf("%s%s", pool, pool[0] != '\0' ? "/" : "");
-}
-
 static bool add_if_inside(json_t *folders, const char *outer, const char *pool)
 {
     return strcmp(outer, pool) == 0 || !text_prefix_holds(outer, strlen(outer), pool, strlen(pool)) ||
-           json_array_append_new(folders, folder_json(pool)) == 0;
+           json_array_append_new(folders, vanished_folder(pool)) == 0;
 }
 
 /* The folders of the shared pools inside a prefix, whose gaps are their own. */
@@ -131,7 +126,7 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
         json_t *list =
             json_pack("{s:s, s:o, s:o, s:o, s:o, s:b}", "pool", sluice__pool_prefix(self->client, plan->pool),
                       "since_ns", archive__time_json(plan->since), "until_ns",
-                      archive__time_json(MIN(plan->gap, plan->at)), "prefix", folder_json(gap->pool), "except",
+                      archive__time_json(MIN(plan->gap, plan->at)), "prefix", vanished_folder(gap->pool), "except",
                       shared_inside(archive__current_pool(self), gap->pool, false), "complete", gap->deletes);
         self->notes.failed |= json_array_append_new(self->key_lists, list) != 0;
     }
@@ -184,8 +179,8 @@ void archive__begin_keys(struct archive_writer *self)
 
 static void note_vanished(struct archive_writer *self, const char *pool, uint64_t time_ns, json_t *except)
 {
-    archive__note(self, json_pack("{s:s, s:o, s:o, s:o}", "note", VANISHED_NOTE, "folder", folder_json(pool), "except",
-                                  except, "time_ns", archive__time_json(MIN(time_ns, self->plan.at))));
+    archive__note(self, json_pack("{s:s, s:o, s:o, s:o}", "note", VANISHED_NOTE, "folder", vanished_folder(pool),
+                                  "except", except, "time_ns", archive__time_json(MIN(time_ns, self->plan.at))));
 }
 
 /* A cut has no history to lose, so it does not fail for lack of the response. */

@@ -1,5 +1,6 @@
 """Where the original store or its backup has lost history, the restored store says so, and nowhere else."""
 
+import json
 import os
 import shutil
 import struct
@@ -205,6 +206,87 @@ def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
                 copy.cli("restore", tmp_path / str(number))
                 assert statuses(copy, expected) == expected
             assert [(each["version"], each.get("content_type")) for each in copy.ask("GET", "history/p/d/k").json["versions"]] == versions
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("level", [4, 5, 6])
+def test_a_key_that_an_earlier_release_purged_is_gone_before_its_purge(tmp_path, request, level):
+    build = request.getfixturevalue(f"released_{level}")
+    with use_programs(hasty(), build) as source, Site() as target, Site() as second:
+        pool(source, "p")
+        before = put(source, "p/d/other")
+        during = put(source, "p/d/k")
+        last = put(source, "p/d/deleted")
+        source.ask("DELETE", "objects/p/d/deleted")
+        assert source.ask("POST", "purge/p/d/k").status == 200
+        after = put(source, "p/d/k", b"again")
+        expected = {f"objects/p/d/k?at={during}": 410, f"objects/p/d/k?at={after - 1}": 404, f"objects/p/d/k?at={after}": 200,
+                    f"history/p/d/k?from={during}": 410, f"history/p/d/k?from={during}&to={last}": 410, f"history/p/d/k?from={after}": 200,
+                    "history/p/d/k": 200, f"history?prefix=p/d/&from={before}": 410, f"history?prefix=p/d/&from={before}&to={during - 1}": 200,
+                    f"objects?prefix=p/d/&at={before}": 200, f"objects/p/d/deleted?at={before}": 404, f"objects/p/d/none?at={before}": 404}  # fmt: skip
+        assert statuses(source, expected) == expected
+        source.cli("backup", "--history", tmp_path / "first", build=build)
+        for _ in range(2):
+            target.cli("restore", tmp_path / "first")
+            assert statuses(target, expected) == expected
+        target.cli("backup", "--history", tmp_path / "second")
+        second.cli("restore", tmp_path / "second")
+        assert statuses(second, expected) == expected
+        second.cli("purge", "p/d/k")
+        assert second.ask("GET", f"objects/p/d/k?at={during}").status == 410
+
+
+# The old event fails while the gate exists, so the live one's delete finds no key and must leave a tombstone.
+TIDY = """
+import os
+from sluice_lambda import config, on_prefix
+
+gate = config()["gate"]
+
+@on_prefix("in/")
+def tidy(event, context):
+    assert event.key != "in/old" or not os.path.exists(gate)
+    if event.key == "in/live":
+        context.remove("p/never")
+"""
+
+
+@pytest.mark.deep
+def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path):
+    gate = tmp_path / "gate"
+    gate.touch()
+    with hasty() as source, Site() as target, Site() as second:
+        pool(source, "p")
+        pool(source, "in")
+        let_vanish(source, "p", "p/k")
+        put(source, "in/old")
+        (tmp_path / "tidy.py").write_text(TIDY)
+        source.cli("lambda", "put", tmp_path / "tidy.py", "--config", json.dumps({"gate": str(gate)}), "--from", "0", "--to", "now", "--no-wait", "--retry-ms", "60000")
+        before = put(source, "in/live")
+        wait_for(lambda: source.ask("GET", "history/p/never").status == 200, 30, "the delete leaves no tombstone")
+        gate.unlink()
+        versions = source.ask("GET", "history/p/never").json["versions"]
+        assert [each["version"] > 1 for each in versions] == [True]
+        expected = {f"objects/p/never?at={before}": 404, f"history?prefix=p/&from={before}": 200}
+        for number, (original, copy) in enumerate([(source, target), (target, second)]):
+            original.cli("backup", "--history", tmp_path / str(number))
+            copy.cli("restore", tmp_path / str(number))
+            assert statuses(original, expected) == statuses(copy, expected) == expected
+            assert [each.get("content_type") for each in copy.ask("GET", "history/p/never").json["versions"]] == [versions[0].get("content_type")]
+
+
+@pytest.mark.deep
+def test_the_last_release_gives_no_absence_before_a_volatile_pool_lost_its_memory(tmp_path, released_6):
+    with use_programs(hasty(), released_6) as source, Site() as target:
+        pool(source, "p", kind="volatile", shards=2)
+        at = put(source, "p/k")
+        source.nodes[1].kill()
+        source.nodes[1].start()
+        wait_for(lambda: source.ask("PUT", "objects/p/later", b"1").status in (200, 201), 30, "the node does not return")
+        source.cli("backup", "--history", tmp_path, build=released_6)
+        target.cli("restore", tmp_path)
+        expected = {f"objects/p/k?at={at}": 410, f"objects?prefix=p/&at={at}": 410, "objects/p/later": 200, "objects?prefix=p/": 200}
+        assert statuses(source, expected) == statuses(target, expected) == expected
 
 
 def lose_two_keys(source, folder):
