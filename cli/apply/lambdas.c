@@ -53,8 +53,8 @@ static int check_file(const struct site *site, const struct site_entry *entry)
 static int read_lambda(struct site *site, struct site_entry *entry)
 {
     char error[LAMBDA_OPTION_ERROR_BYTES];
-    int code = site_forbid(
-        entry->fields, "name, object, canary, identity, first_name, backfilled, outputs, missed_ns, dry_run, validate");
+    int code = site_forbid(entry->fields, "name, object, canary, identity, first_name, backfilled, outputs, "
+                                          "output_times, missed_ns, dry_run, validate");
     code |= site_expect_texts(entry->fields, "file, environment, sign, " RENAMED_FROM);
     code |= site_convert_units(entry->fields);
     const char *why = map_lambda_name_error(entry->name);

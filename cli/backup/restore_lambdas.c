@@ -143,8 +143,7 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
         json_object_set(manifest, "identity", json_object_get(lambda, "identity"));
     if (json_object_get(manifest, "identity") != NULL)
         json_object_set(manifest, "first_name", json_object_get(lambda, "first_name"));
-    json_object_set(manifest, STAGES_OUTPUTS, json_object_get(lambda, STAGES_OUTPUTS));
-    json_object_set(manifest, STAGES_MISSED, json_object_get(lambda, STAGES_MISSED));
+    (void)cli_must(stages_copy_learned(manifest, lambda) ? manifest : NULL);
     if (!for_graphs)
         json_object_set(manifest, "backfilled", json_object_get(lambda, "backfilled"));
     return manifest;
@@ -264,8 +263,8 @@ static bool apply_graph(struct installer *self, const json_t *graph, const json_
             json_object_set(identities, vertex, json_object_get(stage, "identity"));
         if (json_object_get(backfilled, "pins") != NULL)
             json_object_set(pinned, vertex, backfilled);
-        json_auto_t *learned = json_pack("{s:O*, s:O*}", STAGES_OUTPUTS, json_object_get(stage, STAGES_OUTPUTS),
-                                         STAGES_MISSED, json_object_get(stage, STAGES_MISSED));
+        json_auto_t *learned = json_object();
+        (void)cli_must(stages_copy_learned(learned, stage) ? learned : NULL);
         if (json_object_size(learned) > 0)
             json_object_set(outputs, vertex, learned);
     }

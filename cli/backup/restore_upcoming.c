@@ -105,7 +105,7 @@ static int forget_installed(const struct cli_common *common, const struct backup
 int restore_lambdas(const struct cli_common *common, const struct backup_lambdas *backup)
 {
     /* These belong to the lambda, and are out of date in the previous version's definition. */
-    static const char *const lasting[] = {"enabled", "backfilled", STAGES_OUTPUTS, STAGES_MISSED};
+    static const char *const lasting[] = {"enabled", "backfilled", STAGES_LEARNED};
     const int code = forget_installed(common, backup);
     if (code != CLI_OK)
         return code;

@@ -67,6 +67,17 @@ static bool add_replacing(json_t *version, const struct map_lambda *lambda)
     return json_array_size(list) == 0 || json_object_set(version, "replacing", list) == 0;
 }
 
+/* The restored store cannot check a suspicion, so that becomes a mark. */
+static bool add_outputs(json_t *version, const struct map_lambda *lambda)
+{
+    const uint64_t missed = stages_earlier(lambda->missed_ns, lambda->suspect_ns);
+    return (lambda->outputs == NULL ||
+            json_object_set_new(version, STAGES_OUTPUTS, json_deep_copy(lambda->outputs)) == 0) &&
+           (lambda->output_times == NULL ||
+            json_object_set_new(version, STAGES_TIMES, json_deep_copy(lambda->output_times)) == 0) &&
+           (missed == 0 || json_object_set_new(version, STAGES_MISSED, time_json(missed)) == 0);
+}
+
 static json_t *version_json(const struct map *map, const struct map_lambda *lambda, json_t *canary)
 {
     json_t *version =
@@ -80,9 +91,7 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
         lambda_options_write_conventions(&recorded, version) && add_backfills(version, map, lambda) &&
         add_replacing(version, lambda) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&
-        (lambda->outputs == NULL ||
-         json_object_set_new(version, STAGES_OUTPUTS, json_deep_copy(lambda->outputs)) == 0) &&
-        (lambda->missed_ns == 0 || json_object_set_new(version, STAGES_MISSED, time_json(lambda->missed_ns)) == 0) &&
+        add_outputs(version, lambda) &&
         (lambda->first_name == NULL ||
          json_object_set_new(version, FIRST_NAME, json_string(lambda->first_name)) == 0) &&
         json_object_set_new(version, "registered_ns", time_json(lambda->registered_ns)) == 0 &&

@@ -404,14 +404,12 @@ static json_t *overrides_of(const struct graph_job *self, const struct graph_ver
         from = pins = NULL;
     if (stage != NULL && json_is_string(identity) && strtoull(json_string_value(identity), NULL, 10) == stage->identity)
         identity = NULL;
-    const json_t *learned = json_object_get(self->learned, vertex->name);
-    json_t *overrides =
-        json_pack("{s:o, s:O*, s:O*, s:O*, s:O*, s:O*, s:O*}", "order",
-                  order != NULL ? json_incref(order) : json_string(map_lambda_order(image)), "from", from, LAMBDA_PINS,
-                  pins, "identity", identity, "backfilled",
-                  identity != NULL ? json_object_get(self->backfilled, vertex->name) : NULL, STAGES_OUTPUTS,
-                  json_object_get(learned, STAGES_OUTPUTS), STAGES_MISSED, json_object_get(learned, STAGES_MISSED));
-    if (lambda_options_write(options, true, overrides))
+    json_t *overrides = json_pack("{s:o, s:O*, s:O*, s:O*, s:O*}", "order",
+                                  order != NULL ? json_incref(order) : json_string(map_lambda_order(image)), "from",
+                                  from, LAMBDA_PINS, pins, "identity", identity, "backfilled",
+                                  identity != NULL ? json_object_get(self->backfilled, vertex->name) : NULL);
+    if (stages_copy_learned(overrides, json_object_get(self->learned, vertex->name)) &&
+        lambda_options_write(options, true, overrides))
         return overrides;
     json_decref(overrides);
     return NULL;

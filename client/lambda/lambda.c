@@ -494,12 +494,8 @@ static void kept(void *arg, const struct sluice_answer *answer)
     bool again = self->made_of != NULL && !self->unnamed;
     json_t *backfilled = json_object_get(self->manifest, "backfilled");
     json_t *first_name = json_object_get(self->manifest, FIRST_NAME);
-    json_t *outputs = json_object_get(self->manifest, STAGES_OUTPUTS);
-    json_t *missed = json_object_get(self->manifest, STAGES_MISSED);
-    if (json_object_set(document, "config", self->config) != 0 ||
-        (missed != NULL && json_object_set(document, STAGES_MISSED, missed) != 0) ||
+    if (json_object_set(document, "config", self->config) != 0 || !stages_copy_learned(document, self->manifest) ||
         (backfilled != NULL && json_object_set(document, "backfilled", backfilled) != 0) ||
-        (outputs != NULL && json_object_set(document, STAGES_OUTPUTS, outputs) != 0) ||
         json_object_set(document, "watches", self->watches) != 0 ||
         !lambda_options_write(&self->options, again, document) ||
         json_object_set(document, "permissions", self->permissions != NULL ? self->permissions : json_null()) != 0 ||

@@ -213,10 +213,10 @@ static bool take_limits(struct lambda_job *self)
 
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",     "config",      "placement", "isolation",    "order",
-                                        "enabled",  "signature",   "canary",    "from",         "to",
-                                        "identity", "permissions", LAMBDA_PINS, "backfilled",   "in_order",
-                                        "replace",  RENAMED_FROM,  FIRST_NAME,  STAGES_OUTPUTS, STAGES_MISSED};
+    static const char *const known[] = {"name",     "config",      "placement", "isolation",   "order",
+                                        "enabled",  "signature",   "canary",    "from",        "to",
+                                        "identity", "permissions", LAMBDA_PINS, "backfilled",  "in_order",
+                                        "replace",  RENAMED_FROM,  FIRST_NAME,  STAGES_LEARNED};
     json_error_t where = {0};
     const char *name;
     json_t *value;

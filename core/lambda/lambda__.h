@@ -18,6 +18,7 @@
 #include "core/base/pattern.h"
 #include "core/lambda/delivery/delivery.h"
 #include "core/lambda/delivery/inputs__.h"
+#include "core/lambda/delivery/outputs__.h"
 #include "core/lambda/lambda.h"
 #include "core/lambda/load/code__.h"
 #include "core/lambda/recent__.h"
@@ -26,7 +27,6 @@
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
-#include "protocol/lambda/impact.h"
 
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */
 #define LAMBDA__EXTRA_IDLE_NS (5 * NS_PER_S)   /* an additional thread leaves after so long without work */
@@ -199,24 +199,6 @@ struct lambda__unfired {
     enum sluice_status status;
 };
 
-/* The lowest event times of the results that later stages may not have waited for; 0: there is none. */
-struct lambda__unawaited {
-    uint64_t new_from, new_at; /* at keys that the lambda had not written before, and when the first run had ended */
-    bool new_is_overdue;       /* one of those came later than a join of an empty prefix waits */
-    uint64_t passed_from;      /* of events that had been parked, or had waited too long for the lambda to run */
-};
-
-/* What the response to an import could know about a lambda's outputs, and the results for which it did not know all. */
-struct lambda__unadvised {
-    struct json_t *listed; /* a copy of the map's; NULL before the first map */
-    struct json_t *former; /* those before the last changes, which gateways may have used up to `former_until` */
-    uint64_t former_until;
-    uint64_t imported_at; /* the earliest origin of such results since the last look; 0: there is none */
-    struct impact_results results;
-    struct json_t *named; /* for each lambda that a look has found, the last origin that its mark covers; may be NULL */
-    uint64_t look_ns;     /* monotonic: the next look is not before */
-};
-
 /* What belongs to a name over all its versions. Lives as long as the host. */
 struct lambda__slot {
     struct lambda__slot *next;
@@ -254,12 +236,7 @@ struct lambda__slot {
     uint64_t throttled_ns;           /* when the event that was throttled last may begin */
     struct lambda__branching branching;
     struct lambda__unfired unfired;
-    struct json_t *outputs;             /* what it has written on this node; see protocol/lambda/stages.h */
-    bool has_unlisted_outputs;          /* the map lacks some of that */
-    uint64_t outputs_ns;                /* monotonic: they are not sent again before */
-    struct lambda__unawaited unawaited; /* since the last look; see watermarks/missed__.h */
-    struct lambda__unadvised unadvised;
-    struct json_t *suspects;                /* as found there, until they are marked; may be NULL */
+    struct lambda__outputs outputs;
     char awaited[LAMBDA__AWAITED_BYTES];    /* what its joins last waited for, other than a lateness; may be empty */
     uint32_t graph_crc;                     /* of the document that they follow */
     char last_failure[LAMBDA__ERROR_BYTES]; /* of a run */

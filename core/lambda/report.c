@@ -18,15 +18,12 @@ void lambda__slot_clear(struct lambda__slot *slot)
     lambda__arrivals_free(slot);
     atomic_store(&slot->cycles, false);
     slot->last_failure[0] = slot->awaited[0] = '\0';
-    json_decref(slot->outputs);
-    json_decref(slot->suspects);
-    json_decref(slot->unadvised.listed);
-    json_decref(slot->unadvised.former);
-    json_decref(slot->unadvised.named);
-    slot->outputs = slot->suspects = NULL;
-    slot->unadvised = (struct lambda__unadvised){0};
-    slot->unawaited = (struct lambda__unawaited){0};
-    slot->has_unlisted_outputs = false;
+    struct lambda__outputs *outputs = &slot->outputs;
+    json_decref(outputs->written);
+    json_decref(outputs->listed);
+    /* Results of the former lambda may still wait for a round. */
+    *outputs = (struct lambda__outputs){
+        .is_awaited = outputs->is_awaited, .rounds = outputs->rounds, .recorded = outputs->recorded};
     pthread_mutex_lock(&slot->host->report_lock);
     for (size_t i = 0; i < LAMBDA_LOG_LINES; i++) {
         free(slot->lines[i]);

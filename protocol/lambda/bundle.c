@@ -10,6 +10,7 @@
 #include <zip.h>
 
 #include "protocol/bom.h"
+#include "protocol/lambda/stages.h"
 
 #define COUNT(array)       (sizeof(array) / sizeof((array)[0]))
 #define TEXT(token)        #token
@@ -153,8 +154,9 @@ static bool is_text_list(const json_t *list)
 static const char *member_error(const char *name, json_t *value)
 {
     static const char *const of_one_upload[] = {
-        "object",          "from",       "to",           "in_order",   "pins",    "canary",  "signature", "identity",
-        "bundle_defaults", "backfilled", "renamed_from", "first_name", "outputs", "replace", "missed_ns"};
+        "object",       "from",       "to",       "in_order",        "pins",
+        "canary",       "signature",  "identity", "bundle_defaults", "backfilled",
+        "renamed_from", "first_name", "replace",  STAGES_LEARNED};
     const char *text = json_string_value(value);
     if (is_among(name, of_one_upload, COUNT(of_one_upload)))
         return "belongs to one upload; give it on the command line or in the request's manifest";

@@ -1,10 +1,23 @@
 #include "protocol/lambda/stages.h"
 
+#include <inttypes.h>
 #include <jansson.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "protocol/wire.h"
+
+bool stages_copy_learned(json_t *to, const json_t *from)
+{
+    static const char *const members[] = {STAGES_LEARNED};
+    bool good = to != NULL;
+    for (size_t i = 0; good && i < sizeof(members) / sizeof(members[0]); i++) {
+        json_t *value = json_object_get(from, members[i]);
+        good = value == NULL || json_object_set(to, members[i], value) == 0;
+    }
+    return good;
+}
 
 /* --- Outputs --- */
 
@@ -70,14 +83,107 @@ bool outputs_add(json_t **outputs, const char *key, size_t size)
     return insert(*outputs, json_stringn(best, best_size));
 }
 
+bool outputs_overlap(const json_t *outputs, const char *start, size_t size)
+{
+    for (size_t i = 0; i < json_array_size(outputs); i++) {
+        const json_t *entry = json_array_get(outputs, i);
+        if (memcmp(json_string_value(entry), start, MIN(size, json_string_length(entry))) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool is_output(const json_t *entry)
+{
+    return json_is_string(entry) && json_string_length(entry) <= WIRE_KEY_BYTES_MAX;
+}
+
 bool outputs_valid(const json_t *outputs)
 {
     bool valid = json_is_array(outputs) && json_array_size(outputs) <= STAGES_OUTPUTS_MAX + 1;
-    for (size_t i = 0; valid && i < json_array_size(outputs); i++) {
-        const json_t *entry = json_array_get(outputs, i);
-        valid = json_is_string(entry) && json_string_length(entry) <= WIRE_KEY_BYTES_MAX;
+    for (size_t i = 0; valid && i < json_array_size(outputs); i++)
+        valid = is_output(json_array_get(outputs, i));
+    return valid;
+}
+
+/* --- Their times --- */
+
+static json_t *output_at(const json_t *times, size_t index)
+{
+    return json_array_get(json_array_get(times, index), 0);
+}
+
+static uint64_t time_at(const json_t *times, size_t index)
+{
+    return strtoull(json_string_value(json_array_get(json_array_get(times, index), 1)), NULL, 10);
+}
+
+static bool has_time(const json_t *times, const json_t *output)
+{
+    for (size_t i = 0; i < json_array_size(times); i++)
+        if (json_equal(output_at(times, i), output))
+            return true;
+    return false;
+}
+
+static bool is_current(const json_t *outputs, const json_t *output)
+{
+    for (size_t i = 0; i < json_array_size(outputs); i++)
+        if (json_equal(json_array_get(outputs, i), output))
+            return true;
+    return false;
+}
+
+bool output_times_valid(const json_t *times)
+{
+    bool valid = json_is_array(times) && json_array_size(times) <= STAGES_TIMES_MAX;
+    for (size_t i = 0; valid && i < json_array_size(times); i++) {
+        const char *time = json_string_value(json_array_get(json_array_get(times, i), 1));
+        valid = json_array_size(json_array_get(times, i)) == 2 && is_output(output_at(times, i)) && time != NULL &&
+                time[0] != '\0' && strlen(time) <= 19 && time[strspn(time, "0123456789")] == '\0';
     }
     return valid;
+}
+
+/* An output that a merge has replaced stays while there is room, because it shows what was known before the merge. */
+bool output_times_stamp(struct map_lambda *lambda, uint64_t time)
+{
+    for (size_t i = 0; i < json_array_size(lambda->outputs); i++) {
+        const json_t *output = json_array_get(lambda->outputs, i);
+        if (has_time(lambda->output_times, output))
+            continue;
+        if (lambda->output_times == NULL)
+            lambda->output_times = json_array();
+        json_t *pair = json_pack("[o, o]", json_deep_copy(output), json_sprintf("%" PRIu64, time));
+        if (json_array_append_new(lambda->output_times, pair) != 0)
+            return false;
+    }
+    for (size_t i = json_array_size(lambda->output_times);
+         i-- > 0 && json_array_size(lambda->output_times) > STAGES_TIMES_MAX;)
+        if (!is_current(lambda->outputs, output_at(lambda->output_times, i)))
+            (void)json_array_remove(lambda->output_times, i);
+    return true;
+}
+
+uint64_t output_times_last(const struct map_lambda *lambda)
+{
+    uint64_t last = 0;
+    for (size_t i = 0; i < json_array_size(lambda->output_times); i++)
+        last = MAX(last, time_at(lambda->output_times, i));
+    return last;
+}
+
+json_t *outputs_before(const struct map_lambda *lambda, uint64_t time)
+{
+    json_auto_t *known = json_array();
+    bool good = known != NULL;
+    for (size_t i = 0; good && i < json_array_size(lambda->output_times); i++)
+        good = time_at(lambda->output_times, i) >= time ||
+               json_array_append_new(known, json_deep_copy(output_at(lambda->output_times, i))) == 0;
+    for (size_t i = 0; good && i < json_array_size(lambda->outputs); i++)
+        good = has_time(lambda->output_times, json_array_get(lambda->outputs, i)) ||
+               json_array_append_new(known, json_deep_copy(json_array_get(lambda->outputs, i))) == 0;
+    return good ? json_incref(known) : NULL;
 }
 
 /* --- Edges --- */
@@ -124,11 +230,8 @@ bool stages_waits(const struct map_lambda *lambda)
 bool stages_writes(const struct map_lambda *lambda, const char *start, size_t size)
 {
     const json_t *permitted = json_object_get(lambda->permissions, "write");
-    for (size_t i = 0; i < json_array_size(lambda->outputs); i++) {
-        const json_t *entry = json_array_get(lambda->outputs, i);
-        if (memcmp(json_string_value(entry), start, MIN(size, json_string_length(entry))) == 0)
-            return true;
-    }
+    if (outputs_overlap(lambda->outputs, start, size))
+        return true;
     bool only_there = json_array_size(permitted) > 0;
     for (size_t i = 0; only_there && i < json_array_size(permitted); i++)
         only_there = strncmp(json_string_value(json_array_get(permitted, i)), start, size) == 0;

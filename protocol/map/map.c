@@ -30,6 +30,7 @@ void map_lambda_clear(struct map_lambda *self)
     map_background_clear(&self->background);
     json_decref(self->incomplete);
     json_decref(self->outputs);
+    json_decref(self->output_times);
     if (self->canary != NULL)
         map_lambda_clear(self->canary);
     free(self->canary);

@@ -230,8 +230,12 @@ struct map_lambda {
      * those. 0: none since CALL_LEVEL. A canary has none of its own. */
     uint64_t selection_ns;
     struct json_t *outputs; /* see stages.h; NULL: none are known. A canary has none of its own */
-    uint64_t disabled_ns;   /* since when it has been disabled, if it has outputs; else 0 */
-    uint64_t missed_ns;     /* from this event time on, its joins or windows may have missed inputs; 0: never */
+    /* Pairs of an output and when it was added, in that order. One without a pair has always been known. May be NULL.
+     */
+    struct json_t *output_times;
+    uint64_t disabled_ns; /* since when it has been disabled, if it has outputs; else 0 */
+    uint64_t missed_ns;   /* from this event time on, its joins or windows may have missed inputs; 0: never */
+    uint64_t suspect_ns;  /* the same, until a node has checked whether they can have passed that time */
 };
 
 #define MAP_KEYS_MAX  16u

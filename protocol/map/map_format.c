@@ -270,6 +270,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "disabled_ns", number_text(lambda->disabled_ns));
     if (good && lambda->missed_ns != 0)
         good = set(item, STAGES_MISSED, number_text(lambda->missed_ns));
+    if (good && lambda->suspect_ns != 0)
+        good = set(item, STAGES_SUSPECT, number_text(lambda->suspect_ns));
     if (good && lambda->selection_ns != 0)
         good = set(item, "selection_ns", number_text(lambda->selection_ns));
     if (good && lambda->from_ns != 0)
@@ -282,6 +284,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
         good = set(item, "incomplete_backfills", json_deep_copy(lambda->incomplete));
     if (good && lambda->outputs != NULL)
         good = set(item, STAGES_OUTPUTS, json_deep_copy(lambda->outputs));
+    if (good && lambda->output_times != NULL)
+        good = set(item, STAGES_TIMES, json_deep_copy(lambda->output_times));
     if (good && lambda->from_cancelled)
         good = set(item, "from_cancelled", json_true());
     if (good && lambda->former.registered_ns != 0)

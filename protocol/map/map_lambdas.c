@@ -265,6 +265,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
         status = map__number_of(reading, item, "a lambda", "disabled_ns", 0, UINT64_MAX, &lambda->disabled_ns);
     if (status == SLUICE_OK && json_object_get(item, STAGES_MISSED) != NULL)
         status = map__number_of(reading, item, "a lambda", STAGES_MISSED, 0, UINT64_MAX, &lambda->missed_ns);
+    if (status == SLUICE_OK && json_object_get(item, STAGES_SUSPECT) != NULL)
+        status = map__number_of(reading, item, "a lambda", STAGES_SUSPECT, 0, UINT64_MAX, &lambda->suspect_ns);
     if (status == SLUICE_OK && json_object_get(item, "selection_ns") != NULL)
         status = map__number_of(reading, item, "a lambda", "selection_ns", 0, UINT64_MAX, &lambda->selection_ns);
     if (status == SLUICE_OK && json_object_get(item, "pins_until_ns") != NULL)
@@ -276,7 +278,9 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     if (status == SLUICE_OK && json_object_get(item, "incomplete_backfills") != NULL)
         status = read_incomplete(reading, json_object_get(item, "incomplete_backfills"), lambda);
     lambda->outputs = json_incref(json_object_get(item, STAGES_OUTPUTS));
-    if (status == SLUICE_OK && lambda->outputs != NULL && !outputs_valid(lambda->outputs))
+    lambda->output_times = json_incref(json_object_get(item, STAGES_TIMES));
+    if (status == SLUICE_OK && ((lambda->outputs != NULL && !outputs_valid(lambda->outputs)) ||
+                                (lambda->output_times != NULL && !output_times_valid(lambda->output_times))))
         status = map__refuse(reading, "cluster map: lambda %.64s has malformed outputs", lambda->name);
     const json_t *former = json_object_get(item, "former");
     if (status == SLUICE_OK && former != NULL)

@@ -2,6 +2,7 @@
  * threads. README.md lists its other parts. */
 #include "tests/sim/lambdas.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,6 +37,7 @@ void sim_lambda_draw(void)
         self->state = self->batch != 0 || one_in(2) ? SIM_SHARED_STATE : SIM_STATE_BY_KEY;
     self->lateness_ms = one_in(6) ? 30 : 0;
     self->tracked = self->lateness_ms != 0 && sim.seed % 2 == 0;
+    self->records = sim.seed % 4 == 1;
     self->queue_events = one_in(2) ? 4 : 64;
     self->placed = one_in(4) || sim_dispatches;
     self->network = one_in(8);
@@ -97,6 +99,9 @@ static void send_requests(struct sim_node *node, struct run_request *request)
         const struct lambda__event *event = lambda__request_of(request)->event;
         next = request->next;
         request->sender = node;
+        if (event != NULL && event->outbox.round > event->item.feed->slot->outputs.recorded)
+            sim_fail("a result of event %llu is sent before its round is recorded",
+                     (unsigned long long)event->revision);
         if (event != NULL && event->outbox.map_stamp == 0) {
             uint64_t *revision = &self->without_ledger[event->item.feed->shard];
             *revision = MAX(*revision, MAX(event->revision, run_event_revision(event->batch_end)));
@@ -158,6 +163,7 @@ void sim_lambda_step(struct sim_node *node, struct delivery_input input)
         self->engine.level = sim_delivery.chains ? node->host->level : RUN_CHAIN_LEVEL - 1;
     delivery_step(&self->engine, &input, &actions);
     sim.totals.conflicts += self->slot.statistics.conflicts - conflicts;
+    self->owes_round |= actions.needs_watermarks;
     send_requests(node, actions.requests);
     tell_notes(node, actions.notes);
     free_leftovers(&actions);
@@ -231,6 +237,25 @@ static bool worker_begin(struct sim_node *node)
 
 /* --- Turns --- */
 
+/* A round lasts several turns, and begins only if the engine has asked for it. True: call it again soon. */
+static bool record_outputs(struct sim_node *node)
+{
+    struct sim_lambda *self = node->lambda;
+    const bool is_asked = self->owes_round;
+    bool goes_on = false;
+    self->owes_round = false;
+    for (struct lambda__slot *slot = &self->slot; sim_delivery.records && slot != NULL; slot = slot->next) {
+        struct lambda__outputs *outputs = &slot->outputs;
+        if (outputs->rounds > outputs->recorded && one_in(2))
+            sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_RECORDED, .slot = slot});
+        if (outputs->rounds == outputs->recorded && is_asked && outputs->is_awaited)
+            (void)lambda__outputs_begin_round(outputs);
+        self->owes_round |= is_asked && outputs->is_awaited;
+        goes_on |= outputs->rounds > outputs->recorded;
+    }
+    return goes_on;
+}
+
 /* Returns when the next turn is due. */
 static uint64_t work(struct sim_node *node)
 {
@@ -247,7 +272,9 @@ static uint64_t work(struct sim_node *node)
     }
     while (delivery_has_work(&self->engine) && worker_begin(node))
         continue;
+    const bool records = record_outputs(node) || delivery_has_work(&self->engine);
     uint64_t due = self->engine.due_ns == UINT64_MAX ? UINT64_MAX : MAX(self->engine.due_ns, now_ns()) - NS_PER_S;
+    due = records && sim_delivery.records ? MIN(due, sim.now + NS_PER_MS) : due;
     for (const struct sim_worker *worker = self->workers; worker != NULL; worker = worker->next)
         due = MIN(due, worker->ends_ns);
     return self->slot.current->absent || awaits_inputs ? MIN(due, sim.now + 50 * NS_PER_MS) : due;
@@ -310,7 +337,9 @@ void sim_lambda_start(struct sim_node *node)
                                                  .workers = RUN_WORKERS,
                                                  .tries = 3,
                                                  .queue_events_max = sim_delivery.queue_events,
-                                                 .node = (uint16_t)node->id},
+                                                 .node = (uint16_t)node->id,
+                                                 .watermarks = sim_delivery.records},
+                                     .read_prefixes = sim_delivery.records ? json_pack("[s]", "") : NULL,
                                      .map_stamp = sim_delivery.checkpoints || (self->starts + node->id) % 4 != 0,
                                      .slots = &self->slot};
     self->slot = (struct lambda__slot){.delivery = &self->engine, .name = RUN_LAMBDA, .has_peers = sim_delivery.placed};
@@ -355,6 +384,8 @@ void sim_lambda_stop(struct sim_node *node)
     sim_version_unref(self->slot.current);
     sim_version_unref(self->slot.canary);
     self->slot.current = self->slot.canary = NULL;
+    for (struct lambda__slot *slot = &self->slot; slot != NULL; slot = slot->next)
+        json_decref(slot->outputs.written);
     sim_branch_stop(node);
     delivery_deinit(&self->engine);
 }

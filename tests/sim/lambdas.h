@@ -48,6 +48,7 @@ struct sim_delivery {
     bool one_shard;                 /* all effects of an event go to the shard of its output */
     struct map_background backfill; /* `started_ns` 0: there is none. If it is split, it holds live results back */
     bool tracked;                   /* its join also waits for inputs, which advance now and then */
+    bool records;                   /* its results wait for rounds, as if the cluster map never listed its outputs */
     bool misled;                    /* some hints name the wrong shard */
 };
 extern struct sim_delivery sim_delivery;
@@ -95,6 +96,7 @@ struct sim_lambda {
     struct sim_worker *workers;
     struct sim_feed feeds[RUN_STREAMS];
     uint64_t starts;                             /* of its process */
+    bool owes_round;                             /* the engine has asked for one */
     uint64_t poke_ns;                            /* when its next turn is due; 0: none is */
     uint64_t without_ledger[SIM_GROUPS_MAX + 1]; /* the highest revision whose effects it has sent without one */
 };

@@ -6,7 +6,6 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
-#include "core/lambda/watermarks/stage__.h"
 #include "protocol/lambda/stages.h"
 
 /* Leaves room to add a reading of a clock. */
@@ -52,22 +51,13 @@ static uint64_t event_time_of(const struct lambda__event *event)
     return lambda__event_internal(event) ? event->origin.object_time : event->object_time;
 }
 
-/* When the backfill that the event belongs to began; 0: it belongs to none. */
-static uint64_t backfill_start(const struct lambda__event *event)
-{
-    const struct lambda_feed *feed = event->item.feed;
-    return feed->background != 0              ? MAX(feed->background, feed->backfill_to)
-           : event->time <= feed->backfill_to ? feed->backfill_to
-                                              : 0;
-}
-
 /* A version that is out of service only finishes what its successor does not watch, and nobody tracks its inputs. */
 bool lambda__join_awaits_inputs(const struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
     if (!lambda->inputs.tracked || event->item.feed->guest != NULL || !lambda_active(lambda))
         return false;
-    const uint64_t start = backfill_start(event);
+    const uint64_t start = lambda__backfill_start(event);
     return inputs_lack(lambda, event->time, event_time_of(event)) || lambda->inputs.time < start ||
            lambda->inputs.history < start;
 }
@@ -209,82 +199,10 @@ struct wire_run_join lambda__join_bounds(const struct lambda__event *event)
         return event->item.feed->guest->terms.join;
     if (atomic_load(&lambda__delivery(event)->level) < STAGES_LEVEL)
         return (struct wire_run_join){0};
-    const uint64_t own = event->replays ? event->time : backfill_start(event);
+    const uint64_t own = event->replays ? event->time : lambda__backfill_start(event);
     const bool is_final = lambda->inputs.has_sources && lambda_active(lambda);
     return (struct wire_run_join){.at_least = MAX(own, lambda->inputs.written),
                                   .final_at = is_final ? lambda->inputs.final_at : 0};
-}
-
-static void lower(uint64_t *self, uint64_t event_time)
-{
-    if (event_time != 0 && (*self == 0 || event_time < *self))
-        *self = event_time;
-}
-
-/* Has a live event waited for longer than this, apart from its own join? */
-static bool is_older(const struct lambda__event *event, uint64_t age_ns)
-{
-    const uint64_t now = lambda__delivery(event)->wall_ns;
-    const uint64_t ahead_ns = event->lambda->options.wait_ahead_ms * NS_PER_MS;
-    return event->time + age_ns < now &&
-           event->time + age_ns + atomic_load(&event->lambda->lateness_ns) + ahead_ns < now &&
-           event->time > event->lambda->registered_ns && !event->timer && backfill_start(event) == 0;
-}
-
-/* 0: it gets its commit timestamp, and so cannot be late. */
-static uint64_t event_time_of_result(const struct lambda__event *event, const struct lambda__effect *effect)
-{
-    if ((effect->flags & WIRE_OBJECT_TIME) != 0)
-        return effect->object_time;
-    return event->replays || event->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin.object_time : 0;
-}
-
-/* Does it come from an import or a correction? The events of an earlier stage's backfill have the same marks, but
- * usually an origin from before the lambda. */
-static bool is_imported(const struct lambda__event *event)
-{
-    const uint32_t marks = run_origin_marks(&event->origin);
-    return marks != 0 && (marks & RUN_ORIGIN_RECOMPUTES) == 0 && backfill_start(event) == 0 &&
-           ((event->origin.hops == 0 && !event->timer) || event->origin.time > event->lambda->registered_ns);
-}
-
-static void note_imported(const struct lambda__event *event, const struct lambda__effect *effect)
-{
-    struct lambda__slot *slot = event->item.feed->slot;
-    struct lambda__unadvised *self = &slot->unadvised;
-    const uint64_t time = event->origin.time, event_time = event_time_of_result(event, effect);
-    if (!slot->has_unlisted_outputs && time > self->former_until)
-        return;
-    slot->delivery->actions->needs_watermarks |= self->imported_at == 0;
-    lower(&self->imported_at, time);
-    self->results.amends |= (run_origin_marks(&event->origin) & (RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES)) != 0;
-    if ((run_origin_marks(&event->origin) & RUN_ORIGIN_AMENDS) == 0 && event_time != 0 && event_time < time)
-        self->results.age_ns = MAX(self->results.age_ns, time - event_time);
-}
-
-void lambda__join_note_outputs(const struct lambda__event *event, const struct lambda__outbox *outbox)
-{
-    struct lambda__slot *slot = event->item.feed->slot;
-    /* Later stages wait neither for a parked event, nor for long for a lambda that does not run. */
-    const bool passed = event->replays ? !lambda__event_resumed(event) : is_older(event, STAGE_STOPPED_WAIT_NS);
-    for (const struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
-        if (effect->purpose != LAMBDA__EFFECT)
-            continue;
-        if (passed) {
-            lower(&slot->unawaited.passed_from, event_time_of_result(event, effect));
-            slot->delivery->actions->needs_watermarks = true;
-        }
-        if (!outputs_cover(slot->outputs, effect->key, effect->key_size) &&
-            outputs_add(&slot->outputs, effect->key, effect->key_size)) {
-            lower(&slot->unawaited.new_from, event_time_of_result(event, effect));
-            slot->unawaited.new_is_overdue |= is_older(event, STAGE_TENTATIVE_WAIT_NS) ||
-                                              (run_origin_marks(&event->origin) & RUN_ORIGIN_RECOMPUTES) != 0;
-            lower(&slot->unawaited.new_at, lambda__delivery(event)->wall_ns);
-            slot->delivery->actions->needs_watermarks = slot->has_unlisted_outputs = true;
-        }
-        if (is_imported(event))
-            note_imported(event, effect);
-    }
 }
 
 uint64_t lambda__join_after(const struct lambda__event *event)

@@ -2,6 +2,8 @@
 #ifndef LAMBDA_JOIN_INTERNAL_H
 #define LAMBDA_JOIN_INTERNAL_H
 
+#include <sys/param.h>
+
 #include "core/lambda/delivery/feed__.h"
 
 struct lambda__join {
@@ -20,6 +22,15 @@ static inline bool lambda__joins(const struct lambda *lambda)
     return lambda->options.wait_for[0] != '\0';
 }
 
+/* When the backfill that the event belongs to began; 0: it belongs to none. */
+static inline uint64_t lambda__backfill_start(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    return feed->background != 0              ? MAX(feed->background, feed->backfill_to)
+           : event->time <= feed->backfill_to ? feed->backfill_to
+                                              : 0;
+}
+
 /* These belong to the engine. */
 /* How long after its commit the clock lets the event run. */
 uint64_t lambda__join_delay(const struct lambda__event *event);
@@ -35,8 +46,6 @@ bool lambda__join_holds(struct lambda__event *event);
 void lambda__joins_follow(struct lambda__slot *slot);
 /* For a run that begins. */
 struct wire_run_join lambda__join_bounds(const struct lambda__event *event);
-/* The event's run has returned these writes, which joins may have to wait for from now on. */
-void lambda__join_note_outputs(const struct lambda__event *event, const struct lambda__outbox *outbox);
 /* A timestamp that the writes of the run must follow, as they follow the versions that it joined. */
 uint64_t lambda__join_after(const struct lambda__event *event);
 

@@ -24,7 +24,7 @@ void lambda__condemn(struct lambda__event *event, const char *reason)
 void lambda__succeeded(struct lambda__event *event, struct lambda__outbox *outbox)
 {
     if (lambda__delivery(event)->options.watermarks)
-        lambda__join_note_outputs(event, outbox);
+        lambda__outputs_note(event, outbox);
     if (lambda__batch_finish(event, outbox))
         return;
     event->outbox = *outbox;

@@ -48,26 +48,6 @@ static void suspect(json_t *suspects, const char *name, uint64_t event_time)
         (void)json_object_set_new(suspects, name, json_integer(from));
 }
 
-void missed_suspect(const struct survey *survey, const char *stage, const json_t *outputs,
-                    const struct lambda__unawaited *results, json_t *suspects)
-{
-    const struct map *map = survey->map;
-    const struct map_lambda *listed = map != NULL ? map_lambda_find(map, stage) : NULL;
-    if (listed == NULL)
-        return;
-    struct map_lambda known = *listed;
-    known.outputs = (json_t *)(uintptr_t)outputs;
-    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++) {
-        if (each == listed || !stages_awaits(map, each, &known))
-            continue;
-        if (results->passed_from != 0)
-            suspect(suspects, each->name, results->passed_from);
-        if (results->new_from != 0 && !replace_has_windows(each) && !stages_awaits(map, each, listed) &&
-            !(listed->outputs == NULL && !results->new_is_overdue && had_empty_prefix(survey, each, results->new_at)))
-            suspect(suspects, each->name, results->new_from);
-    }
-}
-
 struct finality {
     const struct survey *survey;
     uint64_t event_time;
@@ -96,26 +76,72 @@ static bool may_have_passed(const struct survey *survey, const struct map_lambda
     return !finality.is_open;
 }
 
-static bool mark(const struct survey *survey, const char *name, uint64_t from)
+/* `known` is `listed` with the outputs that this node knows. */
+static void suspect_readers(const struct survey *survey, const struct map_lambda *listed,
+                            const struct map_lambda *known, const struct lambda__findings *findings, json_t *suspects)
 {
-    const struct lambda_env *env = &survey->host->options.env;
-    const struct map_lambda *reader = survey->map != NULL ? map_lambda_find(survey->map, name) : NULL;
-    if (reader == NULL || (reader->missed_ns != 0 && reader->missed_ns <= from) ||
-        !may_have_passed(survey, reader, from))
-        return true;
-    const struct lambda_call call = call_of(survey, 0);
-    json_auto_t *facts = json_pack("{s:I}", STAGES_MISSED, (json_int_t)from);
-    const enum sluice_status status =
-        facts != NULL ? env->note_stage(env->arg, &call, name, reader->identity, facts) : SLUICE_MEMORY;
-    return status == SLUICE_OK || status == SLUICE_NOT_FOUND;
+    const struct map *map = survey->map;
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++) {
+        if (each == listed || !stages_awaits(map, each, known))
+            continue;
+        if (findings->passed_from != 0)
+            suspect(suspects, each->name, findings->passed_from);
+        if (findings->new_from != 0 && !replace_has_windows(each) && !stages_awaits(map, each, listed) &&
+            !(listed->outputs == NULL && !findings->new_is_overdue && had_empty_prefix(survey, each, findings->new_at)))
+            suspect(suspects, each->name, findings->new_from);
+    }
 }
 
-void missed_mark(const struct survey *survey, json_t *suspects)
+/* Other shards and later events may have any older row of the import, so all of such a lambda's results are suspect. */
+static bool suspect_unadvised(const struct map *map, const struct map_lambda *listed, json_t *outputs,
+                              const struct lambda__findings *findings, json_t *suspects)
 {
-    for (void *at = json_object_iter(suspects), *next; at != NULL; at = next) {
-        const char *name = json_object_iter_key(at);
-        next = json_object_iter_next(suspects, at);
-        if (mark(survey, name, (uint64_t)json_integer_value(json_object_iter_value(at))))
-            (void)json_object_del(suspects, name);
+    json_auto_t *before = outputs_before(listed, findings->imported_at - MIN(findings->imported_at, STAGES_MAP_LAG_NS));
+    json_auto_t *names =
+        before != NULL ? impact_of_outputs(map, listed->name, before, outputs, findings->imported, clock_realtime_ns())
+                       : NULL;
+    for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at))
+        suspect(suspects, json_object_iter_key(at), 1);
+    return names != NULL;
+}
+
+json_t *missed_suspects(const struct survey *survey, const char *stage, json_t *outputs, bool are_listed,
+                        const struct lambda__findings *findings)
+{
+    const struct map *map = survey->map;
+    const struct map_lambda *listed = map != NULL ? map_lambda_find(map, stage) : NULL;
+    json_auto_t *suspects = json_object();
+    if (listed == NULL || suspects == NULL)
+        return json_incref(suspects);
+    struct map_lambda known = *listed;
+    known.outputs = outputs;
+    if (findings->passed_from != 0 || findings->new_from != 0)
+        suspect_readers(survey, listed, &known, findings, suspects);
+    if (findings->imported_at != 0 && !suspect_unadvised(map, listed, outputs, findings, suspects))
+        return NULL;
+    /* Until the map has the outputs, a join may still pass the time without the stage. */
+    for (const struct map_lambda *each = map->lambdas; are_listed && each < map->lambdas + map->lambda_count; each++) {
+        const uint64_t from = (uint64_t)json_integer_value(json_object_get(suspects, each->name));
+        if (from != 0 &&
+            (stages_earlier(each->missed_ns, from) == each->missed_ns || !may_have_passed(survey, each, from)))
+            (void)json_object_del(suspects, each->name);
     }
+    return json_incref(suspects);
+}
+
+bool missed_check_suspect(const struct survey *survey)
+{
+    const struct lambda_env *env = &survey->host->options.env;
+    for (size_t i = 0; survey->map != NULL && i < survey->map->lambda_count; i++) {
+        const struct map_lambda *each = &survey->map->lambdas[i];
+        if (each->suspect_ns == 0)
+            continue;
+        json_auto_t *facts = json_pack("{s:b, s:I}", STAGES_HAS_MISSED, may_have_passed(survey, each, each->suspect_ns),
+                                       "epoch", (json_int_t)survey->map->epoch);
+        const struct lambda_call call = call_of(survey, 0);
+        if (facts != NULL)
+            (void)env->note_stage(env->arg, &call, each->name, each->identity, facts);
+        return true;
+    }
+    return false;
 }

@@ -5,11 +5,11 @@
 
 #include "core/lambda/watermarks/survey__.h"
 
-/* Adds them to `suspects`, which has an event time for each lambda's name. `outputs` are those that this node knows of
- * the stage. The survey's map must not have the new ones yet. */
-void missed_suspect(const struct survey *survey, const char *stage, const struct json_t *outputs,
-                    const struct lambda__unawaited *results, struct json_t *suspects);
-/* Marks those that may have passed that event time, and removes the ones that need no further attempt. */
-void missed_mark(const struct survey *survey, struct json_t *suspects);
+/* The STAGES_SUSPECTS that follow from a stage's findings. `outputs` are those that this node knows of the stage. NULL:
+ * no memory. */
+struct json_t *missed_suspects(const struct survey *survey, const char *stage, struct json_t *outputs, bool are_listed,
+                               const struct lambda__findings *findings);
+/* Tries to mark or clear one of the map's suspects; the next map has the others. False: there is none. */
+bool missed_check_suspect(const struct survey *survey);
 
 #endif

@@ -30,7 +30,8 @@ static struct lambda_call call_of(const struct survey *self)
 static bool may_pass(enum sluice_status status)
 {
     return status == SLUICE_DEADLINE || status == SLUICE_UNAVAILABLE || status == SLUICE_AGAIN ||
-           status == SLUICE_BUSY || status == SLUICE_MEMORY || status == SLUICE_CLOSED;
+           status == SLUICE_BUSY || status == SLUICE_MEMORY || status == SLUICE_CLOSED ||
+           status == SLUICE_OUTCOME_UNKNOWN;
 }
 
 static bool note_key(void *arg, const struct lambda_object *object)

@@ -21,8 +21,7 @@
 #define PAUSE_NS     (5 * NS_PER_MS)
 #define PAUSE_MAX_NS (200 * NS_PER_MS)
 #define SOURCES_NS   (500 * NS_PER_MS)
-#define OUTPUTS_NS   (1 * NS_PER_S) /* of a request, and until it is repeated */
-#define MAP_LAG_NS   (1 * NS_PER_S) /* of a gateway behind this node */
+#define SUSPECTS_NS  (1 * NS_PER_S) /* until a check is repeated */
 #define LOG_AFTER_NS (5 * NS_PER_S)
 #define LOG_EVERY_NS (60 * NS_PER_S)
 #define VERSIONS     4U
@@ -36,7 +35,7 @@ struct lambda__watermarks {
     char *map_text; /* NULL: nothing in it waits, or no memory */
     /* The thread's. */
     struct readers readers;
-    uint64_t due_ns, sources_ns; /* monotonic */
+    uint64_t due_ns, sources_ns, suspects_ns; /* monotonic */
 };
 
 static void versions_of(const struct lambda__slot *slot, struct lambda *out[VERSIONS])
@@ -133,91 +132,17 @@ static void serve_windows(struct lambda__watermarks *self)
     }
 }
 
-/* --- Outputs and sources --- */
+/* --- Suspects and sources --- */
 
-static void list_outputs(struct lambda__watermarks *self, struct lambda__slot *slot)
+static void check_suspects(struct lambda__watermarks *self)
 {
-    const struct lambda_env *env = &self->host->options.env;
-    const uint64_t now_ns = clock_monotonic_ns(), identity = slot->identity;
-    /* The next round first looks for the joins that the new ones concern, which needs a map without them. */
-    if (!slot->has_unlisted_outputs || slot->unawaited.new_at != 0 ||
-        atomic_load(&self->host->delivery.level) < STAGES_LEVEL)
-        return;
-    json_auto_t *facts =
-        now_ns >= slot->outputs_ns ? json_pack("{s:o}", STAGES_OUTPUTS, json_deep_copy(slot->outputs)) : NULL;
-    if (now_ns >= slot->outputs_ns)
-        slot->outputs_ns = now_ns + OUTPUTS_NS;
-    self->due_ns = MIN(self->due_ns, slot->outputs_ns);
-    if (facts == NULL)
-        return;
-    const struct lambda_call call = {.deadline_ns = now_ns + OUTPUTS_NS + patience_ns(self->host)};
-    lambda__unlock(self->host);
-    (void)env->note_stage(env->arg, &call, slot->name, identity, facts);
-    pthread_mutex_lock(&self->host->lock);
-}
-
-/* A join may run without the lambda until the map has its outputs, so the suspects are marked only then. */
-static void note_missed(struct lambda__watermarks *self, struct lambda__slot *slot)
-{
-    if (slot->unawaited.new_at == 0 && slot->unawaited.passed_from == 0 && slot->suspects == NULL)
-        return;
-    const struct lambda__unawaited results = slot->unawaited;
-    const bool is_listed = !slot->has_unlisted_outputs;
-    json_auto_t *outputs = json_deep_copy(slot->outputs);
-    json_auto_t *suspects = slot->suspects != NULL ? slot->suspects : json_object();
-    slot->unawaited = (struct lambda__unawaited){0};
-    slot->suspects = NULL;
-    lambda__unlock(self->host);
-    missed_suspect(&self->readers.survey, slot->name, outputs, &results, suspects);
-    if (is_listed)
-        missed_mark(&self->readers.survey, suspects);
-    pthread_mutex_lock(&self->host->lock);
-    if (json_object_size(suspects) > 0) {
-        slot->suspects = json_incref(suspects);
-        self->due_ns = MIN(self->due_ns, clock_monotonic_ns() + OUTPUTS_NS);
+    if (clock_monotonic_ns() >= self->suspects_ns) {
+        lambda__unlock(self->host);
+        self->suspects_ns =
+            missed_check_suspect(&self->readers.survey) ? clock_monotonic_ns() + SUSPECTS_NS : UINT64_MAX;
+        pthread_mutex_lock(&self->host->lock);
     }
-}
-
-/* Other shards and later events may have any older row of the import, so all of the lambda's results are suspect. One
- * mark is enough for the rows that came before it, because a replacing backfill waits for them. */
-static void suspect_whole(struct lambda__slot *slot, const char *name, uint64_t imported_at)
-{
-    struct lambda__unadvised *unadvised = &slot->unadvised;
-    if ((uint64_t)json_integer_value(json_object_get(unadvised->named, name)) >= imported_at)
-        return;
-    const uint64_t covered = clock_realtime_ns() + MAP_LAG_NS;
-    unadvised->named = unadvised->named != NULL ? unadvised->named : json_object();
-    slot->suspects = slot->suspects != NULL ? slot->suspects : json_object();
-    if (json_object_set_new(slot->suspects, name, json_integer(1)) == 0)
-        (void)json_object_set_new(unadvised->named, name, json_integer((json_int_t)covered));
-}
-
-/* Suspects the lambdas that the advice for an import has left out. Its results can keep coming for hours, so this looks
- * at them only once in a while. */
-static void note_unadvised(struct lambda__watermarks *self, struct lambda__slot *slot)
-{
-    struct lambda__unadvised *unadvised = &slot->unadvised;
-    const struct map *map = self->readers.survey.map;
-    const uint64_t now_ns = clock_monotonic_ns(), imported_at = unadvised->imported_at;
-    if (imported_at == 0)
-        return;
-    if (now_ns < unadvised->look_ns) {
-        self->due_ns = MIN(self->due_ns, unadvised->look_ns);
-        return;
-    }
-    const struct impact_results results = unadvised->results;
-    json_auto_t *before =
-        json_deep_copy(imported_at <= unadvised->former_until ? unadvised->former : unadvised->listed);
-    json_auto_t *after = json_deep_copy(slot->outputs);
-    unadvised->imported_at = 0;
-    unadvised->results = (struct impact_results){0};
-    unadvised->look_ns = now_ns + OUTPUTS_NS;
-    lambda__unlock(self->host);
-    json_auto_t *names =
-        map != NULL ? impact_of_outputs(map, slot->name, before, after, results, clock_realtime_ns()) : NULL;
-    pthread_mutex_lock(&self->host->lock);
-    for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at))
-        suspect_whole(slot, json_object_iter_key(at), imported_at);
+    self->due_ns = MIN(self->due_ns, self->suspects_ns);
 }
 
 static void note_source(void *arg, const struct map_timing *timing)
@@ -252,7 +177,7 @@ static void take_map(struct lambda__watermarks *self)
         LOG_ERROR("lambda", "joins wait for the next cluster map, because this one cannot be copied: %s", error);
     free(text);
     readers_reset(&self->readers, map);
-    self->sources_ns = 0;
+    self->sources_ns = self->suspects_ns = 0;
     pthread_mutex_lock(&self->host->lock);
 }
 
@@ -261,10 +186,12 @@ static void make_round(struct lambda__watermarks *self)
     self->due_ns = UINT64_MAX;
     if (self->has_new_map)
         take_map(self);
+    check_suspects(self);
     for (struct lambda__slot *slot = self->host->delivery.slots; slot != NULL; slot = slot->next) {
-        note_unadvised(self, slot);
-        note_missed(self, slot);
-        list_outputs(self, slot);
+        if (self->has_new_map) /* the findings are relative to that one */
+            take_map(self);
+        const uint64_t due_ns = lambda__outputs_record(slot, &self->readers.survey);
+        self->due_ns = MIN(self->due_ns, due_ns);
     }
     if (self->readers.survey.map == NULL)
         return;
@@ -337,49 +264,23 @@ void lambda__watermarks_stop(struct lambda_host *host)
 
 /* --- The reactor's side --- */
 
-static void note_sources(void *arg, const struct map_timing *timing)
+struct timings {
+    bool has_sources, has_lateness;
+};
+
+static void note_timing(void *arg, const struct map_timing *timing)
 {
-    *(bool *)arg |= timing->sources != NULL;
+    struct timings *self = arg;
+    self->has_sources |= timing->sources != NULL;
+    self->has_lateness |= timing->lateness_ns != 0;
 }
 
-static bool has_sources(const struct map *map, const char *prefixes)
+static struct timings timings_of(const struct map *map, const char *prefixes)
 {
-    bool found = false;
+    struct timings found = {0};
     for (; *prefixes != '\0'; prefixes = wait_for_next(prefixes))
-        map_timings_each(map, prefixes, wait_for_size(prefixes), note_sources, &found);
+        map_timings_each(map, prefixes, wait_for_size(prefixes), note_timing, &found);
     return found;
-}
-
-static void note_lateness(void *arg, const struct map_timing *timing)
-{
-    *(bool *)arg |= timing->lateness_ns != 0;
-}
-
-static void unadvised_follow(struct lambda__unadvised *self, const json_t *outputs)
-{
-    const uint64_t now = clock_realtime_ns();
-    if (self->listed != NULL && (outputs == NULL || json_equal(self->listed, outputs)))
-        return;
-    if (self->listed != NULL && now > self->former_until) {
-        json_decref(self->former);
-        self->former = json_incref(self->listed);
-    }
-    self->former_until = self->listed != NULL ? now + MAP_LAG_NS : 0;
-    json_decref(self->listed);
-    self->listed = outputs != NULL ? json_deep_copy(outputs) : json_array();
-}
-
-static void outputs_follow(struct lambda__slot *slot, const struct map_lambda *entry)
-{
-    if (entry != NULL)
-        unadvised_follow(&slot->unadvised, entry->outputs);
-    slot->has_unlisted_outputs = false;
-    slot->outputs_ns = 0;
-    for (size_t i = 0; entry != NULL && i < json_array_size(slot->outputs); i++) {
-        const json_t *output = json_array_get(slot->outputs, i);
-        slot->has_unlisted_outputs |=
-            !outputs_cover(entry->outputs, json_string_value(output), json_string_length(output));
-    }
 }
 
 /* Any change of the map may add a stage, so joins wait until the thread has looked at it. True: the lambda joins. */
@@ -394,7 +295,7 @@ static bool joins_follow(struct lambda__slot *slot, const struct map *map, bool 
         joins = true;
         const uint64_t lateness = wait_for_lateness(versions[i]->options.wait_for, map);
         versions[i]->inputs.lowered |= atomic_exchange(&versions[i]->lateness_ns, lateness) > lateness;
-        lambda__inputs_reset(&versions[i]->inputs, tracked, has_sources(map, versions[i]->options.wait_for));
+        lambda__inputs_reset(&versions[i]->inputs, tracked, timings_of(map, versions[i]->options.wait_for).has_sources);
     }
     if (joins)
         lambda__versions_follow(slot);
@@ -404,27 +305,19 @@ static bool joins_follow(struct lambda__slot *slot, const struct map *map, bool 
 void lambda__watermarks_follow(struct lambda_host *host, const struct map *map)
 {
     struct lambda__watermarks *self = map->level >= STAGES_LEVEL ? host->watermarks : NULL;
-    bool waits = has_sources(map, "/\n");
-    map_timings_each(map, "", 0, note_lateness, &waits); /* an import's results can be late */
+    const struct timings timings = timings_of(map, "/\n");
+    bool waits = timings.has_sources || timings.has_lateness; /* an import's results can be late */
     host->map_epoch = map->epoch;
     for (struct lambda__slot *slot = host->delivery.slots; slot != NULL; slot = slot->next) {
         const struct map_lambda *entry = map_lambda_find(map, slot->name);
-        outputs_follow(slot, entry);
-        waits |= joins_follow(slot, map, self != NULL) || (entry != NULL && stages_waits(entry));
+        waits |=
+            joins_follow(slot, map, self != NULL) || (entry != NULL && (stages_waits(entry) || entry->suspect_ns != 0));
     }
+    lambda__outputs_follow(host, map, self != NULL && waits);
     if (self == NULL)
         return;
     free(self->map_text);
     self->map_text = waits ? map_format(map) : NULL;
     self->has_new_map = true;
     sem_post(&host->watermarks_wake);
-}
-
-uint64_t lambda_host_outputs_epoch(struct lambda_host *self, const char *name)
-{
-    pthread_mutex_lock(&self->lock);
-    const struct lambda__slot *slot = lambda__slot_find(self, name);
-    const uint64_t epoch = slot == NULL || slot->outputs == NULL ? 0 : self->map_epoch + slot->has_unlisted_outputs;
-    pthread_mutex_unlock(&self->lock);
-    return epoch;
 }

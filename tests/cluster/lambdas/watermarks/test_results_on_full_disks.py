@@ -12,6 +12,7 @@ from delivery_kit import pool, wait_idle, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda
+from marks_kit import follow_marks, load, past_frames
 from sluice_cli import start_cli
 from watermarks_kit import Farm, S
 
@@ -65,6 +66,19 @@ def test_a_join_and_a_window_that_become_final_meanwhile(cluster: Cluster, disk:
         assert [(node["recent"].get("awaited"), node["recent"]["writing"]) for node in stalled["nodes"]] == [(None, 1)]
     farm.expect([1])
     cluster.wait_for(lambda: farm.client.get(f"{farm.name}/totals/scale").body == b"1", PATIENCE_S, "the window does not run")
+
+
+def test_the_first_results_of_an_import_mark_the_join_meanwhile(cluster: Cluster, disk: Path) -> None:
+    farm = Farm(cluster, cluster.directory, raw={"lateness": "300ms"}, weights={"lateness": "300ms"})
+    join, times = past_frames(farm)
+    farm.gate.touch()
+    farm.stage()
+    load(farm, {times[0]: 1, times[1]: 2})
+    with full(cluster, disk):
+        farm.gate.unlink()
+        wait_status(cluster, join, lambda now: "outdated" in now)
+    assert follow_marks(cluster, join, 1) == {join}
+    farm.expect([1, 2])
 
 
 def test_a_replacing_backfill_in_the_middle_of_its_withdrawals_says_what_it_waits_for(cluster: Cluster, disk: Path) -> None:

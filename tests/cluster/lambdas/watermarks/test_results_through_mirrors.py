@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from delivery_kit import pool, wait_status
 from lambda_kit import PATIENCE_S
+from marks_kit import follow_marks, past_frames
 from mirror_sites import Mirror, Site
 from mixed import Mixed
 from waiting import wait_for
@@ -120,6 +121,23 @@ def test_the_advised_commands_bring_the_target_up_to_date(sites: tuple[Site, Sit
             barn.client.put_many([(barn.key, weight, first - S)], replace=True, backfill=True)
             barn.mirror.catch_up()
         assert len(barn.warnings()) == 4 * 2
+
+
+@pytest.mark.long
+def test_a_mirrored_import_marks_the_join_behind_a_new_stage(sites: tuple[Site, Site], tmp_path: Path) -> None:
+    farm = Farm(sites[1], tmp_path, raw={"lateness": "300ms", "sources": ["mirror:{name}/raw"]}, weights={"lateness": "300ms"})
+    join, times = past_frames(farm)
+    mirror = Mirror(f"{farm.name}-edge", *sites, "to")
+    mirror.into = f"{farm.name}/raw/"
+    pool(sites[0], mirror.name, lateness="300ms")
+    farm.stage()
+    mirror.add()
+    with mirror:
+        rows = [(f"{mirror.name}/scale", cow, at) for cow, at in enumerate(times, 1)]
+        sluice.Client(sites[0].url).put_many(rows, backfill=True)
+        mirror.catch_up()
+        assert follow_marks(sites[1], join, 1) == {join}
+        farm.expect([1, 2])
 
 
 @pytest.mark.long

@@ -1,15 +1,16 @@
 """An import's advice says when a stage has written nothing yet, and the stage's results then complete it."""
 
-import shlex
 import time
 
 import pytest
 import sluice
 from delivery_kit import wait_idle, wait_status
+from grpc_stubs import Client, pb
 from harness import Cluster
 from lambda_upload import lambda_status
 from reads_kit import put
 from waiting import wait_for
+from marks_kit import follow_marks, load, past_frames, readings
 from watermarks_kit import S, Farm
 
 SHORT = {"lateness": "300ms"}
@@ -37,39 +38,8 @@ def farm(store, tmp_path):
         client.delete_lambda(each["name"], force=True)
 
 
-def load(farm, rows):
-    """The advice for an import of readings whose time is final."""
-    wait_for(lambda: put(farm.client, f"{farm.name}/raw/probe", b"0", S).get("late"), 30, "no time is final")
-    rows = [(f"{farm.name}/raw/scale", value, at) for at, value in rows.items()]
-    return sluice.Client(farm.cluster.url).put_many(rows, backfill=True).outdated
-
-
 def summary(outdated):
     return [(each.name, each.unknown_outputs) for each in outdated]
-
-
-def follow_marks(store, name, count):
-    marked = wait_status(store, name, lambda now: len(now.get("outdated", [])) == count)["outdated"]
-    doctor = store.cli("doctor", "--only", "cluster", status=None).stdout
-    for each in marked:
-        assert each["command"] in " ".join(doctor.split())
-        store.cli(*shlex.split(each["command"])[1:])
-    assert "outdated" not in lambda_status(store, name)
-    return {each["lambda"] for each in marked}
-
-
-def readings(farm, key):
-    versions = sluice.Client(farm.cluster.url).history(f"{farm.name}/{key}", clock="event", values=True)
-    return [int(each.value) for each in versions if not each.deleted]
-
-
-def past_frames(farm):
-    """A join that has found no weight for two frames. Returns it and their times."""
-    join, times = farm.join(), [farm.now() - 3600 * S, farm.now() - 1800 * S]
-    for cow, at in enumerate(times, 1):
-        farm.write("cams/gate", cow, at)
-        assert farm.pair(cow)["weight"] is None
-    return join, times
 
 
 @pytest.mark.deep
@@ -89,7 +59,6 @@ def test_the_readers_behind_a_new_stage_are_named_once_it_has_written(store, far
     assert follow_marks(store, join, 2) == {join, window}
     farm.expect([1, 2])
     assert [each for each in readings(farm, "sums/scale") if each] == [1, 2]
-    time.sleep(1.5)  # The node looks at the import's remaining results after a second.
     assert "outdated" not in lambda_status(store, join) and "outdated" not in lambda_status(store, window)
 
 
@@ -120,6 +89,18 @@ def test_a_new_stage_whose_results_an_import_left_late_is_named(store, farm):
     assert readings(farm, "weights/scale") == []
     assert follow_marks(store, stage, 1) == {stage}
     assert readings(farm, "weights/scale") == [7]
+
+
+def test_grpc_says_that_a_stage_has_not_written(store, farm):
+    farm = farm(raw=SHORT, weights=SHORT)
+    farm.join()
+    farm.gate.touch()
+    stage, key, at = farm.stage(), f"{farm.name}/raw/scale", farm.now() - 3600 * S
+    load(farm, {at: 1})
+    request = pb.PutManyRequest(records=[pb.PutRequest(key=key, data=b"2", object_time_ns=at + S)], backfill=True)
+    outdated = Client(f"127.0.0.1:{store.grpc_port}").store.PutMany(iter([request]), timeout=60).outdated
+    farm.gate.unlink()
+    assert [(getattr(each, "lambda"), each.unknown_outputs, each.command) for each in outdated] == [(stage, True, "")]
 
 
 def test_a_write_permission_lets_the_advice_name_the_join_at_once(store, farm):

@@ -1,0 +1,42 @@
+"""Imports into a farm, and the marks that they leave on its lambdas."""
+
+import shlex
+
+from delivery_kit import wait_status
+from lambda_upload import lambda_status
+from reads_kit import put
+from waiting import wait_for
+from watermarks_kit import S
+
+import sluice
+
+
+def load(farm, rows):
+    """The advice for an import of readings whose time is final."""
+    wait_for(lambda: put(farm.client, f"{farm.name}/raw/probe", b"0", S).get("late"), 30, "no time is final")
+    rows = [(f"{farm.name}/raw/scale", value, at) for at, value in rows.items()]
+    return sluice.Client(farm.cluster.url).put_many(rows, backfill=True).outdated
+
+
+def follow_marks(store, name, count):
+    marked = wait_status(store, name, lambda now: len(now.get("outdated", [])) == count)["outdated"]
+    doctor = store.cli("doctor", "--only", "cluster", status=None).stdout
+    for each in marked:
+        assert each["command"] in " ".join(doctor.split())
+        store.cli(*shlex.split(each["command"])[1:])
+    assert "outdated" not in lambda_status(store, name)
+    return {each["lambda"] for each in marked}
+
+
+def readings(farm, key):
+    versions = sluice.Client(farm.cluster.url).history(f"{farm.name}/{key}", clock="event", values=True)
+    return [int(each.value) for each in versions if not each.deleted]
+
+
+def past_frames(farm):
+    """A join that has found no weight for two frames. Returns it and their times."""
+    join, times = farm.join(), [farm.now() - 3600 * S, farm.now() - 1800 * S]
+    for cow, at in enumerate(times, 1):
+        farm.write("cams/gate", cow, at)
+        assert farm.pair(cow)["weight"] is None
+    return join, times
