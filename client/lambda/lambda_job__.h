@@ -64,6 +64,8 @@ struct lambda_job {
     json_t *drops;       /* see lambda_backfill__drops */
 };
 
+#define LAMBDA_JOB__POLL_NS (50 * NS_PER_MS) /* between two looks at the nodes that a job waits for */
+
 /* lambda.c. NULL: the call has been answered. */
 struct lambda_job *lambda_job__create(struct sluice_client *client, const struct sluice_call *call, const char *name,
                                       sluice_done done, void *arg);
