@@ -21,8 +21,8 @@ void cli_tell_outdated(const struct cli_common *common, const json_t *list)
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *each = json_array_get(list, i), *later = json_object_get(each, "later_stages");
         if (json_object_get(each, OUTDATED_UNKNOWN) != NULL) {
-            cli_complain(common, "this may outdate results behind %s: %s", text_in(each, "lambda") ?: "",
-                         text_in(each, "obstacle") ?: "");
+            cli_complain(common, "this may outdate lambdas that read the results of %s: %s",
+                         text_in(each, "lambda") ?: "", text_in(each, "obstacle") ?: "");
             continue;
         }
         if (text_in(each, "command") == NULL) {

@@ -1,4 +1,6 @@
 /* Lambdas that do not run, fail or fall behind. */
+#include <string.h>
+
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
 #include "cli/lambda/health.h"
@@ -69,9 +71,10 @@ static void check_outdated(struct findings *out, const json_t *lambdas)
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *each = json_array_get(list, i);
         const bool has_command = *member_text(each, "command") != '\0';
+        const bool is_whole = strcmp(member_text(each, "from"), "0") == 0;
         findings_add(out, has_command ? FINDING_WARNING : FINDING_NOTE, "lambdas",
-                     "results of %s since %s may lack inputs that were written too late", member_text(each, "lambda"),
-                     member_text(each, "from"));
+                     "results of %s%s%s may lack inputs that arrived after it had run", member_text(each, "lambda"),
+                     is_whole ? "" : " since ", is_whole ? "" : member_text(each, "from"));
         if (has_command)
             findings_advise(out, "`%s` recomputes them.", member_text(each, "command"));
         else

@@ -114,8 +114,8 @@ static json_t *unknown_json(const struct impact_stage *stage)
     struct withdrawn_range range = stage->own;
     impact_extend(&range, stage->imported);
     json_t *entry = entry_json(stage, range, json_array(),
-                               json_string("it has written no result yet; once it has, `sluice doctor` names any "
-                                           "further lambdas to recompute"));
+                               json_string("it has written no result yet; once it has handled these rows, "
+                                           "`sluice doctor` names the lambdas to recompute"));
     (void)json_object_set_new(entry, OUTDATED_UNKNOWN, json_true());
     return entry;
 }

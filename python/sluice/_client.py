@@ -547,7 +547,7 @@ class Client:
         found = []
         for each in _bulk.merge_outdated((), outdated) if isinstance(outdated, Mapping) else outdated:
             if each.unknown_outputs:
-                warn(f"results behind {each.name} may remain outdated: {each.obstacle}", each.name)
+                warn(f"lambdas that read the results of {each.name} may remain outdated: {each.obstacle}", each.name)
                 continue
             if each.obstacle:
                 found.append(f"{each.name}: {each.obstacle}")

@@ -53,7 +53,7 @@ def test_the_readers_behind_a_new_stage_are_named_once_it_has_written(store, far
         farm.write("raw/scale", 0, farm.now() + S // 10)
     outdated = load(farm, {times[1]: 2}) + load(farm, {times[0]: 1})
     assert summary(outdated) == [(stage, True)] * 2 and outdated[0].command is None
-    with pytest.warns(sluice.InputWarning, match=f"behind {stage}.*sluice doctor"):
+    with pytest.warns(sluice.InputWarning, match=f"results of {stage}.*sluice doctor"):
         sluice.Client(store.url).recompute(outdated)
     farm.gate.unlink()
     assert follow_marks(store, join, 2) == {join, window}
@@ -83,7 +83,7 @@ def test_a_new_stage_whose_results_an_import_left_late_is_named(store, farm):
     stage = farm.stage()
     rows = f"time,kg\n{farm.now() - 3600 * S},7\n"
     told = store.cli("import", "-", "--key", f"{farm.name}/raw/scale", "--time-column", "time", "--value-column", "kg", input=rows).stderr
-    assert f"may outdate results behind {stage}" in told and "--replace" not in told
+    assert f"may outdate lambdas that read the results of {stage}" in told and "--replace" not in told
     farm.gate.unlink()
     wait_idle(store, stage, 1)
     assert readings(farm, "weights/scale") == []
