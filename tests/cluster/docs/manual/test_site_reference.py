@@ -51,7 +51,8 @@ def fields(schema: Schema, path: str = "") -> dict[str, Schema]:
 
 def named_in(section: str, function: str) -> set[str]:
     """The fields that a section's source passes to site_allow or site_forbid."""
-    lists = re.findall(rf'{function}\(\s*entry->fields,\s*"([^"]*)"\)', read(f"cli/apply/{section}.c"))
+    source = re.sub(r'"\n\s*"', "", read(f"cli/apply/{section}.c"))  # joins a literal that has several lines
+    lists = re.findall(rf'{function}\(\s*entry->fields,\s*"([^"]*)"\)', source)
     return {name for names in lists for name in names.split(", ")}
 
 
