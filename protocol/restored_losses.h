@@ -40,7 +40,7 @@ struct json_t *vanished_presume(const struct json_t *begin, const struct json_t 
  * the backup's gap, then counts as a purge whose `from_time` is its own time. */
 #define PURGE_TYPE_PREFIX "application/vnd.sluice.purge;from="
 #define PURGE_TYPE_BYTES  (sizeof(PURGE_TYPE_PREFIX) - 1 + 16)
-/* In place of `from_time`: it is no purge, but a lambda's delete of a key that may have had no version. */
+/* In place of `from_time`: it is no purge, although its key has no version before it. */
 #define PURGE_TYPE_NONE UINT64_MAX
 /* A shard that has this many floors notes a gap in the key's whole scope instead. */
 #define RESTORED_PURGES_MAX 4096U

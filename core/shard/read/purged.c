@@ -5,7 +5,6 @@
 #include "core/base/audit.h"
 #include "core/shard/read/read__.h"
 #include "core/versions/floors.h"
-#include "protocol/lambda/precedence.h"
 #include "protocol/restored_losses.h"
 #include "protocol/stored_type.h"
 
@@ -62,14 +61,27 @@ bool purged__may_cover(const struct replica *replica, struct slice key, uint64_t
            !machine_restored_hold(replica->machine, time, time + 1);
 }
 
-struct version purged__marked(const struct replica *replica, const struct wire_command *command,
-                              const struct version *tombstone, char field[WIRE_STORED_TYPE_BYTES_MAX])
+/* A restored one may have been a purge. */
+static bool looks_like_purge(const struct replica *replica, const struct version *tombstone)
+{
+    struct version previous;
+    if (tombstone->version == 1 || (tombstone->flags & VERSION_RESTORED) != 0)
+        return false;
+    const enum sluice_status status =
+        versions_by_version(replica->versions, (struct slice){tombstone->key, tombstone->key_size},
+                            tombstone->version - 1, false, &previous);
+    if (status == SLUICE_OK)
+        version_release(&previous);
+    return status == SLUICE_GONE || status == SLUICE_NOT_FOUND;
+}
+
+struct version purged__marked(const struct replica *replica, const struct version *tombstone,
+                              char field[WIRE_STORED_TYPE_BYTES_MAX])
 {
     const struct floor *floor = floors_find(replica->versions, (struct slice){tombstone->key, tombstone->key_size});
     struct version marked = *tombstone;
     const bool is_purge = floor != NULL && floor->mark.number == tombstone->version && floor->mark.spares_held == 0;
-    const struct wire_run *run = wire_run_of(command);
-    if (!is_purge && (run == NULL || (run->flags & WIRE_RUN_TOMBSTONE) == 0))
+    if (!is_purge && !looks_like_purge(replica, tombstone))
         return marked;
     char type[PURGE_TYPE_BYTES + 1];
     struct stored_type parts = stored_type_read(tombstone->content_type, tombstone->content_type_size);

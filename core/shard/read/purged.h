@@ -14,9 +14,9 @@ uint64_t purged__from_range(const struct replica *replica, const struct wire_que
 bool purged__may_cover(const struct replica *replica, struct slice key, uint64_t time);
 
 /* A tombstone as a backup has it: with the content type of protocol/restored_losses.h, if a purge wrote it or it could
- * be mistaken for that. `command` has written it. */
-struct version purged__marked(const struct replica *replica, const struct wire_command *command,
-                              const struct version *tombstone, char field[WIRE_STORED_TYPE_BYTES_MAX]);
+ * be mistaken for that. */
+struct version purged__marked(const struct replica *replica, const struct version *tombstone,
+                              char field[WIRE_STORED_TYPE_BYTES_MAX]);
 
 /* Has another pool taken this key? The tombstone of its purge can still be here, and no read may show it. */
 bool purged__left_behind(const struct replica *replica, const char *key, size_t size);

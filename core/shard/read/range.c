@@ -186,8 +186,10 @@ static enum sluice_status take_version(struct range *self, const struct version 
     }
     if ((version->flags & VERSION_TOMBSTONE) != 0 && causes__orders_wanted(self->query) &&
         (self->query->epoch == RANGE_WITH_ORIGINS || self->query->epoch == ORDER_WITHOUT_TAGS)) {
-        marked = purged__marked(self->replica, self->log.command, version, purge_field);
+        marked = purged__marked(self->replica, version, purge_field);
         version = &marked;
+        if (versions_deferred(self->replica->versions))
+            return SLUICE_AGAIN;
     }
     if (!has_room(self, version)) {
         self->full = true;
