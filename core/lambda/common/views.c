@@ -8,12 +8,15 @@
 #include "protocol/lambda/run_load.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/lambda/window_origin.h"
+#include "protocol/restored_losses.h"
 #include "protocol/stored_type.h"
 
 struct sluice_event lambda__event_view(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
-    const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
+    const char *type = lambda__event_content_type(event), *labels = stored_type_labels(type, event->content_type_size);
+    const bool is_marked =
+        event->deleted && purge_type_read(type, event->content_type_size, &(uint64_t){0}); /* by a backup */
     const uint64_t timeout_ns = lambda__deadline_ns(event->lambda);
     return (struct sluice_event){
         .size = sizeof(struct sluice_event),
@@ -21,7 +24,7 @@ struct sluice_event lambda__event_view(const struct lambda__event *event)
         .object =
             {
                 .key = lambda__event_key(event),
-                .content_type = lambda__event_content_type(event),
+                .content_type = is_marked ? "" : type,
                 .value = event->value,
                 .size = event->value_size,
                 .version = event->version,

@@ -249,6 +249,13 @@ def tidy(event, context):
     if event.key == "in/live":
         context.remove("p/never")
 """
+NOTE = """
+from sluice_lambda import on_key
+
+@on_key("p/never")
+def note(event, context):
+    context.put("seen", [event.deleted, event.content_type])
+"""
 
 
 @pytest.mark.deep
@@ -273,6 +280,10 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path):
             copy.cli("restore", tmp_path / str(number))
             assert statuses(original, expected) == statuses(copy, expected) == expected
             assert [each.get("content_type") for each in copy.ask("GET", "history/p/never").json["versions"]] == [versions[0].get("content_type")]
+        (tmp_path / "note.py").write_text(NOTE)
+        second.cli("lambda", "put", tmp_path / "note.py")
+        second.cli("lambda", "set", "note", "--from", before, "--replace")
+        assert second.ask("GET", "objects/seen").json == [True, ""]
 
 
 @pytest.mark.deep
