@@ -604,6 +604,8 @@ static bool refused_at_the_door(const struct ask *self, const struct reply *repl
 static void answered(struct ask *self, struct peer *peer, const struct reply *reply)
 {
     struct sluice_client *client = self->client;
+    if (reply->status == SLUICE_AGAIN && reply->header != NULL)
+        lost_time__refused(client, reply->header->time);
     if (self->once) {
         finish(self, reply);
         return;

@@ -126,7 +126,8 @@ struct peer {
     uint64_t load_bytes;   /* of those that write */
     uint64_t bulk_bytes;   /* of that, in large writes */
     struct drain drain;
-    uint64_t heard_ns; /* when it said anything last */
+    uint64_t heard_ns;  /* when it said anything last */
+    uint64_t told_time; /* with its last map; see lost_time.c */
 };
 
 struct slot {
@@ -184,7 +185,8 @@ struct sluice_client {
     uint64_t restored_time; /* that, when a shard last took a part of our restore: no call is answered from before */
     uint64_t now_time;      /* estimate of the cluster's HLC … */
     uint64_t now_time_at;   /* … at this monotonic time; 0: no message yet */
-    bool in_node;           /* see sluice__set_in_node */
+    uint64_t doubted_time, doubt_ns; /* see lost_time.c: what the nodes were last asked about, and when to decide */
+    bool in_node;                    /* see sluice__set_in_node */
     struct sluice_figures figures;
 };
 
@@ -200,6 +202,10 @@ void client__saw_time(struct sluice_client *self, uint64_t time);
 /* Tell the other clients of its group, if it has one (group.c). `text` is that of client->map. */
 void group__publish_times(const struct sluice_client *client);
 void group__publish_map(const struct sluice_client *client, const uint8_t *text, size_t size);
+/* The client's seen_time was lost, and this one takes its place. */
+void group__lower_times(const struct sluice_client *client, uint64_t time);
+/* A node with this time has told the client to try again (lost_time.c). */
+void lost_time__refused(struct sluice_client *self, uint64_t node_time);
 /* Stops the heartbeats (liveness.c). */
 void liveness__stop(struct sluice_client *client);
 
@@ -221,6 +227,8 @@ void link__event(void *arg, const struct fabric_event *event);
 enum sluice_status link__open_seeds(struct sluice_client *self, const struct sluice_options *options) SLUICE_MUST_CHECK;
 void link__close_all(struct sluice_client *self);
 struct peer *link__peer(const struct sluice_client *self, uint16_t node);
+/* The response sets peer->told_time. */
+void link__ask_time(struct peer *peer);
 /* Why one of the addresses from the options cannot be used; NULL: none has failed. */
 const char *link__seed_error(const struct sluice_client *self);
 /* Takes in the nodes of client->map. */

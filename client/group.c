@@ -54,6 +54,16 @@ void group__publish_times(const struct sluice_client *client)
     raise_to(&client->group->restored_time, client->restored_time);
 }
 
+void group__lower_times(const struct sluice_client *client, uint64_t time)
+{
+    uint64_t seen = client->seen_time, restored = client->restored_time;
+    if (client->group == NULL)
+        return;
+    if (restored > time)
+        (void)atomic_compare_exchange_strong(&client->group->restored_time, &restored, time);
+    (void)atomic_compare_exchange_strong(&client->group->seen_time, &seen, time);
+}
+
 void group__publish_map(const struct sluice_client *client, const uint8_t *text, size_t size)
 {
     struct sluice_group *self = client->group;

@@ -167,20 +167,30 @@ static void peer_free(struct peer *peer)
     free(peer);
 }
 
-void link__ask_map(struct peer *peer)
+static void ask_map_after(struct peer *peer, uint64_t epoch)
 {
-    const struct sluice_client *client = peer->contact.client;
     /* Without the time that was seen: a node whose clock is behind would refuse it, and it is asked once a link. */
     const struct wire_header header = {
         .magic = WIRE_MAGIC,
         .version = WIRE_VERSION,
         .type = WIRE_MAP,
-        .map_epoch = client->map == NULL ? 0 : client->map->epoch,
+        .map_epoch = epoch,
     };
     const struct slice part = {&header, sizeof(header)};
     /* Where this cannot be sent the link is at its end, or full of requests whose answers will tell of the map. */
     enum sluice_status status = fabric_send(peer->link, &part, 1, NULL, 0, 0);
     (void)status;
+}
+
+void link__ask_map(struct peer *peer)
+{
+    const struct map *map = peer->contact.client->map;
+    ask_map_after(peer, map == NULL ? 0 : map->epoch);
+}
+
+void link__ask_time(struct peer *peer)
+{
+    ask_map_after(peer, 0);
 }
 
 static void peer_up(struct peer *peer, struct fabric_link *link)
@@ -422,10 +432,12 @@ static void message(struct sluice_client *self, struct peer *peer, const uint8_t
     peer->heard_ns = clock_monotonic_ns();
     client__saw_time(self, header->time);
     const uint8_t *body = parted ? payload->data : data + sizeof(*header);
-    if (header->request_id != 0)
+    if (header->request_id != 0) {
         ask__message(peer, header, body, payload);
-    else if (header->type == WIRE_REPLY && header->status == SLUICE_OK)
+    } else if (header->type == WIRE_REPLY && header->status == SLUICE_OK) {
+        peer->told_time = header->time;
         route__take_map(self, body, header->body_size);
+    }
 }
 
 /* Only the node of this process sends a value by reference, so its header needs no check. */

@@ -1,6 +1,7 @@
 """Real processes whose wall clocks are wrong or step. Only the processes of the test are affected."""
 
 import json
+import shutil
 import signal
 import time
 import urllib.request
@@ -252,4 +253,25 @@ def test_a_store_that_the_released_code_left_in_the_future_works_after_the_upgra
         cluster.nodes[1].command[0] = str(BUILD / "sluiced")
         cluster.restart(signal.SIGTERM, offset=0)
         assert cluster.lead() > YEAR - 60
+        cluster.check_reads_at_now()
+
+
+@pytest.mark.deep
+def test_a_gateway_forgets_a_time_that_the_nodes_have_lost():
+    """The copy stands for a crash that came before the node had stored anything of that time."""
+    cluster = Clocked(1)
+    cluster.gateway.command += ["--threads", "3"]
+    with cluster:
+        node, data, copy = cluster.nodes[1], cluster.directory / "node1", cluster.directory / "copy"
+        node.kill(signal.SIGTERM)
+        shutil.copytree(data, copy)
+        cluster.clocks[1].set(YEAR)
+        node.start()
+        assert cluster.lead() > YEAR - 60
+        node.kill()
+        shutil.rmtree(data)
+        copy.rename(data)
+        cluster.clocks[1].set(0)
+        node.start()
+        assert abs(cluster.lead()) < 60
         cluster.check_reads_at_now()
