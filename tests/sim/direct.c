@@ -106,6 +106,7 @@ static void out_up(struct sim_event *event)
     if (path != NULL && alive(event->a, path->from_incarnation)) {
         if (sim_node_hold(node, event))
             return;
+        path_of(event->a, event->b, event->c + 1)->out_told = false; /* a node sends by one lane at a time */
         path->out_told = true;
         host_direct_out(node->host, (uint16_t)event->b, path->session);
         sim_node_round(node);
