@@ -174,7 +174,7 @@ static uint32_t put_rows(uint8_t *at, const struct wal__rows *rows)
     for (uint32_t i = 0; i < rows->count; i++) {
         const struct wal__row *row = &rows->items[i];
         const struct wal_words words = {.group = row->group, .epoch = row->epoch, .ballot = row->value};
-        if (row->value == 0)
+        if (row->value == 0 && (row->group & WAL_MARK_GROUP) == 0) /* a mark's epoch counts without a value */
             continue;
         memcpy(at + count * sizeof(words), &words, sizeof(words));
         count++;

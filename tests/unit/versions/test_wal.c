@@ -23,6 +23,7 @@ struct seen {
     uint64_t forgotten[GROUPS]; /* epoch */
     uint64_t records, entries;
     uint64_t highest[GROUPS];
+    uint64_t mark_epoch;
 };
 
 static uint32_t body_size_of(uint32_t group, uint64_t index, uint64_t ballot)
@@ -43,6 +44,10 @@ static struct buf *body_of(uint32_t group, uint64_t index, uint64_t ballot)
 static void see(void *arg, const struct wal_record *record)
 {
     struct seen *seen = arg;
+    if ((record->group & WAL_MARK_GROUP) != 0) {
+        seen->mark_epoch = record->epoch;
+        return;
+    }
     cr_assert_lt(record->group, GROUPS);
     seen->records++;
     switch (record->type) {
@@ -426,6 +431,7 @@ Test(wal, segments_are_recycled_and_promises_and_ceilings_outlive_them)
     struct wal *wal = open_log(&disk, seen);
     append_words(wal, WAL_PROMISE, 1, 1, 3);
     append_words(wal, WAL_PROMISE, 2, 4, 99);
+    append_words(wal, WAL_PROMISE, WAL_MARK_GROUP | 1, 6, 0); /* a peer's first mark after it was rebuilt */
     append_words(wal, WAL_CEILING, 3, 0, 12345);
     for (uint64_t i = 1; i <= 4000; i++) {
         append_entry(wal, 1, 1, i, 5);
@@ -442,6 +448,7 @@ Test(wal, segments_are_recycled_and_promises_and_ceilings_outlive_them)
         struct wal *second = open_log(&crashed, seen);
         cr_assert_eq(seen->promised[1], 5);
         cr_assert_eq(seen->promised[2], 99);
+        cr_assert_eq(seen->mark_epoch, 6);
         cr_assert_eq(seen->ceiling[3], 12345);
         for (uint64_t i = 3901; i <= 4000; i++)
             cr_assert_eq(seen->ballots[1][i], 5);
