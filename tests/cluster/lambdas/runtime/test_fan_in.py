@@ -76,7 +76,7 @@ def test_a_backlog_causes_no_timeout_and_a_straggler_no_second_run(tmp_path):
         act(cluster, "right", "disable")
         cluster.wait_for(lambda: status(cluster, "right")["state"] == "disabled", PATIENCE_S, "it stays enabled")
         frames.append(int(put(client, "line/raw/cam", b"4")["time_ns"]))
-        time.sleep(0.8)
+        time.sleep(0.8 + max(0, frames[4] - time.time_ns()) / 1e9)  # After an election, timestamps lead the clock.
         act(cluster, "right", "enable")
         expected = reference(cluster, frames)
         assert expected[4][3] == ""
