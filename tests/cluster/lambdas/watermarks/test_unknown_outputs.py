@@ -59,6 +59,7 @@ def test_the_readers_behind_a_new_stage_are_named_once_it_has_written(store, far
     assert follow_marks(store, join, 2) == {join, window}
     farm.expect([1, 2])
     assert [each for each in readings(farm, "sums/scale") if each] == [1, 2]
+    time.sleep(1.5)  # A second mark for the same import would have come by then.
     assert "outdated" not in lambda_status(store, join) and "outdated" not in lambda_status(store, window)
 
 
