@@ -37,7 +37,7 @@ struct json_t *vanished_presume(const struct json_t *begin, const struct json_t 
  * otherwise.
  *
  * Older backups have no such type. A key's first version that is a tombstone with a number above 1, and is later than
- * the backup's gap, then counts as a purge whose `from_time` is its own time. */
+ * the backup's gap, then counts as a purge whose `from_time` is its own time, unless its tag names a lambda. */
 #define PURGE_TYPE_PREFIX "application/vnd.sluice.purge;from="
 #define PURGE_TYPE_BYTES  (sizeof(PURGE_TYPE_PREFIX) - 1 + 16)
 /* In place of `from_time`: it is no purge, although its key has no version before it. */

@@ -9,6 +9,7 @@
 #include "core/shard/machine/machine_order.h"
 #include "core/versions/floors.h"
 #include "core/versions/readings/order.h"
+#include "protocol/lambda/restored.h"
 #include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
@@ -265,8 +266,9 @@ static enum sluice_status take_first(struct machine *self, const struct version 
     if (!taking->level_7 || (version->flags & VERSION_TOMBSTONE) == 0 || !wire_restored_in_order(taking->head))
         return SLUICE_OK;
     const bool is_marked = purge_type_read(version->content_type, version->content_type_size, &from_time);
+    const bool by_lambda = (restored_tag(taking->head) & ORIGIN_TAG_RUN) != 0; /* which cannot purge */
     if (is_marked ? from_time == PURGE_TYPE_NONE
-                  : version->version == 1 || version->time <= taking->head->cut || is_stand_in(version))
+                  : version->version == 1 || by_lambda || version->time <= taking->head->cut || is_stand_in(version))
         return SLUICE_OK;
     taking->after_gap = taking->after_gap && !is_marked;
     taking->crowded = !taking->alone;

@@ -259,10 +259,12 @@ def note(event, context):
 
 
 @pytest.mark.deep
-def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path):
+@pytest.mark.parametrize("age", ["current", "released"])
+def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, request, age):
     gate = tmp_path / "gate"
     gate.touch()
-    with hasty() as source, Site() as target, Site() as second:
+    build = {"build": request.getfixturevalue("released_6")} if age == "released" else {}
+    with use_programs(hasty(), build["build"]) if build else hasty() as source, Site() as target, Site() as second:
         pool(source, "p")
         pool(source, "in")
         let_vanish(source, "p", "p/k")
@@ -276,7 +278,7 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path):
         assert [each["version"] > 1 for each in versions] == [True]
         expected = {f"objects/p/never?at={before}": 404, f"history?prefix=p/&from={before}": 200}
         for number, (original, copy) in enumerate([(source, target), (target, second)]):
-            original.cli("backup", "--history", tmp_path / str(number))
+            original.cli("backup", "--history", tmp_path / str(number), **(build if original is source else {}))
             copy.cli("restore", tmp_path / str(number))
             assert statuses(original, expected) == statuses(copy, expected) == expected
             assert [each.get("content_type") for each in copy.ask("GET", "history/p/never").json["versions"]] == [versions[0].get("content_type")]
