@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Sluice
-  version: "0.7.0"
+  version: "0.8.0"
   summary: A replicated, versioned, real-time object store that runs user code when objects change.
   description: |-
     An object is a value and a content type under a key: a UTF-8 path of 1 to 1,024 bytes, such as `farm/cow2716`. Every

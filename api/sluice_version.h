@@ -2,6 +2,6 @@
 #ifndef SLUICE_VERSION_H
 #define SLUICE_VERSION_H
 
-#define SLUICE_RELEASE "0.7.0"
+#define SLUICE_RELEASE "0.8.0"
 
 #endif

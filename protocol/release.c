@@ -5,20 +5,21 @@
  * only on empty data directories and on those of this release, so it needs no formats of the levels between. */
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 8,
+    .level = 9,
     .peer_min = 2,
     .peer = 6,
     .fabric_min = 1,
     .fabric = 2,
     .formats = {{.level = 1, .node = 1, .log = 1, .store = 1},
                 {.level = 7, .node = 6, .log = 4, .store = 6},
-                {.level = 8, .node = 7, .log = 5, .store = 7}},
-    .format_count = 3,
+                {.level = 8, .node = 7, .log = 4, .store = 6},
+                {.level = 9, .node = 8, .log = 5, .store = 7}},
+    .format_count = 4,
 };
 #else
 const struct release sluice_release = {
     .level_min = 1,
-    .level = 7,
+    .level = 8,
     .peer_min = 2,
     .peer = 5,
     .fabric_min = 1,
@@ -31,7 +32,8 @@ const struct release sluice_release = {
                 {.level = 4, .node = 3, .log = 3, .store = 4},
                 {.level = 5, .node = 4, .log = 4, .store = 5},
                 {.level = 6, .node = 5, .log = 4, .store = 6},
-                {.level = 7, .node = 6, .log = 4, .store = 6}},
-    .format_count = 6,
+                {.level = 7, .node = 6, .log = 4, .store = 6},
+                {.level = 8, .node = 7, .log = 4, .store = 6}},
+    .format_count = 7,
 };
 #endif

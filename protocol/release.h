@@ -13,7 +13,7 @@ struct release_formats {
     uint32_t log;   /* batches of the log */
     uint32_t store; /* what stands in RocksDB */
 };
-#define RELEASE_FORMATS_MAX 6
+#define RELEASE_FORMATS_MAX 7
 
 struct release {
     /* What the nodes may do with each other: raised by the cluster map once every node that belongs to the cluster

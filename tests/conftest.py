@@ -59,6 +59,12 @@ def released_6():
     return released_build("dc834382")
 
 
+@pytest.fixture(scope="session")
+def released_7():
+    """The build folder of the release at cluster level 7."""
+    return released_build("d1baca53")
+
+
 @pytest.fixture(params=RELEASES)
 def release(request):
     """Runs the test once for each release."""
@@ -90,7 +96,7 @@ def pytest_addoption(parser):
 @pytest.hookimpl(hookwrapper=True)
 def pytest_collection_modifyitems(config, items):
     for item in items:
-        if {"released", "released_4", "released_5", "released_6", "release"} & set(item.fixturenames):  # `make test` does not build them
+        if {"released", "released_4", "released_5", "released_6", "released_7", "release"} & set(item.fixturenames):  # `make test` does not build them
             item.add_marker("deep")
         if any(item.callspec.id in mark.args for mark in item.iter_markers("long_variants")):
             item.add_marker("long")

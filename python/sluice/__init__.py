@@ -32,7 +32,7 @@ from ._tensor import Tensor
 from ._values import decode, encode
 from ._writes import Delete, Patch, Put
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 __all__ = [
     "Aligned", "AsyncClient", "AsyncWatch", "BulkResult", "Busy", "CallFailed", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
     "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Outdated", "Patch", "Put",

@@ -9,10 +9,10 @@ import subprocess
 from harness import BUILD, Cluster
 
 # The cluster level and the format of node.json: of this code (protocol/release.c), and of the first release.
-LEVEL, NODE_FORMAT = 7, 6
+LEVEL, NODE_FORMAT = 8, 7
 RELEASED_LEVEL, RELEASED_NODE_FORMAT = 3, 2
 # The same for each released commit.
-RELEASES = {"a977242": (RELEASED_LEVEL, RELEASED_NODE_FORMAT), "67483e2b": (4, 3), "502ddcb5": (5, 4), "dc834382": (6, 5)}
+RELEASES = {"a977242": (RELEASED_LEVEL, RELEASED_NODE_FORMAT), "67483e2b": (4, 3), "502ddcb5": (5, 4), "dc834382": (6, 5), "d1baca53": (7, 6)}
 
 
 class Mixed(Cluster):
