@@ -39,8 +39,11 @@ endif
 
 # An empty definition agrees with a plain `#define _GNU_SOURCE` in a source file.
 common := -I. -I$(out)/gen -MMD -MP -pthread $(mode) $(CPPFLAGS)
-cflags = -std=gnu11 -D_GNU_SOURCE= $(common) $(warnings) $(CFLAGS)
-cxxflags = -std=gnu++17 $(common) $(warnings) $(CXXFLAGS)
+# Unions are hashed, stored and sent whole, but GCC's `{0}` clears only their first member by default.
+whole_unions = $(if $(findstring clang,$(CC)),,-fzero-init-padding-bits=unions)
+cflags = -std=gnu23 -D_GNU_SOURCE= $(whole_unions) $(common) $(warnings) $(CFLAGS)
+# Debian's Abseil includes <ciso646>, which warns since C++20.
+cxxflags = -std=gnu++23 $(whole_unions) $(common) $(warnings) -Wno-cpp $(CXXFLAGS)
 libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lz -lzstd -lre2 -labsl_time -labsl_time_zone -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
 # For the objects that libsluice.so shares with the programs.
 pic := -fPIC -fno-semantic-interposition
@@ -128,7 +131,7 @@ $(out)/gen/api/proto/descriptors.pb-c.c: $(protos) $(out)/gen/api/proto/sluice.p
 	sed -En '/^service /{s/([a-z])([A-Z])/\1_\2/g; s/service (\w+).*/\&sluice__v1__\L\1__descriptor,/p}' api/proto/sluice.proto; \
 	printf 'NULL};\n'; } >$@
 $(out)/gen/%.pb-c.c.o: $(out)/gen/%.pb-c.c $(out)/flags
-	$(call say,CC,$<)$(CC) -std=gnu11 $(common) $(CFLAGS) -c -o $@ $<
+	$(call say,CC,$<)$(CC) -std=gnu23 $(common) $(CFLAGS) -c -o $@ $<
 
 # The gateway serves the description that it was built with.
 $(out)/gateway/http/status.c.o: openapi.yaml

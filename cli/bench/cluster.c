@@ -91,7 +91,7 @@ static void describe(struct bench *self, const json_t *cluster)
     }
 }
 
-static int unreachable(const struct bench *self)
+static int report_unreachable(const struct bench *self)
 {
     double seconds = self->options.client.timeout_ms / 1000.0;
     if (sluice_reachable(self->client))
@@ -131,7 +131,7 @@ int bench_connect(struct bench *self)
     if (bench_signal != 0) {
         /* The caller ends the process by that signal. */
     } else if (cluster == NULL) {
-        code = unreachable(self);
+        code = report_unreachable(self);
     } else if (number_at(cluster, "level") < BENCH_LEVEL) {
         cli_complain(&self->common, "the benchmark needs cluster level %u, but the level is %u; upgrade all nodes",
                      BENCH_LEVEL, (unsigned)number_at(cluster, "level"));

@@ -17,7 +17,7 @@
 #define PAGE_FORMAT      1u
 
 struct page_frame {
-    char magic[4]; /* "SLMP" */
+    [[gnu::nonstring]] char magic[4]; /* "SLMP" */
     uint32_t format;
     uint32_t crc; /* CRC32C of all that follows the frame */
     uint32_t head_size;

@@ -9,7 +9,7 @@
 struct clock_command {
     struct wire_command command;
     struct wire_operation operation;
-    char key[8];
+    [[gnu::nonstring]] char key[8];
 };
 
 /* Does the log have, or is it about to get, the command that the cluster's level calls for? */

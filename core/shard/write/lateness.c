@@ -65,7 +65,7 @@ static bool say(struct replica *self, const struct scope *scope, uint64_t floor)
     struct {
         struct wire_command command;
         struct wire_operation operation;
-        char key[8]; /* an operation has one */
+        [[gnu::nonstring]] char key[8]; /* an operation has one */
         char prefix[SHARED_PREFIX_BYTES_MAX + 8];
     } entry = {.key = "lateness"};
     const uint32_t size = (uint32_t)strlen(scope->prefix);
