@@ -54,10 +54,12 @@ static uint64_t expected_bytes(const struct lambda *lambda)
     return lambda->trial.run_ns == 0 ? limit : MIN(limit, seen + seen / 4 + HEADROOM_BYTES);
 }
 
-/* What its sandboxes that are in their first run may yet take. */
+/* What its sandboxes that have not ended their first run may yet take. */
 static uint64_t promised_bytes(const struct lambda *lambda)
 {
-    return lambda == NULL ? 0 : count(lambda->lanes.busy & ~lambda->warm_lanes) * expected_bytes(lambda);
+    if (lambda == NULL)
+        return 0;
+    return count((lambda->lanes.busy | lambda->warmth.started) & ~lambda->warm_lanes) * expected_bytes(lambda);
 }
 
 static struct lambda *larger_with_surplus(struct lambda *best, struct lambda *other)
@@ -71,7 +73,8 @@ static void adapt(struct lambda *lambda, uint64_t spare_bytes, bool is_short, ui
 {
     if (!adapts(lambda) || lambda->warmth.sheds)
         return;
-    const uint64_t by_memory = count(lambda->lanes.open) + spare_bytes / expected_bytes(lambda);
+    const uint64_t by_memory =
+        count(lambda->lanes.open | lambda->warmth.starting) + spare_bytes / expected_bytes(lambda);
     const uint64_t by_budgets = lambda__resources_fit(lambda, now);
     const unsigned most = is_short ? lambda->lanes.limit : slots_max(lambda);
     lambda->lanes.limit = (unsigned)MAX(1, MIN(MIN(by_memory, by_budgets), most));

@@ -407,6 +407,7 @@ static void lane_close(struct lambda *lambda, int lane)
 {
     lambda->process_lanes &= ~LANE_BIT(lane);
     lambda->warm_lanes &= ~LANE_BIT(lane);
+    lambda->warmth.started &= ~LANE_BIT(lane);
     lambda->lanes.open &= ~LANE_BIT(lane);
 }
 
@@ -449,8 +450,11 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
         lambda__processes_kill(process);
         return true;
     }
-    process->next = lambda->idle;
-    lambda->idle = process;
+    /* The first one is kept, and should be one that has its keys' variables. */
+    const bool is_spare = (lambda->warmth.starting & LANE_BIT(process->lane)) != 0 && lambda->idle != NULL;
+    struct lambda__process **link = is_spare ? &lambda->idle->next : &lambda->idle;
+    process->next = *link;
+    *link = process;
     if (host->keeper_until_ns > process->idle_since_ns + HALT_NS)
         lambda__keeper_wake(host);
     pthread_mutex_unlock(&host->lock);

@@ -27,20 +27,50 @@ static int choose(const struct lambda__event *event, uint64_t now)
     return lane == LANE_NONE && unbound ? lanes_choose(&lambda->lanes, NULL, 0, now) : lane;
 }
 
+static void want(struct lambda *lambda, int lane, uint64_t now)
+{
+    if (((lambda->warmth.wanted | lambda->warmth.starting) & LANE_BIT(lane)) != 0)
+        return;
+    lambda->warmth.wanted |= LANE_BIT(lane);
+    lambda__due(lambda->slot->delivery, now);
+}
+
+/* For a lambda without declared keys, whose sandboxes start side by side: one for each event that waits. `claimed` has
+ * the lanes of the events before this one. An event starts a sandbox itself if it can use no other, and so reports a
+ * failure to start. */
+static int avoid_start(const struct lambda__event *event, int lane, uint64_t *claimed, uint64_t now)
+{
+    struct lambda *lambda = event->lambda;
+    const struct lanes *lanes = &lambda->lanes;
+    const uint64_t starting = lambda->warmth.starting, live = lambda->process_lanes & lanes->open & ~starting;
+    if ((live & LANE_BIT(lane)) != 0 || (live | starting) == 0)
+        return lane;
+    const uint64_t taken = lanes->open | lanes->busy | *claimed;
+    if ((lanes->open & LANE_BIT(lane)) != 0) {
+        if (event->attempts > 0 || lanes->each[lane].key == keys_find(lambda->keys, unit_of(event)))
+            return (starting & LANE_BIT(lane)) == 0 ? lane : LANE_NONE;
+        want(lambda, lane, now);
+    } else if ((unsigned)__builtin_popcountll(taken) < lanes->limit) {
+        *claimed |= LANE_BIT(__builtin_ctzll(~taken));
+        want(lambda, __builtin_ctzll(~taken), now);
+    }
+    return (live & ~lanes->busy) == 0 ? LANE_NONE : __builtin_ctzll(live & ~lanes->busy);
+}
+
 /* No event waits for a sandbox to start while a warm one is free. A retry stays in its lane, so that a key that crashes
  * its process does not go on to the others. */
-static int keep_warm(const struct lambda__event *event, int lane, uint64_t now)
+static int keep_warm(const struct lambda__event *event, int lane, uint64_t *claimed, uint64_t now)
 {
     struct lambda *lambda = event->lambda;
     struct lambda__warmth *warmth = &lambda->warmth;
+    if (lane != LANE_NONE && warmth->key_count == 0)
+        return avoid_start(event, lane, claimed, now);
     if (lane == LANE_NONE || (!warmth->gates && warmth->held == 0))
         return lane;
     const uint64_t live = lambda->process_lanes & lambda->lanes.open;
     if ((live & LANE_BIT(lane)) != 0 || !warmth->gates)
         return (warmth->held & LANE_BIT(lane)) == 0 ? lane : LANE_NONE;
-    if ((warmth->wanted & LANE_BIT(lane)) == 0)
-        lambda__due(lambda->slot->delivery, now);
-    warmth->wanted |= LANE_BIT(lane);
+    want(lambda, lane, now);
     const uint64_t available = live & ~lambda->lanes.busy & ~warmth->held;
     const bool stays = event->attempts > 0 && (lambda->lanes.open & LANE_BIT(lane)) != 0;
     return available == 0 || stays ? LANE_NONE : __builtin_ctzll(available);
@@ -51,18 +81,20 @@ struct lambda__event *lambda__lanes_next(struct lambda *lambda)
     const uint64_t now = lambda->slot->delivery->now_ns;
     struct lambda__event *event = lambda->ready_first;
     int lane = LANE_NONE;
+    uint64_t claimed = 0;
     ASSERT(event != NULL);
     for (unsigned seen = 0; event != NULL && seen < SCAN_MAX; seen++, event = event->next) {
         if (lambda__event_needs_no_code(event))
             return event;
-        lane = keep_warm(event, choose(event, now), now);
+        lane = keep_warm(event, choose(event, now), &claimed, now);
         if (lane != LANE_NONE)
             break;
     }
     if (lane == LANE_NONE) {
         const struct key_record *key = event != NULL ? NULL : keys_find(lambda->keys, unit_of(lambda->ready_first));
         event = lambda->ready_first;
-        lane = keep_warm(event, lanes_steal(&lambda->lanes, key, waited_ns(event, now), now), now);
+        claimed = 0;
+        lane = keep_warm(event, lanes_steal(&lambda->lanes, key, waited_ns(event, now), now), &claimed, now);
     }
     lambda->choice.lane = lane;
     lambda->choice.waited_ns = waited_ns(event, now);

@@ -46,6 +46,10 @@ struct lambda__warmth {
     uint64_t held;   /* the warmer has their process, or waits for it */
     uint64_t stale;  /* their process may lack the latest versions */
     uint64_t roomy;  /* they have had room before the takeover */
+    /* Without declared keys, each wanted lane gets a warmer of its own, which only starts its process. */
+    uint64_t starting;     /* a mask of the lanes that have one */
+    uint64_t started;      /* and of those that have had one since they opened */
+    uint64_t start_due_ns; /* after a start has failed */
 };
 
 static inline const char *lambda__verdict_error(const struct lambda__verdict *self)

@@ -1,5 +1,6 @@
 /* Warms a version's processes on a thread beside the runs, which exists only while it has work. It is the only place
- * that starts sandboxes for a lambda with declared resources. See docs/design/warm-up.md. */
+ * that starts sandboxes for a lambda with declared resources, and it starts the further ones of any other. See
+ * docs/design/warm-up.md. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +22,8 @@
 #define RETRY_MAX_NS (300 * NS_PER_S)
 #define POLL_US      500U
 
+static constexpr uint64_t START_PAUSE_NS = NS_PER_S; /* after a further sandbox has failed to start */
+
 struct lambda__warmer {
     struct lambda__warmer *next;
     struct lambda *lambda; /* a reference */
@@ -29,6 +32,7 @@ struct lambda__warmer {
     uint64_t newest;      /* the highest timestamp of the latest versions */
     uint64_t freed_bytes; /* by the sandboxes that it has ended */
     bool takes_turns;
+    int lane;                        /* the one that it starts; LANE_NONE if the lambda has declared keys */
     char error[LAMBDA__ERROR_BYTES]; /* why a process did not start */
     struct resource__declared declared[];
 };
@@ -551,6 +555,22 @@ static void work(struct lambda__warmer *self)
     }
 }
 
+static void start_lane(struct lambda__warmer *self)
+{
+    struct lambda *lambda = self->lambda;
+    pthread_mutex_unlock(&lambda->host->lock);
+    struct lambda__process *process = lambda__process_take(lambda, self->lane, &self->feed->stopped, self->error);
+    if (process != NULL)
+        (void)lambda__process_rest(lambda, process);
+    else if (!is_cancelled(self))
+        lambda__print_lines(lambda->slot, "a further sandbox did not start: %s", self->error);
+    pthread_mutex_lock(&lambda->host->lock);
+    if (process == NULL)
+        lambda->warmth.start_due_ns = clock_monotonic_ns() + START_PAUSE_NS;
+    lambda->warmth.starting &= ~LANE_BIT(self->lane);
+    lambda__workers_call(lambda->host);
+}
+
 static void *warmer(void *arg)
 {
     struct lambda__warmer *self = arg;
@@ -559,7 +579,10 @@ static void *warmer(void *arg)
     thread_runs_user_code();
     void *stack = lambda__crash_join(host);
     pthread_mutex_lock(&host->lock);
-    work(self);
+    if (self->lane != LANE_NONE)
+        start_lane(self);
+    else
+        work(self);
     lambda->warmth.running = false;
     lambda__keeper_due(host, 0);
     lambda__keeper_wake(host);
@@ -575,33 +598,63 @@ static void *warmer(void *arg)
 
 /* --- For the keeper and the loader ------------------------------------------------------------------------------- */
 
-static void start(struct lambda *lambda)
+static bool start(struct lambda *lambda, int lane)
 {
     pthread_t thread;
     struct lambda__warmer *self = calloc(1, sizeof(*self) + lambda->warmth.key_count * sizeof(self->declared[0]));
     if (self == NULL)
-        return;
+        return false;
     self->lambda = lambda;
+    self->lane = lane;
     self->feed = lambda__warm_feed(lambda);
     if (self->feed == NULL || pthread_create(&thread, NULL, warmer, self) != 0) {
         lambda->warmth.gates = false;
         free(self->feed);
         free(self);
-        return;
+        return false;
     }
     (void)pthread_detach(thread);
     (void)lambda_ref(lambda);
-    lambda->warmth.running = true;
+    lambda->warmth.running = lane == LANE_NONE;
     LL_PREPEND(lambda->host->warmers, self);
+    return true;
+}
+
+/* Events that still wait ask again for the lanes that are not started now. */
+static void start_wanted(struct lambda *lambda, uint64_t now)
+{
+    struct lambda__warmth *warmth = &lambda->warmth;
+    uint64_t lanes = warmth->wanted & ~lambda->process_lanes & ~lambda->lanes.busy;
+    for (warmth->wanted = 0; lanes != 0; lanes &= lanes - 1) {
+        const int lane = __builtin_ctzll(lanes);
+        lambda->host->slots_due_ns = 0; /* other lambdas must not count on the same memory */
+        lambda__slots_refresh(lambda->host, now);
+        if ((lambda->lanes.open & LANE_BIT(lane)) == 0 &&
+            count(lambda->lanes.open | warmth->starting) >= lambda->lanes.limit)
+            continue;
+        if (!start(lambda, lane)) {
+            warmth->start_due_ns = now + START_PAUSE_NS;
+            return;
+        }
+        warmth->starting |= LANE_BIT(lane);
+        warmth->started |= LANE_BIT(lane);
+    }
 }
 
 static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until)
 {
-    if (lambda == NULL || lambda->warmth.key_count == 0 || lambda->host->stopping)
+    if (lambda == NULL || lambda->host->stopping)
         return;
     struct lambda__warmth *warmth = &lambda->warmth;
+    if (warmth->key_count == 0) {
+        if (now >= warmth->start_due_ns)
+            start_wanted(lambda, now);
+        else if (warmth->wanted != 0)
+            *until = MIN(*until, warmth->start_due_ns);
+        return;
+    }
     if (!warmth->running && (now >= warmth->due_ns || warmth->wanted != 0))
-        start(lambda);
+        (void)start(lambda, LANE_NONE);
     *until = MIN(*until, warmth->due_ns > now ? warmth->due_ns : now + CANCEL_NS);
 }
 
@@ -656,7 +709,7 @@ bool lambda__warm_enough(struct lambda *lambda)
     if (is_ready)
         warmth->due_ns = 0;
     else if (!warmth->running && now >= warmth->due_ns)
-        start(lambda);
+        (void)start(lambda, LANE_NONE);
     if (is_ready || warmth->running)
         lambda__keeper_due(lambda->host, is_ready ? now : now + CANCEL_NS);
     return is_ready;
