@@ -223,8 +223,8 @@ const struct option_row node_option_table[] = {
      .help = "Report background work as stalled after this long without progress (default: 30000)"},
     {.kind = OPTION_HEADING, .help = "Lambdas:"},
     {.name = "allow-inprocess", .kind = OPTION_SWITCH, MEMBER(options.allow_inprocess),
-     .help = "Run lambdas in the node's process, without a sandbox, unless their upload asks for or needs "
-             "process isolation (default: no; yes in sluice up)"},
+     .help = "Let uploads choose the isolation inprocess, which runs a lambda in the node's process without a "
+             "sandbox (default: no; yes in sluice up)"},
     {.name = "allow-compiler", .kind = OPTION_SWITCH, MEMBER(options.allow_compiler),
      .help = "Accept lambdas as C source, and compile them with cc in a sandbox (default: no)"},
     {.name = "lambda-workers", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.lambda_workers), .low = 1,

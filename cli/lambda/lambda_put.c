@@ -37,8 +37,8 @@ static const struct argp_option put_options[] = {
     {"owner", OPTION_OWNER, "PREFIX", 0,
      "Let the admins of PREFIX manage the lambda (default: the prefix of your token)", 0},
     {"isolation", OPTION_ISOLATION, "process|inprocess", 0,
-     "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code (default: "
-     "inprocess if the nodes allow it)",
+     "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code: its crash "
+     "restarts the node (default: process)",
      0},
     {"placement", OPTION_PLACEMENT, "auto|leader|spread|all", 0,
      "Run on the shard's leader and on other nodes when it is busy, only on the leader, on one of the replicas, or on "
@@ -504,7 +504,7 @@ int cli_lambda_put(int argc, char **argv)
                "  sluice lambda put detect.py --environment vision\n"
                "  sluice lambda put --object releases/shapes.so --version 3\n"
                "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
-               "  sluice lambda put risky.so --isolation process\n"
+               "  sluice lambda put trusted.so --isolation inprocess\n"
                "  sluice lambda put alarm.py --placement all\n"
                "  sluice lambda put thumbnail.so --order free\n"
                "  sluice lambda put model.py --order latest --batch 8 --batch-ms 20\n"

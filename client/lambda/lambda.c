@@ -490,19 +490,6 @@ static const char *is_ahead(const struct lambda_job *self)
     return NULL;
 }
 
-/* An upload inherits nothing from the version in service, so a forgotten option can end its isolation. */
-static void warn_if_leaving_sandbox(struct lambda_job *self)
-{
-    const struct map_lambda *serving = lambda_job__replaced(self);
-    if (serving == NULL || strcmp(serving->isolation, "process") != 0 || strcmp(self->isolation, "inprocess") != 0)
-        return;
-    json_decref(self->warning);
-    self->warning =
-        json_string("the previous version ran in a sandbox, but this one runs in the node's process, with all "
-                    "its privileges; to keep the sandbox, upload it with --isolation process "
-                    "(\"isolation\": \"process\")");
-}
-
 #define RECENT_NS (2 * NS_PER_S)
 
 /* A backfill from now only skips waiting events. */
@@ -569,7 +556,6 @@ static void checked(struct ask *ask, const struct reply *reply)
     json_decref(answer);
     if (self->isolation[0] == '\0')
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
-    warn_if_leaving_sandbox(self);
     json_decref(self->reset);
     self->reset = lambda_settings__reset(self);
     if (self->watches == NULL)
@@ -602,12 +588,20 @@ bool lambda_job__hash_file(struct lambda_job *self)
     return true;
 }
 
+/* A lambda gets into the node's process only by asking for it. It then stays there, if the nodes still allow that. */
+static bool wants_sandbox(const struct lambda_job *self)
+{
+    const struct map_lambda *serving = lambda_job__replaced(self);
+    const char *isolation = self->isolation[0] == '\0' && serving != NULL ? serving->isolation : self->isolation;
+    return strcmp(isolation, "inprocess") != 0;
+}
+
 /* On any node if `node` is 0. */
 static void check_at(struct lambda_job *self, uint16_t node)
 {
     size_t body_size = self->check.body_size;
     job__ask(&self->job, &self->check, WIRE_LAMBDA_CHECK, checked);
-    self->check.flags |= WIRE_FLAG_ADMIN | (strcmp(self->isolation, "process") == 0 ? WIRE_FLAG_ISOLATED : 0) |
+    self->check.flags |= WIRE_FLAG_ADMIN | (wants_sandbox(self) ? WIRE_FLAG_ISOLATED : 0) |
                          (self->signature[0] != '\0' ? WIRE_FLAG_SIGNED : 0) |
                          (permissions_owner(self->permissions) != NULL ? WIRE_FLAG_OWNED : 0) |
                          (self->options.profile == LAMBDA_PROFILE_MODEL ? WIRE_FLAG_MODEL : 0) |

@@ -37,7 +37,7 @@ struct lambda_job {
     char identity[24];                                /* in decimal, from a backup; "": the map chooses it */
     char renamed_from[MAP_LAMBDA_NAME_BYTES_MAX + 1]; /* "": none */
     char placement[32];
-    char isolation[32];                       /* "": as the nodes have it */
+    char isolation[32];                       /* "": that of the lambda in service, or else a sandbox */
     char order[32];                           /* of events; "": a canary's, as with the version in service */
     char signature[SIGNATURE_TEXT_BYTES + 1]; /* "": none */
     char *made_of;                            /* the lambda whose file it is; NULL: the file came with the call */

@@ -128,12 +128,14 @@ bool lambda_settings__patch(json_t *manifest, const struct map *map, const struc
         if (strcmp(name, "permissions") == 0 && json_is_object(value) && lambda->permissions != NULL)
             good = good && json_object_update_missing(value, lambda->permissions) == 0;
         /* A null with an unknown name stays, so that the manifest is refused. */
-        if (json_is_null(value) && (json_object_get(manifest, name) != NULL || strcmp(name, "isolation") == 0))
+        if (json_is_null(value) && json_object_get(manifest, name) != NULL)
             json_object_del(manifest, name);
         else
             good = good && json_object_set(manifest, name, value) == 0;
     }
     if (json_is_null(json_object_get(patch, "placement"))) /* that of a new lambda */
         good = good && json_object_set_new(manifest, "placement", json_string(lambda_default_placement(map, ""))) == 0;
+    if (json_is_null(json_object_get(patch, "isolation")))
+        good = good && json_object_set_new(manifest, "isolation", json_string("process")) == 0;
     return good;
 }

@@ -56,7 +56,7 @@ x-environment: &environment
   SLUICE_LOG_FORMAT: ${SLUICE_LOG_FORMAT:-} # text (default) or json
   SLUICE_LAMBDA_CAPS: ${SLUICE_LAMBDA_CAPS:-} # such as network=yes, which also needs SLUICE_FABRIC_INTERNAL=false
   SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source
-  SLUICE_ALLOW_INPROCESS: "yes" # whoever may upload a lambda is trusted; "no": lambdas run in processes of their own
+  SLUICE_ALLOW_INPROCESS: "yes" # an upload may ask to run without a sandbox; "no" refuses that
 
 services:
   node1:

@@ -26,9 +26,9 @@ expectations:
   /: {notify: notices/}
 
 lambdas:
-  weigh: {file: weigh.py, isolation: process, wait_for: [gate/cams/], config: {limit_kg: 40000}}
-  report: {file: report.py, isolation: process, config: {at: "${report_at}", zone: "${zone}"}}
-  notify: {file: notify.py, isolation: process, network: true, retry_ms: 1h, config: {webhook: "${webhook}"}}
+  weigh: {file: weigh.py, wait_for: [gate/cams/], config: {limit_kg: 40000}}
+  report: {file: report.py, config: {at: "${report_at}", zone: "${zone}"}}
+  notify: {file: notify.py, network: true, retry_ms: 1h, config: {webhook: "${webhook}"}}
 
 backups:
   nightly: {to: "${backups}", at: "02:30", time_zone: "${zone}", keep: 4}

@@ -6,5 +6,5 @@ pools:
   yard/sensors: {shards: 1, lateness: 2s, retention: {age: 7d, max_bytes: 10MB}}
 
 lambdas:
-  track: {file: track.py, isolation: process, config: {warm_celsius: 28}}
-  guard: {file: guard.py, isolation: process, wait_for: [yard/sensors/]}
+  track: {file: track.py, config: {warm_celsius: 28}}
+  guard: {file: guard.py, wait_for: [yard/sensors/]}

@@ -87,7 +87,7 @@ while left > 0:
 
 
 def install(cluster: Counted, name: str, prefix: str, body: str, **options: object) -> None:
-    install_lambda(cluster, name, f"from sluice_lambda import on_prefix\n@on_prefix({prefix!r})\ndef run(event, context):\n    {body}\n", **options)
+    install_lambda(cluster, name, f"from sluice_lambda import on_prefix\n@on_prefix({prefix!r})\ndef run(event, context):\n    {body}\n", **{"isolation": "inprocess", **options})
 
 
 def rate(nodes: int, options: argparse.Namespace) -> dict[str, float]:

@@ -38,7 +38,7 @@ def cluster_of(build: pathlib.Path, nodes: int, fabric: str, shards: int) -> Ite
 
 
 def upload(cluster: Cluster, file: pathlib.Path, name: str, config: dict[str, str]) -> None:
-    cluster.cli("lambda", "put", str(file), "--name", name, "--config", json.dumps(config), "--timeout", "60")
+    cluster.cli("lambda", "put", str(file), "--name", name, "--isolation", "inprocess", "--config", json.dumps(config), "--timeout", "60")
     cluster.wait_for(lambda: cluster.http().call("GET", f"/v1/lambdas/{name}").json["state"] == "active", 30, f"{name} is not active")
 
 

@@ -9,7 +9,7 @@ from folders import ROOT
 
 SETTINGS = "tests/released/exceptions.toml"
 FOLDERS = ("tests/cluster", "tests/site")
-KINDS = ("tests", "long", "files", "constants")
+KINDS = ("tests", "long", "files", "constants", "open_tmp_path")
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess:

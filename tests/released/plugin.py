@@ -4,6 +4,8 @@ import fnmatch
 import importlib
 import json
 import os
+import pathlib
+import tempfile
 from site import addsitedir
 
 import pytest
@@ -20,6 +22,17 @@ for constant, value in EXCEPTIONS["constants"].items():
     if not hasattr(importlib.import_module(module), name):
         raise pytest.UsageError(f"the release's harness has no constant {constant}")
     setattr(importlib.import_module(module), name, value)
+
+
+@pytest.fixture
+def tmp_path(request, tmp_path):
+    """Only their owner can enter pytest's folders, and the sandboxes of a node that runs as root have other users."""
+    if not request.node.nodeid.startswith(tuple(EXCEPTIONS["open_tmp_path"])):
+        yield tmp_path
+        return
+    with tempfile.TemporaryDirectory(prefix="sluice-test-", ignore_cleanup_errors=True) as folder:
+        os.chmod(folder, 0o711)
+        yield pathlib.Path(folder)
 
 
 class ExceptedFile(pytest.Module):

@@ -24,7 +24,8 @@ bool resource__folder_link(const struct resource__request *request, struct resou
                                          .data = archive != NULL ? archive->data : NULL,
                                          .size = request->span.size};
     if (request->process != NULL && parent == NULL) {
-        (void)snprintf(error, LAMBDA__ERROR_BYTES, "a folder needs Landlock, which this node's kernel does not have");
+        (void)snprintf(error, LAMBDA__ERROR_BYTES,
+                       "a folder needs Landlock, which this node's kernel does not have, or --isolation inprocess");
         return false;
     }
     if (bundle_folder_link(request->context->host->bundles, &folder, parent, path, error) != SLUICE_OK)

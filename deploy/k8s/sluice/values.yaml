@@ -64,7 +64,7 @@ core:
     # true: an init container reads the node's label, on any version. The chart then creates a ClusterRole to get nodes.
     readNodes: false
     zoneLabel: topology.kubernetes.io/zone # another label needs readNodes
-  # Lambdas may run inside the core nodes, as trusted code. false: only in sandboxed processes.
+  # Lambdas run in sandboxes. true: an upload may ask to run inside the core nodes instead, as trusted code.
   allowInprocess: true
   # Lambdas may be uploaded as C source, which the nodes compile in a sandbox.
   allowCompiler: false

@@ -404,15 +404,15 @@ Test(lambda, what_does_not_load_is_answered_in_the_loaders_words_and_not_kept)
     got_free(&got);
 }
 
-Test(lambda, where_it_runs_is_said_by_the_manifest_or_else_by_the_nodes)
+Test(lambda, it_runs_in_a_sandbox_unless_the_manifest_and_the_nodes_say_otherwise)
 {
     struct bed bed;
     struct got got = {0};
     bed_open(&bed, 1, lambdas);
     upload(&bed, NULL, &got);
-    cr_assert_not_null(strstr(steps[2], "\"isolation\":\"inprocess\""), "%s", steps[2]);
-    upload(&bed, "{\"isolation\":\"process\"}", &got);
-    cr_assert_not_null(strstr(steps[5], "\"isolation\":\"process\""), "%s", steps[5]);
+    cr_assert_not_null(strstr(steps[2], "\"isolation\":\"process\""), "%s", steps[2]);
+    upload(&bed, "{\"isolation\":\"inprocess\"}", &got);
+    cr_assert_not_null(strstr(steps[5], "\"isolation\":\"inprocess\""), "%s", steps[5]);
     apart = true;
     upload(&bed, NULL, &got);
     cr_assert_not_null(strstr(steps[8], "\"isolation\":\"process\""), "%s", steps[8]);

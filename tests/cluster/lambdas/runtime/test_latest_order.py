@@ -38,7 +38,7 @@ def test_large_frames_are_skipped_beyond_the_size_of_the_queue(tmp_path):
     frame, gate = bytes(6 << 20), tmp_path / "gate"
     with Cluster(nodes=1, sluiced_options=("--lambda-deadline-ms", 60000)) as cluster:
         pool(cluster, "cam", kind="volatile")
-        upload(cluster, tmp_path, "slow.py", GATED, "--order", "latest", "--config", json.dumps({"gate": str(gate)}))
+        upload(cluster, tmp_path, "slow.py", GATED, "--isolation", "inprocess", "--order", "latest", "--config", json.dumps({"gate": str(gate)}))
         put(cluster, "cam/a", frame)
         wait_status(cluster, "slow", lambda now: now["runs"] == 1)
         for _ in range(7):

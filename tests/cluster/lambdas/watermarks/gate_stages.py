@@ -156,7 +156,8 @@ SLUICE_LAMBDA(config)
 def upload_arguments(language, folder, role, model):
     """The file and the options of `sluice lambda put` for a stage, whose gate is the file of its name in the folder."""
     settings = {"ROLE": str(ROLES.index(role)), "MODEL": str(model), "GATE": str(folder / role)}
-    options = ["--name", role, "--deadline-ms", "60000", "--load-timeout-ms", "30000", *(["--wait-for", "weights/"] if role == "pair" else [])]
+    options = ["--name", role, "--isolation", "inprocess", "--deadline-ms", "60000", "--load-timeout-ms", "30000",
+               *(["--wait-for", "weights/"] if role == "pair" else [])]
     if language == "cpp":
         file = folder / "stages.so"
         if not file.exists():

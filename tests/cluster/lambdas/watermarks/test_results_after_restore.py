@@ -40,7 +40,7 @@ def second(event, context):
 
 
 def install_stages(cluster: Cluster, broken: Path) -> None:
-    install_lambda(cluster, "first", FIRST, config={"broken": str(broken)}, load_timeout_ms=30000, deadline_ms=60000)
+    install_lambda(cluster, "first", FIRST, isolation="inprocess", config={"broken": str(broken)}, load_timeout_ms=30000, deadline_ms=60000)
     install_lambda(cluster, "second", SECOND, load_timeout_ms=30000)
 
 
@@ -158,7 +158,7 @@ def test_restored_results_keep_their_origins_also_through_a_second_backup(tmp_pa
     broken.touch()
     gate.touch()
     with Cluster(nodes=1) as cluster, sluice.Client(cluster.url) as client:
-        install_lambda(cluster, "first", LATEST, config={"broken": str(broken)}, load_timeout_ms=30000, deadline_ms=60000)
+        install_lambda(cluster, "first", LATEST, isolation="inprocess", config={"broken": str(broken)}, load_timeout_ms=30000, deadline_ms=60000)
         install_lambda(cluster, "second", SECOND, load_timeout_ms=30000)
         put(cluster, "in/a/1", b"parks")
         put(cluster, "in/a/2", b"newer")
@@ -191,7 +191,7 @@ def test_results_keep_their_origins_in_a_restore_to_a_time_within_a_backup(tmp_p
     broken, gate = tmp_path / "broken", tmp_path / "broken.gate"
     broken.touch()
     with Cluster(nodes=1) as cluster, sluice.Client(cluster.url) as client:
-        install_lambda(cluster, "first", LATEST, config={"broken": str(broken)}, load_timeout_ms=30000, deadline_ms=60000, retry_ms=2000)
+        install_lambda(cluster, "first", LATEST, isolation="inprocess", config={"broken": str(broken)}, load_timeout_ms=30000, deadline_ms=60000, retry_ms=2000)
         install_lambda(cluster, "second", SECOND, load_timeout_ms=30000)
         gate.touch()
         put(cluster, "in/a/1", b"parks")
@@ -234,7 +234,7 @@ def test_a_result_with_full_labels_keeps_its_origin(tmp_path: Path, labels: dict
     broken = tmp_path / "broken"
     broken.touch()
     with Cluster(nodes=1) as cluster, sluice.Client(cluster.url) as client:
-        install_lambda(cluster, "first", FULL, config={"broken": str(broken), "labels": labels}, load_timeout_ms=30000, retry_ms=2000)
+        install_lambda(cluster, "first", FULL, isolation="inprocess", config={"broken": str(broken), "labels": labels}, load_timeout_ms=30000, retry_ms=2000)
         put(cluster, "in/a/1", b"parks")
         put(cluster, "in/a/full", b"newer")
         client.put_many([("in/c/full", b"older", PAST)])

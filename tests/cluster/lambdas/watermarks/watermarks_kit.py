@@ -62,6 +62,8 @@ class Farm:
             pool(cluster, f"{self.name}/{prefix}", **json.loads(json.dumps(policy).replace("{name}", self.name)))
 
     def install(self, name, source, config, **options):
+        if config.get("gate"):  # a sandbox cannot see it
+            options.setdefault("isolation", "inprocess")
         install_lambda(self.cluster, f"{self.name}-{name}", source, config=config,
                        **{"load_timeout_ms": 30000, "deadline_ms": 60000, **options})
         return f"{self.name}-{name}"

@@ -128,7 +128,7 @@ def test_a_lambda_loses_no_write_while_its_node_is_briefly_ahead(tmp_path):
     """The writes of a join's batch follow the node's wall clock, but cluster time ignores a step that lasts under 5 s."""
     with Clocked(1) as cluster:
         cluster.served("PUT", "/v1/pools/sensors", json.dumps({"shards": 1, "lateness": "100ms"}), Content_Type="application/json")
-        install_lambda(cluster, "join", JOIN, config={"folder": str(tmp_path)}, wait_for=["sensors/"], batch=2, batch_ms=10000, deadline_ms=60000, load_timeout_ms=60000)
+        install_lambda(cluster, "join", JOIN, isolation="inprocess", config={"folder": str(tmp_path)}, wait_for=["sensors/"], batch=2, batch_ms=10000, deadline_ms=60000, load_timeout_ms=60000)
 
         def put_batch(value):
             for _ in range(2):

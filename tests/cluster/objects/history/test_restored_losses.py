@@ -270,7 +270,8 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, req
         let_vanish(source, "p", "p/k")
         put(source, "in/old")
         (tmp_path / "tidy.py").write_text(TIDY)
-        source.cli("lambda", "put", tmp_path / "tidy.py", "--config", json.dumps({"gate": str(gate)}), "--from", "0", "--to", "now", "--no-wait", "--retry-ms", "60000")
+        source.cli("lambda", "put", tmp_path / "tidy.py", "--isolation", "inprocess", "--config", json.dumps({"gate": str(gate)}),
+                   "--from", "0", "--to", "now", "--no-wait", "--retry-ms", "60000")
         before = put(source, "in/live")
         wait_for(lambda: source.ask("GET", "history/p/never").status == 200, 30, "the delete leaves no tombstone")
         gate.unlink()

@@ -34,7 +34,7 @@ def install(store, folder, kind):
     client = sluice.Client(store.url)
     first = FIRST % (folder / "broken")
     if kind == "graph":
-        client.put_lambda(source=first, name="first", enabled=False, retry_ms=600_000)
+        client.put_lambda(source=first, name="first", isolation="inprocess", enabled=False, retry_ms=600_000)
         client.put_lambda(source=SECOND, name="second", enabled=False)
         vertices = [{"name": "a", "prefix": "in/", "lambda": "first", "from": "0"},
                     {"name": "b", "prefix": "mid/", "lambda": "second", "from": "0", "pins": PINS}]
@@ -42,7 +42,7 @@ def install(store, folder, kind):
         store.cli("graph", "apply", folder / "g.json")
     else:
         client.put_lambda(source=SECOND, name="second", pins=PINS, **{"from": "0", **({"to": "now"} if kind == "range" else {})})
-        client.put_lambda(source=first, name="first", retry_ms=600_000, **{"from": "0"})
+        client.put_lambda(source=first, name="first", isolation="inprocess", retry_ms=600_000, **{"from": "0"})
 
 
 @pytest.mark.parametrize("kind", ["in order", "range", "graph"])

@@ -43,7 +43,7 @@ def start_backfill(store, folder, pins, retry_ms=600_000):
     (folder / "score.py").write_text(SCORE.format(keys=list(pins), broken=folder / "broken"))
     store.put("in/a", "")
     with sluice.Client(store.url) as client:
-        client.put_lambda(folder / "score.py", retry_ms=retry_ms, pins=pins, **{"from": "0", "to": "now"})
+        client.put_lambda(folder / "score.py", isolation="inprocess", retry_ms=retry_ms, pins=pins, **{"from": "0", "to": "now"})
 
 
 def replace_models(store, keys=("model",), **options):

@@ -30,7 +30,7 @@ def copy(event, context):
 def install(store, folder, name, *options, source="in", target="out", extra="pass"):
     path = folder / f"{name}.py"
     path.write_text(COPY.format(source=source, target=target, extra=extra))
-    store.cli("lambda", "put", path, *options)
+    store.cli("lambda", "put", path, *options, *(["--isolation", "inprocess"] if "os.path" in extra else []))
 
 
 def status(store, name):
@@ -516,7 +516,7 @@ def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
     source = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context); name = name[0]')
     (tmp_path / "copy.py").write_text(source + 'from sluice_lambda import resource\nmodel = resource("model")(lambda load: str(load.value, "ascii"))')
     with sluice.Client(store.url) as client:
-        client.put_lambda(tmp_path / "copy.py", retry_ms=600_000, pins={"model": "latest"}, **{"from": "0", "to": "now"})
+        client.put_lambda(tmp_path / "copy.py", isolation="inprocess", retry_ms=600_000, pins={"model": "latest"}, **{"from": "0", "to": "now"})
     store.put("in/b2", "4")  # shares its output with in/b
     await_value(store, "out/a", "1m")
     await_value(store, "out/b", "4m")
@@ -539,7 +539,7 @@ def test_a_backfill_that_waits_for_another_continues_too(store, target, tmp_path
     with sluice.Client(store.url) as client:
         for version in 3, 1:
             at = str(client.head("in/a", version=version).time_ns)
-            client.put_lambda(tmp_path / "copy.py", retry_ms=600_000, **{"from": at, "to": at})
+            client.put_lambda(tmp_path / "copy.py", isolation="inprocess", retry_ms=600_000, **{"from": at, "to": at})
     store.cli("backup", tmp_path / "b")
     broken.unlink()
     assert "queued 2 waiting events" in restore(target, tmp_path / "b")
