@@ -258,6 +258,23 @@ static void request_early(struct store *self, const struct job *job)
     store__reclaim(self);
 }
 
+/* RocksDB 9 has dropped the argument `force`, and its C header has no version number. The function's type selects. */
+typedef void enable_before_9(rocksdb_t *db, unsigned char force, char **failure);
+typedef void enable_since_9(rocksdb_t *db, char **failure);
+
+static void call_before_9(enable_before_9 *enable, rocksdb_t *db, char **failure)
+{
+    enable(db, 0, failure);
+}
+
+static void call_since_9(enable_since_9 *enable, rocksdb_t *db, char **failure)
+{
+    enable(db, failure);
+}
+
+#define ENABLE(function, ...)                                                                                          \
+    _Generic(&(function), enable_before_9 * : call_before_9, enable_since_9 * : call_since_9)(function, __VA_ARGS__)
+
 /* If a get was the last user of the compacted files, RocksDB deletes them only after its next flush, which an idle or
  * read-only node may never make. Enabling deletions makes it look for them. False: a read still uses them. */
 static bool delete_compacted_files(struct store *self)
@@ -267,7 +284,7 @@ static bool delete_compacted_files(struct store *self)
         return false;
     rocksdb_disable_file_deletions(self->cold.db, &failure);
     if (failure == NULL)
-        rocksdb_enable_file_deletions(self->cold.db, 0, &failure);
+        ENABLE(rocksdb_enable_file_deletions, self->cold.db, &failure);
     if (failure != NULL)
         (void)cold__error(&self->cold, "deleting compacted files", failure);
     return true;
