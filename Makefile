@@ -32,8 +32,8 @@ mode_coverage := -O0 -g --coverage
 mode_fuzz := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -Wno-error
 mode := $(or $(mode_$(MODE)),$(error MODE is release, lto, asan, tsan, coverage or fuzz; got "$(MODE)"))
 ifeq ($(MODE),fuzz)
-CC := clang
-CXX := clang++
+CC := clang-22
+CXX := clang++-22
 warnings := $(filter-out -Werror,$(warnings)) # clang warns of other things; gcc's word is what holds the build
 endif
 
@@ -125,16 +125,13 @@ $(out)/gen/%.pb-c.c: %.proto
 # What gRPC's reflection answers from (protocol/descriptors.h): all descriptors as one C array.
 $(out)/gen/api/proto/descriptors.pb-c.c: $(protos) $(out)/gen/api/proto/sluice.pb-c.c
 	$(call say,PROTO,$@)mkdir -p $(@D); protoc-c --descriptor_set_out=$@.bin $(protos) && \
-	{ printf '#include "protocol/descriptors.h"\nconst unsigned char api_descriptors[] = {\n'; od -An -v -tx1 $@.bin | sed 's/ \(..\)/0x\1,/g'; \
+	{ printf '#include "protocol/descriptors.h"\nconst unsigned char api_descriptors[] = {\n#embed "$(@F).bin"\n'; \
 	printf '};\nconst size_t api_descriptors_size = sizeof(api_descriptors);\n'; \
 	printf '#include "api/proto/sluice.pb-c.h"\nconst ProtobufCServiceDescriptor *const api_services[] = {\n'; \
 	sed -En '/^service /{s/([a-z])([A-Z])/\1_\2/g; s/service (\w+).*/\&sluice__v1__\L\1__descriptor,/p}' api/proto/sluice.proto; \
 	printf 'NULL};\n'; } >$@
 $(out)/gen/%.pb-c.c.o: $(out)/gen/%.pb-c.c $(out)/flags
 	$(call say,CC,$<)$(CC) -std=gnu23 $(common) $(CFLAGS) -c -o $@ $<
-
-# The gateway serves the description that it was built with.
-$(out)/gateway/http/status.c.o: openapi.yaml
 
 $(foreach d,$(folders),$(eval $(call library,$(d)): $(call objects,$(d))))
 $(call library,protocol): $(proto_c:=.o)
@@ -412,9 +409,9 @@ $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 # CI saves a build by linking the fuzzers with the objects of MODE=asan. Only a fuzzer's own file then guides libFuzzer.
 ifeq ($(MODE),asan)
-$(out)/tests/fuzz/%.o: private CC := clang
+$(out)/tests/fuzz/%.o: private CC := clang-22
 $(out)/tests/fuzz/%.o: private CFLAGS += -fsanitize=fuzzer-no-link -Wno-error
-$(out)/fuzz_%: LDLIBS += $(shell clang -print-file-name=libclang_rt.fuzzer-$$(uname -m).a)
+$(out)/fuzz_%: LDLIBS += $(shell clang-22 -print-file-name=libclang_rt.fuzzer-$$(uname -m).a)
 endif
 
 format: ## bring every C file into shape

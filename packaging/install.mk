@@ -17,10 +17,6 @@ $(out)/commit.o: protocol/commit.c $(out)/commit $(out)/flags | $(out)/libraries
 	$(call say,CC,$<)$(CC) $(cflags) -DSLUICE_COMMIT='"$(commit)"' -c -o $@ $<
 $(out)/sluice $(out)/sluiced: $(out)/commit.o
 
-# `sluice lambda new` embeds these files.
-$(out)/cli/lambda/lambda_new.c.o: $(wildcard cli/templates/*) api/sluice_lambda.h api/sluice_lambda.hpp
-# `sluice lambda put` embeds these.
-$(out)/cli/lambda/bundle_wheels.c.o: cli/lambda/bundle_resolve.py cli/lambda/bundle_bytecode.py
 # `sluice lambda run` embeds the Python packages.
 python_sources := $(sort $(wildcard python/sluice*/*.py python/sluice*/*/*.py))
 $(out)/cli/lambda/run.c.o: cli/lambda/run_bootstrap.py $(python_sources)

@@ -16,12 +16,12 @@
 
 #define NO_REQUIREMENTS 3 /* an exit code of the script */
 
-#define EMBED(name, path)                                                                                              \
-    __asm__(".section .rodata\n.global " #name "\n.hidden " #name "\n" #name ":\n.incbin \"" path                      \
-            "\"\n.byte 0\n.previous\n");                                                                               \
-    extern char name[] /* NOLINT(bugprone-macro-parentheses): a declaration */
-EMBED(resolve_script, "cli/lambda/bundle_resolve.py");
-EMBED(bytecode_script, "cli/lambda/bundle_bytecode.py");
+static unsigned char resolve_script[] = {
+#embed "bundle_resolve.py"
+    , 0};
+static unsigned char bytecode_script[] = {
+#embed "bundle_bytecode.py"
+    , 0};
 
 /* --- The store --- */
 
@@ -187,9 +187,15 @@ static int add_wheels(const struct cli_common *common, const char *folder, json_
 static int resolve(const struct cli_common *common, const char *folder, const char *output, const json_t *platform)
 {
     char *text = cli_must(json_dumps(platform, 0));
-    char *const arguments[] = {
-        "python3",       "-I", "-c", resolve_script, (char *)(uintptr_t)folder, (char *)(uintptr_t)output, text,
-        bytecode_script, NULL};
+    char *const arguments[] = {"python3",
+                               "-I",
+                               "-c",
+                               (char *)resolve_script,
+                               (char *)(uintptr_t)folder,
+                               (char *)(uintptr_t)output,
+                               text,
+                               (char *)bytecode_script,
+                               NULL};
     pid_t pid;
     int status = 0, failed = posix_spawnp(&pid, arguments[0], NULL, NULL, arguments, environ);
     free(text);

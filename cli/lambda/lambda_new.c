@@ -11,36 +11,49 @@
 #include "cli/common/cli.h"
 #include "protocol/map/map.h"
 
-#define EMBED(name, path)                                                                                              \
-    __asm__(".section .rodata\n.global " #name "\n.hidden " #name "\n" #name ":\n"                                     \
-            ".incbin \"" path "\"\n.byte 0\n.previous\n");                                                             \
-    extern const char name[] __attribute__((visibility("hidden"))) /* NOLINT(bugprone-macro-parentheses) */
-EMBED(cli_template_makefile, "cli/templates/Makefile.in");
-EMBED(cli_template_readme, "cli/templates/README.md.in");
-EMBED(cli_template_test, "cli/templates/test.sh.in");
-EMBED(cli_template_c, "cli/templates/lambda.c.in");
-EMBED(cli_template_cpp, "cli/templates/lambda.cc.in");
-EMBED(cli_template_python, "cli/templates/lambda.py.in");
-EMBED(cli_template_header_c, "api/sluice_lambda.h");
-EMBED(cli_template_header_cpp, "api/sluice_lambda.hpp");
+static const unsigned char cli_template_makefile[] = {
+#embed "../templates/Makefile.in"
+    , 0};
+static const unsigned char cli_template_readme[] = {
+#embed "../templates/README.md.in"
+    , 0};
+static const unsigned char cli_template_test[] = {
+#embed "../templates/test.sh.in"
+    , 0};
+static const unsigned char cli_template_c[] = {
+#embed "../templates/lambda.c.in"
+    , 0};
+static const unsigned char cli_template_cpp[] = {
+#embed "../templates/lambda.cc.in"
+    , 0};
+static const unsigned char cli_template_python[] = {
+#embed "../templates/lambda.py.in"
+    , 0};
+static const unsigned char cli_template_header_c[] = {
+#embed "../../api/sluice_lambda.h"
+    , 0};
+static const unsigned char cli_template_header_cpp[] = {
+#embed "../../api/sluice_lambda.hpp"
+    , 0};
 
 static const struct language {
     const char *name, *extension, *source;
     unsigned headers; /* 1: the C header; 2: the C++ header too */
     const char *rules;
 } languages[] = {
-    {"c", "c", cli_template_c, 1,
+    {"c", "c", (const char *)cli_template_c, 1,
      "FILE := $(NAME).so\nCFLAGS ?= -O2 -g -Wall -Wextra\n\nall: $(FILE)\n$(FILE): $(wildcard *.c *.h api/*)\n"
      "\t$(CC) $(CPPFLAGS) $(CFLAGS) -I. -shared -fPIC -fvisibility=hidden $(LDFLAGS) -o $@ $(filter %.c,$^) "
      "$(LDLIBS)\n"},
-    {"cpp", "cc", cli_template_cpp, 2,
+    {"cpp", "cc", (const char *)cli_template_cpp, 2,
      "FILE := $(NAME).so\nCXXFLAGS ?= -O2 -g -Wall -Wextra\n"
      "# With GCC's unique symbols, the store could not unload an old version.\n"
      "unloadable := $(if $(findstring clang,$(shell $(CXX) --version)),,-fno-gnu-unique)\n\n"
      "all: $(FILE)\n$(FILE): $(wildcard *.cc *.h *.hpp api/*)\n"
      "\t$(CXX) -std=c++17 $(CPPFLAGS) $(CXXFLAGS) -I. -shared -fPIC -fvisibility=hidden $(unloadable) $(LDFLAGS) \\\n"
      "\t    -o $@ $(filter %.cc,$^) $(LDLIBS)\n"},
-    {"python", "py", cli_template_python, 0, "FILE := $(NAME).py\n\n# Python needs no build.\nall: $(FILE)\n"},
+    {"python", "py", (const char *)cli_template_python, 0,
+     "FILE := $(NAME).py\n\n# Python needs no build.\nall: $(FILE)\n"},
 };
 
 struct project {
@@ -145,12 +158,12 @@ static bool write_project(struct project *self)
         return false;
     }
     return write_file(self, self->source, self->language->source, 0666) &&
-           write_file(self, "Makefile", cli_template_makefile, 0666) &&
-           write_file(self, "test.sh", cli_template_test, 0777) &&
-           write_file(self, "README.md", cli_template_readme, 0666) &&
+           write_file(self, "Makefile", (const char *)cli_template_makefile, 0666) &&
+           write_file(self, "test.sh", (const char *)cli_template_test, 0777) &&
+           write_file(self, "README.md", (const char *)cli_template_readme, 0666) &&
            (headers < 1 || write_file(self, ".gitignore", "/@NAME@.so\n", 0666)) &&
-           (headers < 1 || write_file(self, "api/sluice_lambda.h", cli_template_header_c, 0666)) &&
-           (headers < 2 || write_file(self, "api/sluice_lambda.hpp", cli_template_header_cpp, 0666));
+           (headers < 1 || write_file(self, "api/sluice_lambda.h", (const char *)cli_template_header_c, 0666)) &&
+           (headers < 2 || write_file(self, "api/sluice_lambda.hpp", (const char *)cli_template_header_cpp, 0666));
 }
 
 int cli_lambda_new(int argc, char **argv)

@@ -332,7 +332,4 @@ void status__openapi(struct request *request);
 void console__page(struct request *request);
 void console__file(struct request *request);
 
-extern const char openapi__text[];
-extern const size_t openapi__size;
-
 #endif

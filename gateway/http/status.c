@@ -2,19 +2,9 @@
 #include "gateway/http/http__.h"
 
 /* Compiled in, so that the description always is of this program. */
-__asm__(".section .rodata\n"
-        ".global openapi__text\n"
-        ".type openapi__text, @object\n"
-        "openapi__text:\n"
-        ".incbin \"openapi.yaml\"\n"
-        "openapi__end:\n"
-        ".byte 0\n"
-        ".balign 8\n"
-        ".global openapi__size\n"
-        ".type openapi__size, @object\n"
-        "openapi__size:\n"
-        ".quad openapi__end - openapi__text\n"
-        ".previous\n");
+static const unsigned char description[] = {
+#embed "../../openapi.yaml"
+};
 
 static void on_metrics(void *arg, const struct sluice_answer *answer)
 {
@@ -34,5 +24,5 @@ void status__run_metrics(struct request *request)
 
 void status__openapi(struct request *request)
 {
-    reply__static(request, 200, "application/yaml", openapi__text, openapi__size);
+    reply__static(request, 200, "application/yaml", (const char *)description, sizeof(description));
 }

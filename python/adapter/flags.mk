@@ -2,6 +2,5 @@
 python := $(notdir $(lastword $(sort $(wildcard /usr/include/python3.*))))
 LDLIBS := -l$(python) -Wl,-z,nodelete
 $(out)/python/adapter/%.o: CFLAGS += -isystem /usr/include/$(python) -DPYTHON_LIBRARY='"lib$(python).so.1.0"'
-$(out)/python/adapter/python.c.o: $(wildcard python/adapter/*.py python/sluice_lambda/*.py)
 $(out)/protocol/lambda/bundle.c.o: CFLAGS += -isystem /usr/include/$(python)
 $(out)/python/adapter/package.c.o: $(wildcard python/sluice/*.py python/sluice/arrow/*.py python/sluice/video/*.py)

@@ -15,35 +15,53 @@
 
 const uint32_t sluice_lambda_abi = SLUICE_LAMBDA_ABI;
 
-#define EMBED(name, path)                                                                                              \
-    __asm__(".section .rodata\n.global " #name "\n.hidden " #name "\n" #name ":\n"                                     \
-            ".incbin \"" path "\"\n.byte 0\n.previous\n");                                                             \
-    extern const char name[] __attribute__((visibility("hidden")))
 /* prelude.py: what users import, in its own language. */
-EMBED(python_prelude, "python/adapter/prelude.py");
-EMBED(python_queries, "python/sluice_lambda/_queries.py");
-EMBED(python_timers, "python/sluice_lambda/_timers.py");
-EMBED(python_bundle, "python/sluice_lambda/_bundle.py");
-EMBED(python_resources, "python/sluice_lambda/_resources.py");
-EMBED(python_tracebacks, "python/adapter/tracebacks.py");
-EMBED(python_streams, "python/adapter/streams.py");
-EMBED(python_coroutines, "python/sluice_lambda/_coroutines.py");
-EMBED(python_handlers, "python/sluice_lambda/_handlers.py");
-EMBED(python_conversions, "python/sluice_lambda/_conversions.py");
-EMBED(python_finder, "python/adapter/package.py");
+static const unsigned char python_prelude[] = {
+#embed "prelude.py"
+    , 0};
+static const unsigned char python_queries[] = {
+#embed "../sluice_lambda/_queries.py"
+    , 0};
+static const unsigned char python_timers[] = {
+#embed "../sluice_lambda/_timers.py"
+    , 0};
+static const unsigned char python_bundle[] = {
+#embed "../sluice_lambda/_bundle.py"
+    , 0};
+static const unsigned char python_resources[] = {
+#embed "../sluice_lambda/_resources.py"
+    , 0};
+static const unsigned char python_tracebacks[] = {
+#embed "tracebacks.py"
+    , 0};
+static const unsigned char python_streams[] = {
+#embed "streams.py"
+    , 0};
+static const unsigned char python_coroutines[] = {
+#embed "../sluice_lambda/_coroutines.py"
+    , 0};
+static const unsigned char python_handlers[] = {
+#embed "../sluice_lambda/_handlers.py"
+    , 0};
+static const unsigned char python_conversions[] = {
+#embed "../sluice_lambda/_conversions.py"
+    , 0};
+static const unsigned char python_finder[] = {
+#embed "package.py"
+    , 0};
 
 static const struct {
     const char *name, *source;
 } embedded[] = {
-    {"_sluice_package", python_finder},
-    {"_sluice_streams", python_streams},
-    {"_sluice_tracebacks", python_tracebacks},
-    {"sluice_lambda._conversions", python_conversions},
-    {"sluice_lambda._coroutines", python_coroutines},
-    {"sluice_lambda._handlers", python_handlers},
-    {"sluice_lambda._queries", python_queries},
-    {"sluice_lambda._resources", python_resources},
-    {"sluice_lambda._timers", python_timers},
+    {"_sluice_package", (const char *)python_finder},
+    {"_sluice_streams", (const char *)python_streams},
+    {"_sluice_tracebacks", (const char *)python_tracebacks},
+    {"sluice_lambda._conversions", (const char *)python_conversions},
+    {"sluice_lambda._coroutines", (const char *)python_coroutines},
+    {"sluice_lambda._handlers", (const char *)python_handlers},
+    {"sluice_lambda._queries", (const char *)python_queries},
+    {"sluice_lambda._resources", (const char *)python_resources},
+    {"sluice_lambda._timers", (const char *)python_timers},
 };
 
 static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
@@ -378,7 +396,7 @@ static bool interpreter_start(const struct sluice_host *host)
         host->error(host, "this node can't run Python: %s", status.err_msg == NULL ? "it ends" : status.err_msg);
         return false;
     }
-    prelude = module_create("sluice_lambda", "sluice_lambda.py", python_prelude);
+    prelude = module_create("sluice_lambda", "sluice_lambda.py", (const char *)python_prelude);
     bool good = prelude != NULL && streams_remember() && python_deadlines_start();
     if (!good) {
         PyErr_Print();
@@ -576,7 +594,7 @@ static PyObject *begin(const struct sluice_host *host)
 {
     if (!is_bundle(host))
         return PyObject_CallMethod(prelude, "_begin", "s#", host->source, (Py_ssize_t)host->source_size);
-    PyObject *loader = module_create("_sluice_bundle", "_sluice_bundle", python_bundle);
+    PyObject *loader = module_create("_sluice_bundle", "_sluice_bundle", (const char *)python_bundle);
     PyObject *module =
         loader == NULL ? NULL
                        : PyObject_CallMethod(loader, "prepare", "ssz", host->directory, host->entry, host->packages);

@@ -17,16 +17,9 @@
 #define FOLDER_BYTES PATH_MAX
 
 /* The header that belongs to this node, api/sluice_lambda.h. */
-__asm__(".section .rodata\n"
-        ".global lambda__header\n"
-        ".hidden lambda__header\n"
-        "lambda__header:\n"
-        ".incbin \"api/sluice_lambda.h\"\n"
-        ".global lambda__header_end\n"
-        ".hidden lambda__header_end\n"
-        "lambda__header_end:\n"
-        ".previous\n");
-extern const char lambda__header[], lambda__header_end[];
+static const unsigned char header[] = {
+#embed "../../../api/sluice_lambda.h"
+};
 
 static int remove_one(const char *path, const struct stat *facts, int type, struct FTW *where)
 {
@@ -64,8 +57,7 @@ static enum sluice_status folder_make(const char folder[FOLDER_BYTES], const voi
         snprintf(error, LAMBDA__ERROR_BYTES, "cannot create the compiler's folder: %s", strerror(errno));
         return SLUICE_IO;
     }
-    enum sluice_status status =
-        give(folder, "api/sluice_lambda.h", lambda__header, (size_t)(lambda__header_end - lambda__header), error);
+    enum sluice_status status = give(folder, "api/sluice_lambda.h", header, sizeof(header), error);
     return status == SLUICE_OK ? give(folder, COMPILE_SOURCE, source, size, error) : status;
 }
 
