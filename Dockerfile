@@ -6,15 +6,25 @@
 #
 # A cluster: deploy/compose (one machine) or deploy/k8s (Kubernetes).
 
+# Debian has no GCC 16. To use your own, name an image that has it in /opt/gcc, laid out as by scripts/compiler.
+ARG COMPILER=compiler
+FROM mambaorg/micromamba:2 AS compiler
+USER root
+COPY scripts/compiler /usr/local/bin/
+RUN compiler /opt/gcc
+
+FROM $COMPILER AS gcc
+
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 # The packages are the project's own list; they change seldom, so this layer is kept.
 COPY scripts/deps scripts/packages.txt scripts/
 RUN scripts/deps build && rm -rf /var/lib/apt/lists/*
+COPY --from=gcc /opt/gcc/ /opt/gcc/
 COPY . .
 # The context has no .git: pass --build-arg SLUICE_COMMIT="$(scripts/version --commit)".
 ARG SLUICE_COMMIT
-RUN make -j"$(nproc)" BUILD=/build MODE=lto CFLAGS=-g0 CXXFLAGS=-g0 install DESTDIR=/stage \
+RUN PATH=/opt/gcc/commands:$PATH make -j"$(nproc)" BUILD=/build MODE=lto CFLAGS=-g0 CXXFLAGS=-g0 install DESTDIR=/stage \
     && strip /stage/usr/local/bin/* /stage/usr/local/lib/libsluice.so.*.*
 
 FROM debian:bookworm-slim
@@ -66,6 +76,8 @@ RUN apt-get update \
     && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/sluice --shell /usr/sbin/nologin sluice \
     && install -d -o sluice -g sluice -m 0750 /var/lib/sluice /var/lib/sluice-state /var/lib/sluice-backups
 COPY --from=build /stage/usr/local/ /usr/local/
+# C++ lambdas that GCC 16 has built need its runtime library.
+COPY --from=gcc /opt/gcc/lib/libstdc++.so.6 /usr/local/lib/
 RUN ldconfig
 USER 10001:10001
 WORKDIR /var/lib/sluice

@@ -32,6 +32,17 @@ def base_system():
     return cache.stage("base", "bookworm", lambda folder: cache.bootstrap(folder / "base.tar")) / "base.tar"
 
 
+def compiler_files():
+    """An archive of what the Dockerfile's first stage installs, which needs a route out."""
+
+    def install(folder):
+        require("micromamba")
+        run(ROOT / "scripts/compiler", folder / "opt/gcc", timeout=1800)
+        run("tar", "--create", "--remove-files", "--file", folder / "gcc.tar", "-C", folder, "opt", timeout=600)
+
+    return cache.stage("compiler", (ROOT / "scripts/compiler").read_text(), install) / "gcc.tar"
+
+
 def mirror():
     """A folder that apt can use as a repository of everything that the Dockerfile installs."""
     base, packages = base_system(), image_packages()
@@ -51,8 +62,8 @@ def mirror():
 
 
 class Docker:
-    def __init__(self, env):
-        self.env = env
+    def __init__(self, env, compiler):
+        self.env, self.compiler = env, compiler
 
     def __call__(self, *arguments, **more):
         return run("docker", *arguments, env=self.env, **more)
@@ -72,7 +83,10 @@ class Docker:
     def build(self):
         """Builds the project's Dockerfile and returns the image's ID."""
         print(f"building {IMAGE}", flush=True)
-        self("build", "--tag", IMAGE, ROOT, timeout=3600)
+        tagged = f"localhost/gcc:{self.compiler.stat().st_mtime_ns}"
+        if self("image", "inspect", tagged, check=False).returncode != 0:
+            self("import", self.compiler, tagged, timeout=600)
+        self("build", "--build-arg", f"COMPILER={tagged}", "--tag", IMAGE, ROOT, timeout=3600)
         self("image", "prune", "--force")
         self("builder", "prune", "--force", "--keep-storage", "4GB")
         return self("image", "inspect", "--format", "{{.Id}}", IMAGE).stdout.strip()
@@ -81,7 +95,7 @@ class Docker:
 @contextlib.contextmanager
 def engine(logs):
     """Yields a client of the engine. The block runs in the engine's network namespace. Image layers stay in the cache."""
-    path, packages = cache.debian_tools(), mirror()
+    path, packages, compiler = cache.debian_tools(), mirror(), compiler_files()
     require("iptables")
     with contextlib.ExitStack() as stack:
         stack.enter_context(cache.locked("docker"))
@@ -101,7 +115,7 @@ def engine(logs):
             "exec-opts": ["native.cgroupdriver=cgroupfs"],
         }
         (folder / "daemon.json").write_text(json.dumps(settings))
-        docker = Docker({"PATH": path, "DOCKER_HOST": host, "DOCKER_CONFIG": folder / "client", "DOCKER_BUILDKIT": 1})
+        docker = Docker({"PATH": path, "DOCKER_HOST": host, "DOCKER_CONFIG": folder / "client", "DOCKER_BUILDKIT": 1}, compiler)
         stack.enter_context(containerd(cache.CACHE / "docker-containerd", folder, logs))
         log = logs / "dockerd.log"
         daemon = stack.enter_context(background(log, "dockerd", "--config-file", folder / "daemon.json", env={"PATH": path}))

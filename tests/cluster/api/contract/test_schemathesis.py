@@ -10,7 +10,7 @@ import pytest
 from harness import BUILD
 from installs import from_pypi
 
-REQUIREMENTS = ("schemathesis==4.32.5", "hypothesis==6.178.0")
+REQUIREMENTS = ("schemathesis==4.32.5", "hypothesis==6.179.0")
 NAMESPACE = ("unshare", "--map-root-user", "--net")
 SEED = os.environ.get("SLUICE_SEED", "1")
 
