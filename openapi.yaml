@@ -4094,12 +4094,13 @@ components:
         network: {description: The sandbox may open outbound TCP and UDP connections., type: boolean}
         devices: {description: The kinds of accelerator that the sandbox may use., type: array, items: {enum: [cuda, opencl]}}
         selector: {description: "Only the nodes that match validate, load and run the lambda; 409 if none of them is running. Not with the placement `all` or for a delta codec. A canary without one gets the current version's.", $ref: "#/components/schemas/Selector"}
-        label: {description: "Only deletes and the versions whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}}
+        label: {description: "Only the puts whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}}
         wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness. Needs cluster level 6.", type: [array, string], items: {type: string}}
         profile: {description: "Selects the default limits. `model` gives a sandbox 120 s to load, 60 s for a run and 4,096 MiB, within the node's caps. It needs cluster level 6, and is then the default for a bundle with Python packages or an environment.", enum: [standard, model]}
         sample: {description: "With the order `latest`: a backfill too skips to each key's newest version. By default it handles every old event. Needs cluster level 6.", type: boolean}
         conventions: {description: "How a Python lambda stores NumPy values and reads whole event times. With `level-5`, which lambdas from that cluster level have, they are raw bytes and nanoseconds. An upload of the file that is in service keeps its conventions. Needs cluster level 7.", enum: [level-6, level-5]}
         late_calls: {description: "With `drop`, gateways refuse a call with 429 as soon as its predicted wait is too long for its timeout, and the lambda skips the trigger events of callers who have gone. Needs cluster level 7.", enum: [run, drop]}
+        deletes: {description: "Deletes and expiries are events too, whatever `label` says, and count as inputs of a fan-in. An upload of the file that is in service keeps this option unless it names it.", type: boolean}
         wait_ahead_ms: {description: "With `wait_for`: a run also waits until this long after its event time is final. Needs cluster level 7.", type: integer, minimum: 0, maximum: 86400000}
     Cut:
       description: "The time at which a run reads. `event` (the default): its event's. `origin`: that of the write that started the pipeline."

@@ -7,6 +7,7 @@
 #include "cli/common/http.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/conventions.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/map/takeover.h"
 
 struct inference {
@@ -18,6 +19,7 @@ static bool needs_level_6(const json_t *lambda)
 {
     struct lambda_options options = {0};
     (void)lambda_options_read(&options, lambda, NULL, 0);
+    options.deletes = 0; /* it shows the release that wrote the backup, not the level */
     return strcmp(backup_text(lambda, "placement"), "auto") == 0 || json_object_get(lambda, "backfilled") != NULL ||
            lambda_option_level(lambda_options_used(&options, NULL)) >= 6;
 }
@@ -78,6 +80,20 @@ static void leave_to_store(const struct cli_common *common, json_t *lambda, uint
     json_object_del(lambda, "conventions");
 }
 
+/* A backup that does not name the option is from a store in which every lambda got deletes. */
+static void settle_deletes(const struct cli_common *common, json_t *lambda, uint32_t level)
+{
+    if (json_object_get(lambda, LAMBDA_DELETES) == NULL)
+        json_object_set(lambda, LAMBDA_DELETES, json_true());
+    if (!lambda_deletes_implied(level))
+        return;
+    if (json_is_false(json_object_get(lambda, LAMBDA_DELETES)))
+        cli_complain(common,
+                     "the lambda %s gets deletes although it has not asked for them: finish upgrading the nodes",
+                     backup_text(lambda, "name"));
+    json_object_del(lambda, LAMBDA_DELETES);
+}
+
 int restore_conventions(const struct cli_common *common, const struct backup_lambdas *backup, const char *given)
 {
     json_auto_t *cluster = NULL;
@@ -98,6 +114,7 @@ int restore_conventions(const struct cli_common *common, const struct backup_lam
             }
             if (level < LAMBDA_CONVENTIONS_LEVEL)
                 leave_to_store(common, each, level);
+            settle_deletes(common, each, level);
         }
         if (guesses && level >= LAMBDA_CONVENTIONS_LEVEL)
             cli_must_status(bytes_printf(&guessed, "%s%s", guessed.size > 0 ? ", " : "", backup_text(lambda, "name")));

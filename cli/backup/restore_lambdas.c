@@ -6,6 +6,7 @@
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 #include "cli/lambda/bundle.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/stages.h"
 #include "protocol/map/map.h"
@@ -83,7 +84,7 @@ static bool same_text(const json_t *lambda, const json_t *other, const char *nam
 
 static struct lambda_options options_of(const json_t *lambda)
 {
-    struct lambda_options options = {0};
+    struct lambda_options options = {.deletes = 1}; /* unless it names the option */
     (void)lambda_options_read(&options, lambda, NULL, 0);
     return options;
 }
@@ -132,6 +133,8 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
         cli_must(NULL);
     /* Without the default, the upload would keep the conventions of the same file in service. */
     json_object_set(manifest, "conventions", json_object_get(lambda, "conventions"));
+    if (json_object_set(manifest, LAMBDA_DELETES, json_object_get(lambda, LAMBDA_DELETES)) != 0)
+        json_object_del(manifest, LAMBDA_DELETES); /* the store does not know the option */
     if (share != 0) {
         json_object_set_new(manifest, "canary", json_real((double)share / MAP_SHARE_WHOLE));
         return manifest;

@@ -94,6 +94,7 @@ static void print_summary(const json_t *lambda)
     print_members("options", lambda, NAMES("isolation", "placement", "order"));
     const char *conventions = json_string_value(json_object_get(lambda, "conventions"));
     print_row("conventions", conventions != NULL && strcmp(conventions, "level-6") != 0 ? conventions : NULL);
+    print_row("deletes", json_is_true(json_object_get(lambda, "deletes")) ? "yes" : NULL);
     print_row("events", cli_member(lambda, "events", scratch));
     print_members("work", lambda, NAMES("runs", "effects", "queued", "superseded"));
     print_members(

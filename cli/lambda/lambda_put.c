@@ -72,7 +72,7 @@ static const struct argp_option put_options[] = {
 
 static const struct help_section sections[] = {
     {"Usual options:", "name config order isolation environment reset"},
-    {"Which events it gets, and when:", "label batch batch-ms wait-for wait-ahead-ms cut late-calls"},
+    {"Which events it gets, and when:", "deletes label batch batch-ms wait-for wait-ahead-ms cut late-calls"},
     {"Old events (backfill):", "from to replace pin in-order sample no-wait"},
     {"Failures:", "deadline-ms retry-ms max-hops"},
     {"Where it runs:", "placement selector processes devices"},

@@ -7,6 +7,7 @@
 #include "client/admin/restore_clock.h"
 #include "client/control__.h"
 #include "protocol/lambda/conventions.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/replace.h"
 #include "protocol/lambda/signature.h"
@@ -89,6 +90,7 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
     const struct lambda_options recorded = {.conventions = lambda_conventions_of(map, lambda)};
     if (lambda_options_write(&lambda->options, false, version) &&
         lambda_options_write_conventions(&recorded, version) && add_backfills(version, map, lambda) &&
+        json_object_set(version, LAMBDA_DELETES, json_boolean(lambda->options.deletes)) == 0 &&
         add_replacing(version, lambda) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&
         add_outputs(version, lambda) &&

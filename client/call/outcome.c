@@ -457,7 +457,7 @@ struct call_outcome call_outcome_of_write(const struct call_stages *stages, cons
     if (key == NULL || (watches(stage, key) && covers(stage->lambda, write->time_ns))) {
         const bool contributes = tally.visited == NULL || may_contribute(&tally, stage);
         const bool unchanged = key != NULL && is_unchanged(stage->lambda, write->time_ns);
-        if (unchanged && filters_out(stage, labels))
+        if (unchanged && (write->deleted ? stage->version->options.deletes == 0 : filters_out(stage, labels)))
             outcome.reason = REASON_FILTERED;
         else if (contributes && (unchanged ? skips_superseded(stage->lambda) : input->may_skip))
             outcome.reason = REASON_UNKNOWN;

@@ -18,6 +18,7 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/batches.h"
 #include "protocol/lambda/bundle.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/lambda/kept_files.h"
 #include "protocol/lambda/listed.h"
 #include "protocol/lambda/stages.h"
@@ -654,6 +655,17 @@ static void keep_conventions(struct lambda_job *self)
     self->options.conventions = same ? serving->options.conventions : LAMBDA_CONVENTIONS_LEVEL_6;
 }
 
+/* Code that is in service goes on getting deletes, also if a site file that predates the option declares it. */
+static void keep_deletes(struct lambda_job *self)
+{
+    const struct map_lambda *serving = lambda_job__replaced(self);
+    if (lambda_deletes_implied(self->job.client->map->level))
+        self->options.deletes = 1;
+    else if (self->made_of == NULL && json_object_get(self->manifest, LAMBDA_DELETES) == NULL && serving != NULL &&
+             strcmp(serving->sha256, self->sha256) == 0)
+        self->options.deletes = serving->options.deletes;
+}
+
 /* Nodes judge the signature too, and the map what may come now; who sends what they would refuse is told at once. */
 void lambda_job__validate(struct lambda_job *self)
 {
@@ -665,6 +677,7 @@ void lambda_job__validate(struct lambda_job *self)
         self->options.profile = known ? LAMBDA_PROFILE_MODEL : LAMBDA_PROFILE_STANDARD;
     }
     keep_conventions(self);
+    keep_deletes(self);
     /* The file is stored under the name before the map judges the change. */
     if (((self->job.grants != NULL || self->dry_run || self->job.client->map->lambda_count > 0) &&
          change__renew(&self->change, &self->job, upload_go)) ||
@@ -685,7 +698,9 @@ void lambda_job__validate(struct lambda_job *self)
                        : self->identity[0] != '\0'  ? "identity"
                        : is_bundle(self)            ? "a bundle"
                                                     : NULL;
-    used = lambda_options_used(&self->options, used);
+    struct lambda_options needed = self->options;
+    needed.deletes &= !lambda_deletes_implied(self->job.client->map->level);
+    used = lambda_options_used(&needed, used);
     if (status == SLUICE_OK)
         status = map_option_admit(self->job.client->map, used, words, sizeof(words));
     if (status != SLUICE_OK && self->job.client->map->level < lambda_option_level(used) &&

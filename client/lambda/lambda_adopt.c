@@ -6,6 +6,7 @@
 #include "client/grants__.h"
 #include "client/lambda/lambda_settings__.h"
 #include "protocol/bom.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/map/rename.h"
 
 static void fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
@@ -58,7 +59,8 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
                   "placement", json_object_get(before, "placement"), "isolation", json_object_get(before, "isolation"),
                   "enabled", json_object_get(before, "enabled"), "signature", json_object_get(before, "signature"),
                   "order", json_object_get(before, "order"), "permissions", json_object_get(before, "permissions"));
-    struct lambda_options options = {.conventions = lambda->options.conventions}; /* unless `before` has its own */
+    /* These apply only if `before` is older than the options. */
+    struct lambda_options options = {.conventions = lambda->options.conventions, .deletes = 1};
     bool good = lambda_options_read(&options, before, NULL, 0) && lambda_options_write(&options, true, manifest);
     json_decref(before);
     if (good)

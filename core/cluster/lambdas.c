@@ -9,6 +9,7 @@
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "protocol/lambda/conventions.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/lambda/kept_files.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
@@ -28,6 +29,9 @@ static char *lambda_text(const struct map *map, const struct map_lambda *lambda)
                                lambda->order, "permissions", lambda->permissions);
     bool good = before != NULL && lambda_options_write(&lambda->options, false, before) &&
                 (map->level < LAMBDA_CONVENTIONS_LEVEL || lambda_options_write_conventions(&lambda->options, before));
+    (void)json_object_del(before, LAMBDA_DELETES);
+    if (good && map->level >= LAMBDA_DELETES_LEVEL) /* a text without it gets deletes */
+        good = json_object_set(before, LAMBDA_DELETES, json_boolean(lambda->options.deletes)) == 0;
     char *text = good ? json_dumps(before, JSON_COMPACT) : NULL;
     json_decref(before);
     return text;
@@ -117,6 +121,7 @@ static enum sluice_status take_order(struct edit *edit, struct map_lambda *lambd
 static void take_options(struct edit *edit, struct map_lambda *lambda)
 {
     char error[LAMBDA_OPTION_ERROR_BYTES];
+    lambda->options.deletes = lambda_deletes_implied(edit->next->level);
     if (edit->next->level < MAP_LEVEL_OPTIONS)
         return;
     const struct map_lambda *former = map_lambda_find(edit->next, lambda->name);

@@ -10,7 +10,7 @@ static bool selects_alike(const struct map_lambda *lambda, const struct map_lamb
 {
     if (other == NULL)
         return true;
-    bool alike = lambda->watch_count == other->watch_count &&
+    bool alike = lambda->watch_count == other->watch_count && lambda->options.deletes == other->options.deletes &&
                  strcmp(lambda->options.label, other->options.label) == 0 &&
                  strcmp(map_lambda_order(lambda), map_lambda_order(other)) == 0;
     for (size_t i = 0; alike && i < lambda->watch_count; i++)

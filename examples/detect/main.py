@@ -14,7 +14,5 @@ def detector(model: Load) -> Detector:
 
 @on_prefix(FROM)
 def detect(frame: Object, context: Context) -> None:
-    if frame.deleted:
-        return
     found = detector.get(context).find(sluice.decode(frame), LABELS, SCORE_MIN)
     context.put(TO + frame.key.removeprefix(FROM), *sluice.encode(found), event_time=frame.object_time_ns, labels={"frame": frame.key})

@@ -11,7 +11,5 @@ WEBHOOK = config()["webhook"]
 @on_key("gate/alerts")
 @on_prefix("notices/")
 def notify(event: Object, context: Context) -> None:
-    if event.deleted:
-        return
     body = json.dumps({"text": event.decode(dict)["message"]}).encode()
     urlopen(Request(WEBHOOK, body, {"Content-Type": "application/json", "Idempotency-Key": event.id}), timeout=3).close()

@@ -9,8 +9,6 @@ FRAME_AGE_MAX_NS = 2 * 10**9  # an older frame shows another vehicle
 
 @on_key("gate/devices/scale")
 def weigh(reading: Object, context: Context) -> None:
-    if reading.deleted:
-        return
     kg, time = reading.decode(dict)["kg"], reading.object_time_ns
     frames = {frame.key: frame.version for frame in context.list(CAMERAS, event_time=time) if time - frame.object_time_ns <= FRAME_AGE_MAX_NS}
     context.put("gate/weighings", {"kg": kg, "frames": frames}, event_time=time)

@@ -5,8 +5,6 @@ from sluice_lambda import Context, Object, on_prefix
 
 @on_prefix("yard/tracks/")
 def guard(track: Object, context: Context) -> None:
-    if track.deleted:
-        return
     reading = context.get("yard/sensors/gate", event_time=track.event_time)
     gate = reading.decode(str).strip() if reading else "unknown"
     verdict = {"gate": gate, "alarm": track.decode(dict)["moved"] > 0 and gate != "open"}

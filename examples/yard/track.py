@@ -18,7 +18,7 @@ last: dict[str, Spot | None] = {}  # by camera
 
 
 def find(frame: Object | None) -> Spot | None:
-    if frame is None or frame.deleted:
+    if frame is None:
         return None
     celsius = frame.decode(numpy.ndarray)
     y, x = numpy.unravel_index(celsius.argmax(), celsius.shape)
@@ -27,9 +27,6 @@ def find(frame: Object | None) -> Spot | None:
 
 @on_prefix("yard/cams/")
 def track(frame: Object, context: Context) -> None:
-    if frame.deleted:
-        last.pop(frame.key, None)
-        return
     spot = find(frame)
     if frame.arrived or frame.attempt > 1:  # this process may have missed a frame, or seen this one already
         try:

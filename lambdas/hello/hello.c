@@ -17,7 +17,7 @@ static int greet(struct sluice_context *context, const struct sluice_event *even
     const struct sluice_lambda_object *object = &event->object;
     char key[1100], text[256];
     snprintf(key, sizeof(key), "greetings/%s", object->key + sizeof("hello/") - 1);
-    if (object->deleted)
+    if (object->deleted) /* only with the option --deletes */
         return host->remove(context, key);
     /* The value is bytes, not text: it has no NUL at its end. */
     int shown = object->size < 100 ? (int)object->size : 100;

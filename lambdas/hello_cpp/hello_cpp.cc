@@ -8,7 +8,7 @@ SLUICE_LAMBDA(config)
 {
     sluice::on_prefix("hello/", [](auto &event, auto &context) {
         const std::string key = "greetings/" + event.key().substr(6);
-        if (event.deleted())
+        if (event.deleted()) /* only with the option --deletes */
             return context.remove(key);
         context.count("greetings");
         context.log(event.key(), " version ", event.version(), " is greeted");

@@ -9,7 +9,7 @@ from sluice_lambda import on_prefix
 @on_prefix("hello/")
 def greet(event, context):
     key = "greetings/" + event.key.removeprefix("hello/")
-    if event.deleted:
+    if event.deleted:  # only with the option --deletes
         context.remove(key)
         return
     context.count("greetings")

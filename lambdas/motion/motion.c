@@ -144,7 +144,7 @@ static int look(struct sluice_context *context, const struct sluice_event *event
     const struct sluice_lambda_object *frame = &event->object;
     struct kit_image now, before;
     char key[KEY_BYTES];
-    if (frame->deleted || !output_key(self, frame->key, key))
+    if (!output_key(self, frame->key, key))
         return 0;
     host->counter(context, "frames", 1);
     enum kit_jpeg_result decoded = decode(frame, &now);

@@ -30,7 +30,7 @@ static int hand_on(struct sluice_context *context, const struct sluice_event *ev
         self->host->fail(context, "the key that it would have below %s is too long", self->to);
         return 1;
     }
-    if (object->deleted)
+    if (object->deleted) /* only with the option --deletes */
         return self->host->remove(context, key);
     char *value = malloc(said + object->size + 1);
     if (value == NULL)

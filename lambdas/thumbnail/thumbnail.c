@@ -127,7 +127,7 @@ static int make(struct sluice_context *context, const struct sluice_event *event
         host->counter(context, "key_too_long", 1);
         return 0;
     }
-    if (object->deleted)
+    if (object->deleted) /* only with the option --deletes */
         return tidy(self, context, object, key);
     struct kit_image image;
     enum kit_jpeg_result decoded = kit_jpeg_decode(object->value, object->size, self->width, 0, &image);

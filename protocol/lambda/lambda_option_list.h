@@ -40,7 +40,7 @@
     OPTION(selector, "selector", SELECTOR, 4, 0, "SELECTOR",                                                           \
            "Load and run the lambda only on nodes with these labels, such as gpu or gpu=a100,site=barn")               \
     OPTION(label, "label", FILTER, 6, 0, "FILTER",                                                                     \
-           "Run only for deletes and for versions whose labels match NAME=VALUE, NAME!=VALUE, NAME or !NAME; "         \
+           "Run only for the puts whose labels match NAME=VALUE, NAME!=VALUE, NAME or !NAME; "                         \
            "repeatable. video-index=0 selects a camera's key frames")                                                  \
     OPTION(wait_for, "wait-for", PREFIXES, 6, 0, "PREFIX",                                                             \
            "Start each run once its event time is final below this prefix, whose pool needs a lateness; repeatable")   \
@@ -56,6 +56,8 @@
            "drop refuses calls as soon as they would be late, and skips the trigger events of callers who have gone "  \
            "(default: run)")                                                                                           \
     OPTION(wait_ahead_ms, "wait-ahead-ms", NUMBER, 7, 86400000, "MS",                                                  \
-           "With --wait-for: also wait for the readings of this long after the event's time (default: 0)")
+           "With --wait-for: also wait for the readings of this long after the event's time (default: 0)")             \
+    OPTION(deletes, "deletes", FLAG, 8, 1, NULL,                                                                       \
+           "Run the handlers for deletes and expiries too; such an event is marked as deleted, and has no value")
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "protocol/hex.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/signature.h"
 #include "protocol/lambda/stages.h"
@@ -248,7 +249,7 @@ static json_t *format_backgrounds(const struct map_background *self)
     return self == NULL ? json_incref(list) : NULL;
 }
 
-static json_t *format_lambda(const struct map_lambda *lambda)
+static json_t *format_lambda(const struct map_lambda *lambda, uint32_t level)
 {
     json_t *item = json_pack("{s:s, s:o, s:s, s:s, s:s, s:s, s:b, s:o, s:o, s:o, s:s*, s:s*, s:s*, s:s*, s:s*, s:s*}",
                              "name", lambda->name, "version", small_number(lambda->version), "sha256", lambda->sha256,
@@ -258,6 +259,8 @@ static json_t *format_lambda(const struct map_lambda *lambda)
                              lambda->image, "before", lambda->before, "signature", lambda->signature, "signed_by",
                              lambda->signed_by, "order", lambda->order, "crashed", lambda->crashed);
     bool good = item != NULL && lambda_options_write(&lambda->options, false, item);
+    if (level < LAMBDA_DELETES_LEVEL)
+        (void)json_object_del(item, LAMBDA_DELETES);
     if (good && lambda->permissions != NULL)
         good = set(item, "permissions", json_deep_copy(lambda->permissions));
     if (good && lambda->identity != 0)
@@ -299,7 +302,7 @@ static json_t *format_lambda(const struct map_lambda *lambda)
     if (good && lambda->share != 0)
         good = set(item, "share", json_integer(lambda->share));
     if (good && lambda->canary != NULL)
-        good = set(item, "canary", format_lambda(lambda->canary));
+        good = set(item, "canary", format_lambda(lambda->canary, level));
     if (good)
         return item;
     json_decref(item);
@@ -311,8 +314,10 @@ char *takeover_format(const struct map_lambda *lambda)
     struct map_lambda alone = *lambda;
     alone.before = alone.serving = NULL;
     alone.canary = NULL;
-    json_auto_t *item = format_lambda(&alone);
-    return item != NULL ? json_dumps(item, JSON_COMPACT) : NULL;
+    json_auto_t *item = format_lambda(&alone, LAMBDA_DELETES_LEVEL);
+    return item != NULL && set(item, LAMBDA_DELETES, json_boolean(lambda->options.deletes))
+               ? json_dumps(item, JSON_COMPACT)
+               : NULL;
 }
 
 static json_t *format_lambdas(const struct map *self)
@@ -320,7 +325,7 @@ static json_t *format_lambdas(const struct map *self)
     json_t *array = json_array();
     bool good = array != NULL;
     for (size_t i = 0; good && i < self->lambda_count; i++)
-        good = add(array, format_lambda(&self->lambdas[i]));
+        good = add(array, format_lambda(&self->lambdas[i], self->level));
     if (good)
         return array;
     json_decref(array);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "protocol/lambda/batches.h"
+#include "protocol/lambda/deletes.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/permissions.h"
@@ -293,6 +294,7 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     lambda->pins = json_incref(json_object_get(item, LAMBDA_PINS));
     if (status == SLUICE_OK && lambda->pins != NULL && !lambda_pins_resolved(lambda->pins))
         status = map__refuse(reading, "cluster map: lambda %.64s has malformed pins", lambda->name);
+    lambda->options.deletes = lambda_deletes_implied(reading->map->level);
     if (status == SLUICE_OK && !lambda_options_read(&lambda->options, item, error, sizeof(error)))
         status = map__refuse(reading, "cluster map: lambda %.64s: %s", lambda->name, error);
     if (status == SLUICE_OK)
@@ -312,7 +314,10 @@ bool takeover_read(const struct map *map, const struct map_lambda *lambda, struc
     struct map copy = *map; /* a lambda's reader only looks at it */
     json_auto_t *item = lambda->serving != NULL ? json_loads(lambda->serving, 0, NULL) : NULL;
     *out = (struct map_lambda){0};
-    return item != NULL && read_lambda(&(struct map__reading){&copy, error}, item, out) == SLUICE_OK &&
+    /* Only the releases in which all lambdas get deletes leave the option out of this text. */
+    if (json_object_get(item, LAMBDA_DELETES) == NULL && json_object_set(item, LAMBDA_DELETES, json_true()) != 0)
+        return false;
+    return read_lambda(&(struct map__reading){&copy, error}, item, out) == SLUICE_OK &&
            strcmp(out->name, lambda->name) == 0 && out->registered_ns == lambda->registered_ns &&
            out->version < lambda->version;
 }

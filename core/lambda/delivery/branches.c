@@ -61,6 +61,7 @@ static struct lambda_feed *feed_of(const struct delivery_branch *branch, const s
 {
     const struct lambda *lambda = branch->slot->current;
     if (branch == own || branch->group != own->group || !skips_by_key(lambda) || !lambda_active(lambda) ||
+        lambda->options.deletes != event->lambda->options.deletes ||
         strcmp(lambda->options.label, event->lambda->options.label) != 0 ||
         !(same_join(lambda, event->lambda) || (can_follow(own, lambda) && can_follow(branch, event->lambda))))
         return NULL;

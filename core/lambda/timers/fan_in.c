@@ -42,13 +42,15 @@ struct scan {
     const struct run_origin *origin; /* NULL: the cut shows only its versions */
     fan_in__take take;
     void *arg;
-    bool failed;
+    bool with_deletes, failed;
 };
 
 static bool scanned(void *arg, const struct lambda_object *object)
 {
     struct scan *self = arg;
     char key[WIRE_KEY_BYTES_MAX + 1];
+    if (object->deleted && !self->with_deletes)
+        return true;
     const struct fan_in__input found = {.key = key,
                                         .time = object->time,
                                         .version = object->version,
@@ -71,7 +73,10 @@ static int scan_range(struct sluice_context *context, const struct run_origin *o
     call.cut_origin = origin->id;
     const struct lambda_query query = {
         .kind = LAMBDA_QUERY_RANGE, .key = key, .prefix = is_prefix, .from = origin->time};
-    struct scan scan = {.origin = call.cut_needs_tags ? NULL : origin, .take = take, .arg = arg};
+    struct scan scan = {.origin = call.cut_needs_tags ? NULL : origin,
+                        .take = take,
+                        .arg = arg,
+                        .with_deletes = context->lambda->options.deletes != 0};
     const int result = lambda__timed_query(context, &call, &query, scanned, &scan);
     return scan.failed ? SLUICE_LAMBDA_MEMORY : result;
 }

@@ -143,7 +143,11 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     if (context->permissions != NULL && !lambda__permit_events(context))
         return false;
     bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
-    enum lambda__begun begun = timed ? lambda__timed_begin(context, event, timer, &view) : LAMBDA__CALL;
+    /* A delete may have been parked while the lambda still asked for deletes. */
+    const bool unwanted = event->replays && view.object.deleted && event->lambda->options.deletes == 0;
+    enum lambda__begun begun = unwanted ? LAMBDA__SKIP
+                               : timed  ? lambda__timed_begin(context, event, timer, &view)
+                                        : LAMBDA__CALL;
     if (event->lost && begun == LAMBDA__CALL) /* lambda__outbox_finish parks it */
         begun = LAMBDA__SKIP;
     run->called = begun == LAMBDA__CALL;

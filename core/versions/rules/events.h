@@ -21,6 +21,8 @@ static inline bool event_rule_skips(struct event_rule self, uint64_t time)
 
 static inline bool version_is_event(const struct version *version, struct event_rule rule)
 {
+    if ((version->flags & VERSION_TOMBSTONE) != 0 && rule.options->deletes == 0)
+        return false;
     if ((version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
         version_is_withdrawal(version) || (event_rule_skips(rule, version->time) && version_is_backdated(version)))
         return false;

@@ -6,8 +6,6 @@ from sluice_lambda import Context, Object, on_prefix
 
 @on_prefix("dairy/boxes/")
 def crop(event: Object, context: Context) -> None:
-    if event.deleted:
-        return
     camera = event.key.removeprefix("dairy/boxes/")
     frame = context.get("dairy/frames/" + camera)
     if frame is None:

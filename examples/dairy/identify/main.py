@@ -29,8 +29,6 @@ def embedder(model: Load) -> Model:
 
 @on_prefix("dairy/crops/")
 def identify(crop: Object, context: Context) -> None:
-    if crop.deleted:
-        return
     model = embedder.get(context)
     seen = model.embed(sluice.decode(crop))
     similarities = {name: float(seen @ portrait) for name, portrait in model.herd(context).items()}

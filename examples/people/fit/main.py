@@ -9,8 +9,6 @@ WINDOW_NS = 10 * 10**9
 
 @on_prefix("people/positions/")
 def refit(event: Object, context: Context) -> None:
-    if event.deleted:
-        return
     now = event.object_time_ns
     path = context.tensor(event.key, clock="event")[now - WINDOW_NS : now + 1]
     key = "people/trajectories/" + event.key.removeprefix("people/positions/")

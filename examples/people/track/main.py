@@ -7,8 +7,6 @@ from tracker import Tracker
 
 @on_prefix("people/boxes/")
 def track(event: Object, context: Context) -> None:
-    if event.deleted:
-        return
     camera, found = event.key.removeprefix("people/boxes/"), sluice.decode(event)
     saved = context.state.get(camera)
     tracker = sluice.decode(saved, Tracker) if saved else Tracker()

@@ -89,8 +89,6 @@ int on_vector(sluice_context *context, const sluice_event *event, void *)
 {
     const sluice_lambda_object &x = event->object;
     sluice_loaded model;
-    if (x.deleted)
-        return 0;
     int result = host->resource(context, &dense, nullptr, &model);
     host->counter(context, "weight_transfers", uncounted_transfers.exchange(0));
     if (result != 0)

@@ -21,8 +21,6 @@ def scorer(model: Any) -> Any:
 
 @on_prefix("features/")
 def score(event: Any, context: Any) -> None:
-    if event.deleted:
-        return
     session = scorer.get(context)
     features = numpy.frombuffer(event.value, numpy.float32)[None]
     scores = session.run(None, {session.get_inputs()[0].name: features})[0]

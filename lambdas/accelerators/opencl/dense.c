@@ -144,8 +144,6 @@ static int on_vector(struct sluice_context *context, const struct sluice_event *
     const struct sluice_lambda_object *x = &event->object;
     struct sluice_loaded model;
     (void)closure;
-    if (x->deleted)
-        return 0;
     int result = host->resource(context, &dense, NULL, &model);
     host->counter(context, "weight_transfers", atomic_exchange(&uncounted_transfers, 0));
     if (result != 0)

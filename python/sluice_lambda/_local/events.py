@@ -68,17 +68,19 @@ def _event_id(event: Object, timer: str, when: int) -> str:
     return f"{when:016x}{digest:016x}"
 
 
-def _inputs(handler: Handler, cut: Cut, event: Facts) -> list[Facts | None]:
+def _inputs(handler: Handler, cut: Cut, event: Facts, *, deletes: bool) -> list[Facts | None]:
     """The origin's first write below each prefix, or the event's list and its results."""
     cut = dataclasses.replace(cut, time=cut.origin.time_ns - 1)
     if is_listed(handler):
-        return list_inputs(handler, cut, event)
-    return [next(cut.changes(prefix, cut.origin.time_ns), None) for prefix in as_list(handler.prefixes)]
+        return list_inputs(handler, cut, event, deletes=deletes)
+    return [next((each for each in cut.changes(prefix, cut.origin.time_ns) if deletes or not each.get("deleted")), None)
+            for prefix in as_list(handler.prefixes)]
 
 
 class Finder:
     def __init__(self, client: sluice.Client, settings: Settings, key: str) -> None:
         self._client, self._reader, self._options, self._key = client, Reader(client), settings.options, key
+        self._deletes = bool(self._options.get("deletes"))
 
     def _now(self) -> int:
         return self._client._source.now(self._key)
@@ -92,7 +94,7 @@ class Finder:
         if self._options.get("cut") == "origin":
             origin.require_known()
         cut = Cut(self._reader, min(origin.time_ns, at) if self._options.get("cut") == "origin" else at, at, origin)
-        return Event(found, cut, handlers, window, [each for handler in handlers for each in _inputs(handler, cut, facts)])
+        return Event(found, cut, handlers, window, [each for handler in handlers for each in _inputs(handler, cut, facts, deletes=self._deletes)])
 
     def _timer(self, handlers: list[Handler], at: int, start: int = 0, origin: Origin | None = None) -> Event:
         window = (start, start + handlers[0].span) if handlers[0].kind == "window" else (0, 0)
@@ -123,6 +125,8 @@ class Finder:
 
     def _change(self, facts: Facts, handlers: list[Handler]) -> Event:
         """The change's own run. If it has none, the run of its window or of its fan-in."""
+        if facts.get("deleted") and self._options.get("deletes") is False:
+            raise ValueError(f"version {facts['version']} of {self._key} is a delete, but the lambda does not have the option --deletes")
         origin, first = self._reader.origin(facts), handlers[0]
         if direct := [each for each in handlers if each.kind in ("change", "batch")]:
             return self._event(facts, origin, direct)
@@ -134,7 +138,7 @@ class Finder:
             event.cut = dataclasses.replace(event.cut, passed=passed)
             return event
         now = self._now()
-        wanted = _inputs(first, Cut(self._reader, 0, now if is_listed(first) else min(committed(facts) + first.span, now), origin), facts)
+        wanted = _inputs(first, Cut(self._reader, 0, now if is_listed(first) else min(committed(facts) + first.span, now), origin), facts, deletes=self._deletes)
         inputs = sorted(filter(None, wanted), key=lambda each: (committed(each), each["key"]))
         opening = (wanted[0] if is_listed(first) else next(iter(inputs), None)) or facts
         due = committed(opening) + first.span

@@ -22,11 +22,11 @@ def _names(value: bytes | None) -> list[str] | None:
     return [*names] if valid else None
 
 
-def list_inputs(handler: Handler, cut: Cut, event: Facts) -> list[Facts | None]:
+def list_inputs(handler: Handler, cut: Cut, event: Facts, *, deletes: bool) -> list[Facts | None]:
     """The list that a change belongs to, or whose timeout the event is, and then its results."""
     lists, results = (each.removeprefix("/") for each in handler.prefixes)
     found = sorted((each for each in cut.changes(lists, cut.origin.time_ns) if not each.get("deleted")), key=lambda each: (committed(each), each["key"]))
-    free = [*cut.changes(results, cut.origin.time_ns)]
+    free = [each for each in cut.changes(results, cut.origin.time_ns) if deletes or not each.get("deleted")]
     latest: list[Facts | None] = []
     for index, (listed, value) in enumerate(zip(found, cut.reader.values(found), strict=True)):
         if (names := _names(value)) is None:

@@ -7,6 +7,5 @@ from sluice_lambda import on_prefix
 
 @on_prefix("flood/")
 def detect(event, context):
-    if not event.deleted:
-        time.sleep(0.1)
-        context.put("detected", event.key)
+    time.sleep(0.1)
+    context.put("detected", event.key)

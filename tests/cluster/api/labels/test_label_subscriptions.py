@@ -64,7 +64,7 @@ def test_a_version_must_meet_all_requirements(cluster, tmp_path, kind):
 
 
 def test_timers_and_deletes_pass_the_filter(cluster):
-    install(cluster, "timed", label="timer")
+    install(cluster, "timed", label="timer", deletes=True)
     put(cluster.http(), "timed", 1, "timer=")
     put(cluster.http(), "timed", 2)
     assert seen_until(cluster, "timed", "timer") == {"1", "timer"}

@@ -131,7 +131,7 @@ def test_a_long_list_needs_few_scans(tmp_path):
         install_lambda(cluster, "classify", CLASSIFY.replace('    if text != "lost":', '    if text == "gone":\n'
                                                              '        context.remove("classes/" + event.key.removeprefix("crops/"))\n    else:'))
         install(cluster, tmp_path, "py", '@on_results("found/", "classes/", timeout=600)\n'
-                'def answer(results, context): report(context, "answer", len(results) + len(results.missing))', "results")
+                'def answer(results, context): report(context, "answer", len(results) + len(results.missing))', "results", deletes=True)
         play(cluster, [["cow"] * 200])
         expect(cluster, "answer", [(200,)])
         assert status(cluster, "timed")["counters"]["result_scans"] < 40
@@ -177,7 +177,7 @@ def test_backfills_answer_each_list_with_its_own_results(tmp_path, options):
 def test_a_bad_list_is_parked_and_a_late_result_is_only_counted(tmp_path):
     with Cluster(nodes=1) as cluster:
         stages(cluster)
-        install(cluster, tmp_path, "py", ANSWER.replace("1.5", "0.05"), "results", retry_ms=1)
+        install(cluster, tmp_path, "py", ANSWER.replace("1.5", "0.05"), "results", retry_ms=1, deletes=True)
         disable(cluster, "classify")
         ((began, _),) = play(cluster, [["cow"]])
         cluster.wait_for(lambda: reports(cluster, "answer"), PATIENCE_S, "there is no timeout")

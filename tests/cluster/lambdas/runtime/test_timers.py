@@ -73,7 +73,7 @@ def test_a_backlog_neither_raises_nor_hides_a_silence_and_removal_deletes_the_st
 def remember(event, context):
     __import__("time").sleep(0.01)
     context.state.put("last", event.key)
-""")
+""", deletes=True)
     act(cluster, "timed", "disable")
     times, ends = {}, time.monotonic() + 1.5
     write(cluster, times, lambda: time.monotonic() > ends)

@@ -35,7 +35,7 @@ def upload(store):
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 @pytest.mark.parametrize("path", ["lambdas/hello.so", "lambdas/hello_cpp.so", "../lambdas/hello_python/hello.py"], ids=["c", "cpp", "python"])
 def test_lambdas_handle_events(release, store, upload, path, isolation):
-    name = upload(release.build / path, isolation)
+    name = upload(release.build / path, isolation, "--deletes")
     assert_greets(store, name)
     ok(store.http().call("DELETE", f"/v1/objects/hello/{name}"))
     store.wait_for(lambda: store.http().get(f"greetings/{name}").status == 404, 30, "the greeting is not removed")

@@ -76,7 +76,7 @@ def test_the_root_pool_expires_objects_but_not_lambdas(new_store):
               "    context.put('log/' + event.key + ('.gone' if event.deleted else ''), bytes(event.value or b'-'))\n")
     with new_store() as store, sluice.Client(store.url) as client:
         client.put_pool("log", shards=1)
-        client.put_lambda(source=source, name="note")
+        client.put_lambda(source=source, name="note", deletes=True)
         client.control_lambda("note", "disable")
         client.put_pool("/", retention={"ttl": "200ms"})
         client.put("in/a", b"frame")

@@ -284,7 +284,7 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, req
             assert statuses(original, expected) == statuses(copy, expected) == expected
             assert [each.get("content_type") for each in copy.ask("GET", "history/p/never").json["versions"]] == [versions[0].get("content_type")]
         (tmp_path / "note.py").write_text(NOTE)
-        second.cli("lambda", "put", tmp_path / "note.py")
+        second.cli("lambda", "put", tmp_path / "note.py", "--deletes")
         second.cli("lambda", "set", "note", "--from", before, "--replace")
         assert second.ask("GET", "objects/seen").json == [True, ""]
 
