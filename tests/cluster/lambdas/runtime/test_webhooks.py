@@ -20,6 +20,11 @@ class Receiver(http.server.BaseHTTPRequestHandler):
         status = self.server.status
         self.server.calls.append((self.headers["Idempotency-Key"], self.rfile.read(int(self.headers["Content-Length"])), status, time.monotonic()))
         self.send_response(status)
+        self.send_header("Location", "/moved")
+        self.end_headers()
+
+    def do_GET(self):
+        self.send_response(200)
         self.end_headers()
 
 
@@ -50,6 +55,21 @@ def test_an_event_is_parked_only_after_its_time_and_replayed_with_its_id(receive
         cluster.cli("lambda", "replay", "notify")
         assert wait_for(lambda: delivered(receiver)) == [(receiver.calls[0][0], b"open")]
         assert len({call[0] for call in receiver.calls}) == 1
+
+
+def test_a_redirect_is_a_failure_that_is_retried(receiver):
+    receiver.status = 301
+    with Cluster(nodes=1, sluiced_options=CAPS) as cluster:
+        install(cluster, receiver, retry_ms=3600000)
+        cluster.http().put("alerts/gate", b"open")
+        wait_for(lambda: "301" in (lambda_status(cluster, "notify")["last_error"] or ""))
+        receiver.status = 204
+        assert wait_for(lambda: delivered(receiver)) == [(receiver.calls[0][0], b"open")]
+
+
+def test_no_example_posts_with_an_opener_that_follows_redirects():
+    files = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "examples").glob("*/*.py"), *(ROOT / "lambdas").rglob("*.py")]
+    assert [file for file in files if "urlopen(" in file.read_text()] == []
 
 
 @pytest.mark.deep
