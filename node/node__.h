@@ -299,6 +299,8 @@ void lambdas__left(void *arg, uint32_t group, uint64_t epoch);
 void lambdas__peers_changed(struct node *self);
 /* Since its start, the node has yet to load a lambda whose events no other node could run for it. */
 bool lambdas__loading(struct node *self, uint64_t now);
+/* Its replicas have leaders, and have caught up. */
+void lambdas__ready(struct node *node);
 /* spread.c: now and then, since nothing signals that a node has fallen silent. */
 void spread__look(struct node *node);
 void lambdas__request(struct node *self, struct fabric_link *link, const struct wire_header *header, const void *body);

@@ -110,6 +110,8 @@ void ready__look(struct node *self)
     orphans_collect(self->host);
     host_set_unreached(self->host, last_choices(self, now));
     const char *why = participant_unready(self->participant, node_ready(self));
+    if (why == NULL)
+        lambdas__ready(self);
     if (why == NULL && !self->reached) {
         why = unreached(self);
         if (why != NULL && now >= self->started_ns + REACH_WAIT_NS) {

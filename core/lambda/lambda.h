@@ -77,8 +77,9 @@ struct lambda_call {
     bool cut_needs_tags; /* see CUT_NEEDS_TAGS */
     bool without_value;  /* get: the metadata is enough */
     bool joins;          /* a read at one event time also sees the results of lambdas that lagged */
-    /* Is told of each pool whose past a read of a prefix leaves out, on another thread while the caller waits. False:
-     * no memory. If it is NULL, such a read fails. */
+    bool partial;        /* with `note_lost`: a read succeeds without what is lost */
+    /* Is told of each pool whose past a read of a prefix cannot show, on another thread while the caller waits. False:
+     * no memory. May be NULL. */
     bool (*note_lost)(void *arg, const char *pool);
     void *lost_arg;
     uint32_t *provisional; /* if not NULL, a read by event time whose result is not final sets it to 1 */
@@ -263,6 +264,7 @@ struct lambda_env {
 struct lambda_host_options {
     struct lambda_env env;
     const char *directory;     /* for the shared objects; created; what lies in it is removed */
+    const char *downtime_path; /* a file that outlasts the process, for timers/downtime__.h; NULL: none */
     const char *program;       /* what is executed to run users' code, see lambda_child_main; NULL: /proc/self/exe */
     bool allow_inprocess;      /* false: lambdas are run in processes of their own alone */
     const char *compiler;      /* the path of one for uploads in C; NULL: they are refused. Not copied */
@@ -321,6 +323,8 @@ void lambda_host_rise(struct lambda_host *self);
  * the call. */
 enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct map *map) SLUICE_MUST_CHECK;
 
+/* The node is ready, and has loaded its lambdas. The reactor says so twice a second; other times are downtime. */
+void lambda_host_ready(struct lambda_host *self);
 /* Would events of a shard that is led here wait for a lambda to load? Any thread. */
 bool lambda_host_loading(struct lambda_host *self);
 /* Calls back for each active lambda under a lock of the host: the callback may call lambda_ref (to keep it), name,

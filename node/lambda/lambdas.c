@@ -66,10 +66,11 @@ enum sluice_status lambdas__start(struct node *self)
         status = replacers_create(lambdas->inner, &lambdas->replacers);
     if (status != SLUICE_OK)
         return status;
-    char *directory = data__path(self, "lambdas");
+    char *directory = data__path(self, "lambdas"), *downtime_path = data__path(self, "downtime");
     struct lambda_host_options options = {
         .env = lambda_env__make(lambdas),
         .directory = directory,
+        .downtime_path = downtime_path,
         .allow_inprocess = self->options.allow_inprocess,
         .compiler = self->options.allow_compiler ? "/usr/bin/cc" : NULL,
         .workers = self->options.lambda_workers,
@@ -87,7 +88,10 @@ enum sluice_status lambdas__start(struct node *self)
         .compute = self->options.compute,
     };
     memcpy(options.labels, self->options.labels, sizeof(options.labels));
-    status = directory == NULL ? SLUICE_MEMORY : lambda_host_create(&options, &lambdas->host, error, sizeof(error));
+    status = directory == NULL || downtime_path == NULL
+                 ? SLUICE_MEMORY
+                 : lambda_host_create(&options, &lambdas->host, error, sizeof(error));
+    free(downtime_path);
     free(directory);
     if (status != SLUICE_OK) {
         LOG_ERROR("node", "lambdas cannot be hosted: %s", error);
@@ -114,6 +118,12 @@ bool lambdas__loading(struct node *node, uint64_t now)
         return false;
     self->loaded = now > node->started_ns + LOADING_MAX_NS || !lambda_host_loading(self->host);
     return !self->loaded;
+}
+
+void lambdas__ready(struct node *node)
+{
+    if (node->lambdas != NULL && !node->lambdas->closed && node->lambdas->loaded)
+        lambda_host_ready(node->lambdas->host);
 }
 
 void lambdas__round(struct node *node)

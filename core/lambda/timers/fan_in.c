@@ -1,11 +1,16 @@
 /* Fan-in. Each run reads from the store which inputs its origin had produced by the run's time. So the outcome depends
  * only on commit timestamps: not on the order of the runs, on a backlog or on a failover. The first input, or the list
- * of the others, sets the timeout. The last one, or else the timeout, calls the handler. */
+ * of the others, sets the timeout. The last one, or else the timeout, calls the handler.
+ *
+ * Downtime extends a timeout. Nodes differ in what they know of it, so only the timeout's own runs act on that: an
+ * input after the original due time never calls the handler, and the timer repeats until it finds them all. */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/lambda/run/run__.h"
+#include "core/lambda/timers/downtime__.h"
 #include "core/lambda/timers/fan_in__.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/restored.h"
@@ -201,6 +206,41 @@ int fan_in__due(struct sluice_context *context, uint64_t since, uint64_t span, u
     return pauses != NULL ? 0 : SLUICE_LAMBDA_MEMORY;
 }
 
+static struct downtime_extension extended(const struct sluice_context *context, uint64_t since, uint64_t span,
+                                          uint64_t due)
+{
+    struct downtime *downtime = lambda__scheduler_downtime(context->host);
+    return downtime != NULL ? downtime_extend(downtime, since, span, due, clock_realtime_ns())
+                            : (struct downtime_extension){.due = due};
+}
+
+bool fan_in__extends_to(const struct sluice_context *context, uint64_t since, uint64_t span, uint64_t due,
+                        uint64_t time)
+{
+    return time <= extended(context, since, span, due).due;
+}
+
+static int timeout_came(struct sluice_context *context, const struct fan_in__inputs *inputs,
+                        const struct lambda__timer *timeout, struct sluice_event *view)
+{
+    uint64_t due = 0;
+    if (inputs->first == NULL || inputs->first->time != timeout->head.since)
+        return SLUICE_LAMBDA_GONE;
+    const int result = fan_in__due(context, timeout->head.since, timeout->timed.span, &due);
+    const struct fan_in__input *last = completed_by(inputs, ties_by_key(context));
+    if (result != 0 || (last != NULL && last->time <= due))
+        return result;
+    const struct downtime_extension extension = extended(context, timeout->head.since, timeout->timed.span, due);
+    if (last != NULL || extension.due <= timeout->head.due)
+        return inputs_load(context, inputs, view);
+    /* The pauses between its runs grow with the time since the node resumed. */
+    const uint64_t now = MAX(clock_realtime_ns(), MAX(timeout->head.due, extension.resumed));
+    struct lambda__timer later = *timeout;
+    later.head.due = MIN(extension.due, now + MAX(NS_PER_S, (now - extension.resumed) / 2));
+    later.head.fired = 0;
+    return lambda__timer_arm(context, &later);
+}
+
 static int input_came(struct sluice_context *context, const struct fan_in__inputs *inputs, struct lambda__timer *timer,
                       struct sluice_event *view)
 {
@@ -214,7 +254,8 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
     if (result != 0)
         return result;
     if (view->object.time_ns > timer->head.due) {
-        lambda__count(context->feed->slot, "late_inputs", 1);
+        if (!fan_in__extends_to(context, timer->head.since, timer->timed.span, timer->head.due, view->object.time_ns))
+            lambda__count(context->feed->slot, "late_inputs", 1);
         return 0;
     }
     if (!fan_in__has_event(inputs, &view->object)) {
@@ -248,12 +289,9 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
                  : timer.timed.listed
                      ? fan_in__list_read(context, prefixes, &timer, timeout != NULL, &view->object, &inputs)
                      : prefixes_read(context, prefixes, &timer, &inputs);
-    if (result == 0 && timeout == NULL)
-        result = input_came(context, &inputs, &timer, view);
-    else if (result == 0 && (inputs.first == NULL || inputs.first->time != timeout->head.since))
-        result = SLUICE_LAMBDA_GONE;
-    else if (result == 0 && completed_by(&inputs, ties_by_key(context)) == NULL)
-        result = inputs_load(context, &inputs, view);
+    if (result == 0)
+        result = timeout == NULL ? input_came(context, &inputs, &timer, view)
+                                 : timeout_came(context, &inputs, timeout, view);
     if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->restored))
         (void)snprintf(context->error, sizeof(context->error),
                        "the restored inputs of the fan-in are incomplete: the backup lacked their history or origins, "

@@ -30,6 +30,10 @@ int fan_in__scan_key(struct sluice_context *context, const struct run_origin *or
                      fan_in__take take, void *arg);
 /* When a timeout of `span` that began at `since` ends. */
 int fan_in__due(struct sluice_context *context, uint64_t since, uint64_t span, uint64_t *out);
+/* Has downtime extended a timeout beyond the commit of an input that came after `due`? Its next run takes that input.
+ */
+bool fan_in__extends_to(const struct sluice_context *context, uint64_t since, uint64_t span, uint64_t due,
+                        uint64_t time);
 bool fan_in__is_event(const struct fan_in__input *input, const struct sluice_lambda_object *event);
 bool fan_in__has_event(const struct fan_in__inputs *self, const struct sluice_lambda_object *event);
 

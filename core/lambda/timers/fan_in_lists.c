@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/lambda/run/run__.h"
@@ -210,7 +211,8 @@ static bool completes_nothing(struct sluice_context *context, const struct lambd
         (list != NULL && fan_in__due(context, list->time, timer->timed.span, &due) != 0))
         return false;
     if (event->time_ns > due || list == NULL) {
-        lambda__count(context->feed->slot, list != NULL ? "late_inputs" : "extra_inputs", 1);
+        if (list == NULL || !fan_in__extends_to(context, list->time, timer->timed.span, due, event->time_ns))
+            lambda__count(context->feed->slot, list != NULL ? "late_inputs" : "extra_inputs", 1);
         return true;
     }
     return known.missing[0] != '\0' && first_version(context, &timer->head.origin, known.missing, &version) &&
@@ -267,7 +269,7 @@ int fan_in__list_read(struct sluice_context *context, const struct lambda__watch
         return 0;
     lambda__count(context->feed->slot, "result_scans", 1);
     result = candidates_read(context, &timer->head.origin, prefixes[1].text, by_key, &results);
-    bool late = false;
+    bool late = false, awaited = false;
     for (uint32_t i = 0; result == 0 && i < lists.count; i++) {
         const struct fan_in__input *list = &lists.each[i].input;
         const bool own = timed_out ? list->time == timer->head.since && strcmp(list->key, timer->key) == 0
@@ -284,16 +286,20 @@ int fan_in__list_read(struct sluice_context *context, const struct lambda__watch
         /* A backfill can repeat a list, which must not get what came too late for the former one. */
         const uint64_t from = i > 0 && list->time > span ? list->time - span : 0;
         for (uint32_t k = 1; k < inputs.count; k++)
-            take(&results, from, due, &inputs.each[k]);
+            take(&results, from, own && timed_out ? MAX(due, context->call.at) : due, &inputs.each[k]);
         if (own || (!needs_list && fan_in__has_event(&inputs, event))) {
             choose_missing(context, &inputs);
             *out = inputs;
             return 0;
         }
-        late |= misses(&inputs, event->key);
+        if (misses(&inputs, event->key)) {
+            late = true;
+            awaited |= event->time_ns > due && fan_in__extends_to(context, list->time, span, due, event->time_ns);
+        }
     }
     if (result != 0 || needs_list || !has_event(&results, event))
         return result != 0 ? result : SLUICE_LAMBDA_GONE;
-    lambda__count(context->feed->slot, late ? "late_inputs" : "extra_inputs", 1);
+    if (!awaited)
+        lambda__count(context->feed->slot, late ? "late_inputs" : "extra_inputs", 1);
     return 0;
 }

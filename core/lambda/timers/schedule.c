@@ -10,6 +10,7 @@
 
 #include "core/lambda/open_windows.h"
 #include "core/lambda/patience.h"
+#include "core/lambda/timers/downtime__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "core/lambda/timers/window_queues__.h"
 #include "core/lambda/watermarks/windows__.h"
@@ -76,6 +77,8 @@ struct lambda__scheduler {
     pthread_t thread;
     sem_t wake;
     atomic_bool stop;
+    struct downtime *downtime;
+    atomic_bool has_fan_ins, downtime_changed;
     _Atomic(struct message *) intake; /* the newest first */
     struct lambda__schedule *schedules;
     struct chore *chores;
@@ -486,6 +489,8 @@ static void *schedule_thread(void *arg)
     struct lambda__scheduler *self = arg;
     while (!atomic_load(&self->stop)) {
         drain(self);
+        if (atomic_exchange(&self->downtime_changed, false))
+            downtime_save(self->downtime);
         uint64_t until = look(self), now = clock_realtime_ns();
         if (until == UINT64_MAX) {
             (void)sem_wait(&self->wake);
@@ -511,10 +516,12 @@ enum sluice_status lambda__scheduler_start(struct lambda_host *host)
         return SLUICE_MEMORY;
     self->host = host;
     sem_init(&self->wake, 0, 0);
-    if (pthread_create(&self->thread, NULL, schedule_thread, self) == 0) {
+    self->downtime = downtime_create(host->options.downtime_path);
+    if (self->downtime != NULL && pthread_create(&self->thread, NULL, schedule_thread, self) == 0) {
         host->scheduler = self;
         return SLUICE_OK;
     }
+    downtime_destroy(self->downtime);
     sem_destroy(&self->wake);
     free(self);
     return SLUICE_MEMORY;
@@ -533,6 +540,7 @@ void lambda__scheduler_stop(struct lambda_host *host)
         next = chore->next;
         free(chore);
     }
+    downtime_destroy(self->downtime);
     sem_destroy(&self->wake);
     free(self);
     host->scheduler = NULL;
@@ -548,6 +556,27 @@ static void post(struct lambda__scheduler *self, struct message *message)
     while (!atomic_compare_exchange_weak(&self->intake, &head, message));
     if (head == NULL)
         sem_post(&self->wake);
+}
+
+/* Only fan-ins need the file, so a node without any does not write it. */
+static void save_downtime(struct lambda__scheduler *self)
+{
+    if (atomic_load(&self->has_fan_ins) && !atomic_exchange(&self->downtime_changed, true))
+        sem_post(&self->wake);
+}
+
+void lambda_host_ready(struct lambda_host *self)
+{
+    if (self->scheduler == NULL)
+        return;
+    downtime_note_ready(self->scheduler->downtime, clock_realtime_ns());
+    save_downtime(self->scheduler);
+}
+
+struct downtime *lambda__scheduler_downtime(const struct lambda_host *host)
+{
+    return host->scheduler != NULL && atomic_load(&host->delivery.level) >= DOWNTIME_LEVEL ? host->scheduler->downtime
+                                                                                           : NULL;
 }
 
 void lambda_feed_locate(struct lambda_feed *feed, const struct map *map)
@@ -664,10 +693,24 @@ static bool has_timers(const struct map_lambda *entry)
     return false;
 }
 
+static bool has_fan_in(const struct map *map)
+{
+    for (size_t i = 0; i < map->lambda_count; i++)
+        for (const struct map_lambda *entry = &map->lambdas[i]; entry != NULL; entry = entry->canary)
+            for (size_t k = 0; k < entry->watch_count; k++)
+                if (map_watch_is_fan_in(entry->watches[k].kind, entry->watches[k].pattern))
+                    return true;
+    return false;
+}
+
 /* Only a removal that this node sees counts. State without a lambda may belong to a restore that is under way. */
 void lambda__scheduler_map(struct lambda_host *host, const struct map *map)
 {
     bool pool = map_pool_find(map, RUN_STATE_POOL, strlen(RUN_STATE_POOL)) != NULL;
+    if (host->scheduler != NULL) {
+        atomic_store(&host->scheduler->has_fan_ins, map->level >= DOWNTIME_LEVEL && has_fan_in(map));
+        save_downtime(host->scheduler);
+    }
     for (struct lambda__slot *slot = host->delivery.slots; slot != NULL && host->scheduler != NULL; slot = slot->next) {
         const struct map_lambda *entry = map_lambda_find(map, slot->name);
         if (pool && slot->identified && (entry == NULL || entry->identity != slot->identity))

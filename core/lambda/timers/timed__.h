@@ -117,6 +117,8 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
 enum sluice_status lambda__scheduler_start(struct lambda_host *host) SLUICE_MUST_CHECK;
 /* All feeds have been stopped. */
 void lambda__scheduler_stop(struct lambda_host *host);
+/* NULL: timeouts run through downtime. */
+struct downtime *lambda__scheduler_downtime(const struct lambda_host *host);
 /* The others are the reactor's. The feed has other versions now, or has been stopped. */
 void lambda__schedule_follow(struct lambda_feed *feed);
 /* The event that a fired timer becomes. */
