@@ -132,12 +132,15 @@ typedef int (*sluice_visit)(void *arg, const struct sluice_lambda_object *object
 #define SLUICE_QUERY_AT      1u /* the version with the highest event time up to time_ns */
 #define SLUICE_QUERY_NEAREST 2u /* the version nearest to time_ns within tolerance_ns; of two, the earlier */
 #define SLUICE_QUERY_RANGE   3u /* the versions from from_ns to to_ns, the oldest first, deletions too */
-/* The pools that this run's listings and ranges have wholly or partly left out, because their past is lost: one object
- * for each that begins with `key`, with the pool's prefix as its key. No limit, and no flag but SLUICE_QUERY_KEEP. */
+/* The pools whose lost past this run's listings and ranges have met: one object for each that begins with `key`, with
+ * the pool's prefix as its key. No limit, and no flag but SLUICE_QUERY_KEEP. */
 #define SLUICE_QUERY_LOST_POOLS 4u
 #define SLUICE_QUERY_SERIES     5u /* see struct sluice_series_query */
 /* One object without a value, whose `size` is the event_time_unit of the key's pool in nanoseconds, or 0. No flags. */
 #define SLUICE_QUERY_TIME_UNIT 6u
+/* No object and no flags. From now on, this run's listings and ranges leave out a pool whose past is lost, and corrupt
+ * values, instead of failing with SLUICE_LAMBDA_GONE. */
+#define SLUICE_QUERY_ALLOW_PARTIAL 7u
 /* Their flags. */
 #define SLUICE_QUERY_EVENT_TIME 1u  /* by event time, without late versions; otherwise by commit timestamp */
 #define SLUICE_QUERY_PREFIX     2u  /* `key` is a prefix: for AT, and for an ascending RANGE by commit timestamp */
@@ -441,8 +444,8 @@ struct sluice_host {
     int (*on_results)(const struct sluice_host *host, const char *lists, const char *results, uint64_t timeout_ns,
                       sluice_callback callback, void *closure);
     /* Within a callback of watch_batch: works for one of its events from now on, or with NULL for the whole batch
-     * again. Reads then have that event's cut, and writes its origin. Batches span shards and calls if every write has
-     * an event. SLUICE_LAMBDA_INVALID: the run has no such event. It has no effect below cluster level 7. */
+     * again. Reads then have that event's cut, and writes its origin. After a write without an event, all events run
+     * one by one. SLUICE_LAMBDA_INVALID: the run has no such event. It has no effect below cluster level 7. */
     int (*for_event)(struct sluice_context *context, const struct sluice_event *event);
 };
 
@@ -486,6 +489,15 @@ static inline int sluice_get_nearest(const struct sluice_host *host, struct slui
                                      uint64_t time_ns, uint64_t tolerance_ns, struct sluice_lambda_object *out)
 {
     return sluice_query_one(host, context, SLUICE_QUERY_NEAREST, key, time_ns, tolerance_ns, out);
+}
+
+/* See SLUICE_QUERY_ALLOW_PARTIAL. */
+static inline int sluice_allow_partial_reads(const struct sluice_host *host, struct sluice_context *context)
+{
+    const struct sluice_query query = {sizeof(query), SLUICE_QUERY_ALLOW_PARTIAL, 0, 0, "", 0, 0, 0, 0, 0, NULL};
+    if (host->size <= offsetof(struct sluice_host, query))
+        return SLUICE_LAMBDA_UNAVAILABLE;
+    return host->query(context, &query, sluice_query_take, NULL);
 }
 
 /* --- Typed objects --------------------------------------------------------------------------------------------------

@@ -885,7 +885,10 @@ class context
     }
     /* Was the last read by event time final? Unlike object::final, this also covers a read that found nothing. */
     bool last_read_final() const { return detail::last_read_final(host_, raw_); }
-    /* The pools that this run's listings and ranges have wholly or partly left out, because their past is lost. */
+    /* Lets this run's listings and ranges leave out a pool whose past is lost, and corrupt values, instead of failing.
+     */
+    void allow_partial_reads() { detail::check(sluice_allow_partial_reads(host_, raw_), "allow_partial_reads", ""); }
+    /* The pools whose lost past this run's listings and ranges have met. */
     std::vector<std::string> lost_pools() const
     {
         std::vector<std::string> pools;

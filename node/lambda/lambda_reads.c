@@ -46,9 +46,11 @@ void lambda_reads__free(struct lambda_page *page)
     page->capacity = 0;
 }
 
-/* A range with a start still fails if the prefix's own pool has removed versions after it. */
+/* A range with a start still fails if the prefix's own pool has removed versions after it. One without a start
+ * asks for what that pool retains, as the range of a key does. */
 static enum sluice_status note_gaps(const struct fetching *self, const struct sluice_answer *answer)
 {
+    bool omits = false;
     for (size_t i = 0; i < answer->gap_count; i++) {
         const struct sluice_gap *gap = &answer->gaps[i];
         bool own = strlen(gap->pool) <= self->read->key_size;
@@ -56,11 +58,12 @@ static enum sluice_status note_gaps(const struct fetching *self, const struct sl
             return SLUICE_GONE;
         if (!self->caller->note_lost(self->caller->lost_arg, gap->pool[0] == '\0' ? "/" : gap->pool))
             return SLUICE_MEMORY;
+        omits |= !own || self->read->kind == LAMBDA_READ_LIST;
     }
-    return SLUICE_OK;
+    return omits && !self->caller->partial ? SLUICE_GONE : SLUICE_OK;
 }
 
-static bool skip_lost(const struct fetching *self, const struct sluice_object *object)
+static bool note_lost_value(const struct fetching *self, const struct sluice_object *object)
 {
     char key[WIRE_KEY_BYTES_MAX + 1];
     (void)snprintf(key, sizeof(key), "%.*s", (int)object->key_size, object->key);
@@ -89,8 +92,11 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
             continue;
         if (self->read->on_time && answer->objects[i].late)
             continue;
-        if (answer->objects[i].lost && skip_lost(self, &answer->objects[i]))
+        if (answer->objects[i].lost && note_lost_value(self, &answer->objects[i])) {
+            if (!self->caller->partial)
+                return SLUICE_GONE;
             continue;
+        }
         if (answer->objects[i].lost)
             return SLUICE_CORRUPT;
         if (self->read->values && answer->objects[i].large != NULL)

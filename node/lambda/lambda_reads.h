@@ -32,7 +32,7 @@ struct lambda_read {
     const char *cursor; /* NULL or empty: the first page */
     bool by_object_time, descending, values, tombstones;
     bool on_time;    /* leaves out versions that came late */
-    bool skips_lost; /* leaves out corrupt values, if the call can note their keys */
+    bool skips_lost; /* leaves out corrupt values, if the call is partial */
 };
 
 /* Owns its objects. */

@@ -126,8 +126,11 @@ class Context(Protocol):
     def last_read_final(self) -> bool:
         """Whether the last read by event time was final, even if it found nothing."""
 
+    def allow_partial_reads(self) -> None:
+        """Lets this run's listings and ranges leave out a pool whose past is lost, and corrupt values, instead of failing."""
+
     def lost_pools(self) -> builtins.list[str]:
-        """The pools that this run's listings and ranges have wholly or partly left out, because their past is lost."""
+        """The pools whose lost past this run's listings and ranges have met."""
 
     def nearest(self, key: str, event_time: Time, tolerance: int | timedelta) -> Object | None:
         """The version whose event time is nearest, within the tolerance in nanoseconds."""

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 # As in api/sluice_lambda.h.
-AT, NEAREST, RANGE, LOST_POOLS, SERIES, TIME_UNIT = 1, 2, 3, 4, 5, 6
+AT, NEAREST, RANGE, LOST_POOLS, SERIES, TIME_UNIT, ALLOW_PARTIAL = 1, 2, 3, 4, 5, 6, 7
 EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS, KNOWN = 1, 2, 4, 8, 32, 64
 TINY_TOLERANCES = range(1, 100_000)  # as in core/lambda/run/tolerance.c
 
@@ -129,8 +129,13 @@ def versions(context: Any, key: str | None = None, start: Any = None, end: Any =
     return _objects(context, "range", RANGE, flags, prefix if key is None else key, 0, 0, low, high, most)
 
 
+def allow_partial_reads(context: Any) -> None:
+    """Lets this run's listings and ranges leave out a pool whose past is lost, and corrupt values, instead of failing."""
+    context._page(b"", "allow_partial_reads", ALLOW_PARTIAL, 0, "", 0, 0, 0, 0, 0)
+
+
 def lost_pools(context: Any) -> list[str]:
-    """The pools that this run's listings and ranges have wholly or partly left out, because their past is lost."""
+    """The pools whose lost past this run's listings and ranges have met."""
     return [each.key for each in _objects(context, "lost_pools", LOST_POOLS, 0, "", 0, 0, 0, 0, 0)]
 
 
@@ -204,5 +209,6 @@ def for_event(context: Any, event: Any) -> _ForEvent:
 
 
 METHODS = {"for_event": for_event, "tensor": tensor, "query": query, "nearest": nearest, "range": versions, "lost_pools": lost_pools,
+           "allow_partial_reads": allow_partial_reads,
            "picture": picture, "clip": clip, "_series": series, "_known_versions": known_versions, "_get": get, "_list": listing, "_snapshot": snapshot,
            "_time_unit": time_unit, "_has_relative_clock": has_relative_clock}

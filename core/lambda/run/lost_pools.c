@@ -33,6 +33,7 @@ static bool note(void *arg, const char *prefix)
 struct lambda_call lost_pools__call(struct sluice_context *context)
 {
     struct lambda_call call = context->call;
+    call.partial = context->allows_partial;
     call.note_lost = note;
     call.lost_arg = context;
     return call;

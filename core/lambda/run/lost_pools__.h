@@ -4,7 +4,7 @@
 
 #include "core/lambda/run/query__.h"
 
-/* The run's call, changed so that a read records such pools and continues. */
+/* The run's call, changed so that a read records such pools. It continues only if the handler has allowed that. */
 struct lambda_call lost_pools__call(struct sluice_context *context);
 /* After that read: logs and counts the pools that are new to the run. */
 void lost_pools__report(struct sluice_context *context);

@@ -195,6 +195,10 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
         position->ended = true;
         return lost_pools__page(context, query.key, page);
     }
+    if (query.kind == SLUICE_QUERY_ALLOW_PARTIAL && query.flags == 0) {
+        position->ended = context->allows_partial = true;
+        return 0;
+    }
     if (query.kind == SLUICE_QUERY_TIME_UNIT && query.flags == 0) {
         position->ended = true;
         return time_unit_page(context, query.key, page);

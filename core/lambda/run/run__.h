@@ -28,6 +28,7 @@ struct sluice_context {
     struct lambda_call call;
     struct lambda__join join; /* all zero unless the lambda has wait_for */
     bool last_read_final;
+    bool allows_partial;  /* see SLUICE_QUERY_ALLOW_PARTIAL */
     uint64_t extended_ns; /* by host->extend_deadline */
     struct lambda__arena arena;
     struct lambda__owned *owned;

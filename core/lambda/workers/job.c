@@ -107,6 +107,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->event_value = event->owner;
     context->kept = NULL;
     context->lost_pools = NULL;
+    context->allows_partial = false;
     context->large = NULL;
     context->batch = NULL;
     context->event_count = 0;

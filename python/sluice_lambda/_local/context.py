@@ -176,6 +176,9 @@ class Context:
         """The position is an iterator over the remaining versions, and whether they are final."""
         if kind == _queries.TIME_UNIT:
             return [Object({"key": "", "time_ns": 0, "size": self._reader.time_unit(str.removeprefix(key, "/"))})], None
+        if kind == _queries.ALLOW_PARTIAL:
+            self._reader.allows_partial = True
+            return [], None
         if kind == _queries.LOST_POOLS:
             return [Object({"key": pool, "time_ns": 0}) for pool in sorted(self._reader.lost_pools)], None
         with self._access(call, key, is_prefix=bool(flags & _queries.PREFIX)) as key:

@@ -59,6 +59,7 @@ class Reader:
     def __init__(self, client: sluice.Client) -> None:
         self.client = client
         self.lost_pools: set[str] = set()
+        self.allows_partial = False
         self._origins: dict[tuple[str, int], Origin] = {}
         self._results: dict[tuple[str, int], Iterator[Facts]] = {}
 
@@ -75,6 +76,8 @@ class Reader:
                 if len(gap["pool"]) <= len(query["prefix"]) and (query.get("from") or query.get("at")):
                     raise sluice.Gone("no longer kept")  # only a pool below the prefix may be left out
                 self.lost_pools.add(gap["pool"] or "/")
+                if len(gap["pool"]) > len(query["prefix"]) and not self.allows_partial:
+                    raise sluice.Gone(f"the pool {gap['pool']} has lost that part of its history")
             yield from page[member]
             limit, cursor = min(limit * 8, _remote.PAGE_MAX), page.get("cursor")
             if cursor is None:

@@ -245,13 +245,14 @@ def test_what_retention_has_removed_is_an_error(forgetful, key, tmp_path):
     store.put(f"{key}/brief/a", 1)
     start = store.put(f"{key}/ask", ["c.get(P + '/brief/a')", "c.get(P + '/brief/a', version=1)", "c.get(P + '/brief/a', event_time=e)",
                                      "c.list(P + '/brief/')", "c.range(P + '/brief/a', e.time_ns - 10**9)", "c.history(P + '/brief/a')",
-                                     "c.nearest(P + '/brief/a', e, 10**9)", "c.list(P + '/')", "c.lost_pools()"])
+                                     "c.nearest(P + '/brief/a', e, 10**9)", "c.list(P + '/')", "c.allow_partial_reads()",
+                                     "c.list(P + '/')", "c.lost_pools()"])
     for number in 2, 3:
         store.put(f"{key}/brief/a", number)
     Cluster.wait_for(lambda: len([*store.history(f"{key}/brief/a", values=False)]) == 1, 60, "retention removes versions")
     both.deploy(start=start.time_ns - 1)
     answers = both.answers()
-    assert answers[0] == "LookupError" and answers[-1] == [f"{key}/brief"]
+    assert answers[0] == answers[-4] == "LookupError" != answers[-2] and answers[-1] == [f"{key}/brief"]
 
 
 def test_a_fan_in(both, store, key):

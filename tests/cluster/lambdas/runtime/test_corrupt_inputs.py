@@ -20,6 +20,7 @@ READERS = {
     "window": """
 @on_window("in/", size=0.1)
 def total(window, context):
+    context.allow_partial_reads()
     report(context, "window", [each.version for each in window.versions()], context.lost_pools())
 """,
     "join": """
@@ -31,7 +32,8 @@ def join(inputs, context):
 @on_prefix("in/", batch=True)
 def each(events, context):
     for event in events:
-        report(context, "batch", event.version)
+        with context.for_event(event):
+            report(context, "batch", event.version)
 """,
 }
 RANGER = r"""
@@ -41,6 +43,13 @@ SLUICE_LAMBDA(config)
 {
     sluice::on_prefix("ask", [](auto &event, auto &context) {
         std::string text = "[\"" + event.id() + "\"";
+        try {
+            for (const auto &each : context.range("in/a"))
+                (void)each;
+        } catch (const sluice::error &) {
+            text += ",null";
+        }
+        context.allow_partial_reads();
         for (const auto &each : context.range("in/a"))
             text += "," + each.text();
         for (const auto &name : context.lost_pools())
@@ -131,7 +140,7 @@ def test_cpp_names_what_a_range_left_out_and_has_the_same_event_id_as_python(tmp
         install_lambda(cluster, "ranger", library.read_bytes())
         install_lambda(cluster, "name", REPORT + 'on_prefix("ask")(lambda event, context: context.put("id", json.dumps(event.id)))')
         put(cluster.http(), "ask", b"")
-        assert result(cluster, "ranger", "answer") == [result(cluster, "name", "id"), 1, 3, "in/a"]
+        assert result(cluster, "ranger", "answer") == [result(cluster, "name", "id"), None, 1, 3, "in/a"]
 
 
 @pytest.mark.deep

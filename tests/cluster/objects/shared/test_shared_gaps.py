@@ -21,6 +21,7 @@ from sluice_lambda import on_prefix
 
 @on_prefix("ask/")
 def run(event, context):
+    context.allow_partial_reads()
     try:
         found = [[each.key for each in context.range(**json.loads(bytes(event.value)))], sorted(context.lost_pools())]
     except LookupError:

@@ -13,18 +13,25 @@ import json
 from sluice_lambda import on_prefix
 @on_prefix("farm/cow/")
 def look(event, context):
+    try:
+        whole = len(context.list("farm/"))
+    except LookupError:
+        whole = None
+    context.allow_partial_reads()
     keys = [each.key for each in context.list("farm/")]
     try:
         frames = len(context.list("farm/cam/"))
     except LookupError:
         frames = None
-    context.put("herd/" + event.key, json.dumps([keys, context.lost_pools(), frames]))
+    context.put("herd/" + event.key, json.dumps([whole, keys, context.lost_pools(), frames]))
 """
 RANGER = """
 import json
 from sluice_lambda import on_prefix
 @on_prefix("ask")
 def look(event, context):
+    if event.key == "ask":
+        context.allow_partial_reads()
     values = [int(bytes(each.value)) for each in context.range(prefix="farm/", start=int(bytes(event.value)))]
     context.put("answer", json.dumps([values, context.lost_pools()]))
 """
@@ -55,12 +62,12 @@ def test_a_backlog_runs_after_a_nested_volatile_pool_has_lost_its_past():
         for key in "farm/cam/new", "farm/cow/2":
             put(cluster.http(), key, b"1")
         act(cluster, "look", "enable")
-        assert result(cluster, "look", "herd/farm/cow/1") == [["farm/cow/1"], ["farm/cam"], None]
-        assert result(cluster, "look", "herd/farm/cow/2") == [["farm/cam/new", "farm/cow/1", "farm/cow/2"], [], 1]
+        assert result(cluster, "look", "herd/farm/cow/1") == [None, ["farm/cow/1"], ["farm/cam"], None]
+        assert result(cluster, "look", "herd/farm/cow/2") == [3, ["farm/cam/new", "farm/cow/1", "farm/cow/2"], [], 1]
         assert lambda_status(cluster, "look")["counters"] == {"incomplete_reads": 1}
 
 
-def test_a_range_has_all_that_is_retained_and_names_the_nested_pool_that_lost_versions():
+def test_a_range_over_a_nested_pool_that_lost_versions_fails_unless_it_may_be_partial():
     with Cluster(nodes=1, sluiced_options=SHORT_HISTORY) as cluster:
         make_pool(cluster, "farm/cam", shards=1, retention={"count": 1})
         written = [put(cluster.http(), key, str(i).encode()) for i, key in enumerate(["farm/cow", "farm/cam/a"] * 2)]
@@ -68,6 +75,9 @@ def test_a_range_has_all_that_is_retained_and_names_the_nested_pool_that_lost_ve
         install_lambda(cluster, "look", RANGER)
         put(cluster.http(), "ask", written[0]["time_ns"].encode())
         assert result(cluster, "look", "answer") == [[0, 2, 3], ["farm/cam"]]
+        put(cluster.http(), "ask-for-all", written[0]["time_ns"].encode())
+        wait_for(lambda: "LookupError" in (lambda_status(cluster, "look")["last_error"] or ""), show=lambda: lambda_status(cluster, "look"))
+        assert cluster.http().get("answer").headers["Sluice-Version"] == "1"
 
 
 @pytest.mark.deep
