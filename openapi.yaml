@@ -4466,7 +4466,7 @@ components:
               backfill_in_order: {description: "Likewise for a backfill without `to`, if one with `to` has started beside it.", type: object}
         canary: {description: "The canary, if there is one.", allOf: [{$ref: "#/components/schemas/Trial"}, {$ref: "#/components/schemas/LambdaVersion"}]}
         beside_canary: {description: "The current version, for comparison with the canary.", allOf: [{$ref: "#/components/schemas/Trial"}]}
-        batch_warning: {description: "Only if its batch handler has written without naming an event, and a later stage needs each event's origin.", type: string}
+        batch_warning: {description: "Only if its batch handler has written without naming an event, so that its events run one by one.", type: string}
         warning: {description: "Only if a node's kernel cannot provide the whole sandbox, or in the response to an upload that takes the lambda out of its sandbox, or whose `from` drops unfinished work.", type: string}
         backfill:
           description: "Only if the lambda was uploaded with `from`."

@@ -167,32 +167,6 @@ static bool lacks_nodes(json_t *document, const struct gather *gather, const str
     return true;
 }
 
-static bool needs_origins(const struct map_lambda *lambda)
-{
-    for (size_t i = 0; i < lambda->watch_count; i++)
-        if (map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern))
-            return true;
-    return lambda->options.cut == LAMBDA_CUT_ORIGIN;
-}
-
-/* For a lambda whose batch handler names no events. With the cut "origin", its events run alone. */
-static void warn_of_shared_origins(json_t *document, const struct map *map, const struct map_lambda *lambda)
-{
-    const struct map_lambda *later = map->lambdas, *end = map->lambdas + map->lambda_count;
-    if (lambda->options.batch < 2 || lambda->options.cut == LAMBDA_CUT_ORIGIN)
-        return;
-    while (later < end && !(needs_origins(later) && stages_reaches(map, lambda, later)))
-        later++;
-    if (later == end)
-        return;
-    /* The owner of a lambda with permissions may not be allowed to see the other one. */
-    json_object_set_new(document, "batch_warning",
-                        json_sprintf("its batch handler writes outside for_event, so %s %s only the first event of "
-                                     "each batch",
-                                     lambda->permissions == NULL ? later->name : "a later stage",
-                                     later->options.cut == LAMBDA_CUT_ORIGIN ? "reads at the origin of" : "joins"));
-}
-
 void lambda_status__add_health(void *document, const struct map *map, const struct map_lambda *lambda)
 {
     char error[256];
@@ -257,7 +231,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         state = state == NULL ? its : lambda__worse_state(state, its);
     }
     if (shares_origins)
-        warn_of_shared_origins(document, gather->client->map, lambda);
+        json_object_set_new(document, "batch_warning",
+                            json_string("its batch handler writes outside for_event, so its events run one by one"));
     if (lambda->enabled && (lacks_nodes(document, gather, lambda) || lacks_nodes(document, gather, lambda->canary)))
         state = "waiting";
     json_object_set_new(document, "state",

@@ -5,7 +5,8 @@
  * if it had run alone. Any other result is joint: it commits under the number of the batch's last event, as
  * WIRE_RUN_COVERS. All earlier events of the feed are then either in the batch or finished, so a new leader needs only
  * the highest such number, whatever batches it would form itself. A joint result therefore needs a batch of one part.
- * Its writes keep their events' origins if all of them name one, and otherwise get that of the first.
+ * Its writes keep their events' origins. A write that names no event has no origin, so its batch is discarded, and the
+ * version's events run one by one from then on. Below BATCH_SPLIT_LEVEL, all writes get the origin of the first event.
  *
  * A wide batch has events that need their own origins, or several parts. It forms once a result of the version has
  * named its events. If its result does not suit it, the events run again one by one, and the version forms no further
@@ -43,11 +44,12 @@ static bool may_join(const struct lambda__event *event, const struct lambda *lam
 {
     const struct lambda_feed *feed = event->item.feed;
     const bool needs_own_origin = run_origin_is_call(&event->origin) || lambda->options.cut == LAMBDA_CUT_ORIGIN;
-    return feed->order == LAMBDA__BY_SHARD && feed->next_order == LAMBDA__BY_SHARD &&
-           !atomic_load(&feed->deferred.used) && event->lambda == lambda && event->park_reason == NULL &&
-           !event->lost && lambda__event_number(event) > feed->alone && !lambda__event_internal(event) &&
-           !lambda__event_inherited(event) && !lambda__chain_long(event) && (!needs_own_origin || forms_wide(lambda)) &&
-           !lambda__join_pending(event) && !lambda__event_is_input(event) &&
+    return lambda->results != LAMBDA__UNNAMED && feed->order == LAMBDA__BY_SHARD &&
+           feed->next_order == LAMBDA__BY_SHARD && !atomic_load(&feed->deferred.used) && event->lambda == lambda &&
+           event->park_reason == NULL && !event->lost && lambda__event_number(event) > feed->alone &&
+           !lambda__event_internal(event) && !lambda__event_inherited(event) && !lambda__chain_long(event) &&
+           (!needs_own_origin || forms_wide(lambda)) && !lambda__join_pending(event) &&
+           !lambda__event_is_input(event) &&
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;
 }
 
@@ -322,11 +324,7 @@ static void learn(const struct lambda__event *event, const struct lambda__outbox
         return;
     }
     lambda->results = LAMBDA__UNNAMED;
-    lambda__say(lambda->slot, "a batch handler writes outside for_event, so %s",
-                lambda->options.cut == LAMBDA_CUT_ORIGIN
-                    ? "with the cut \"origin\" its events run alone"
-                    : "batches stay within a shard, and calls run alone. A batch's writes get the origin of its first "
-                      "event: a later fan-in or stage with the cut \"origin\" misses the others");
+    lambda__say(lambda->slot, "a batch handler writes outside for_event, so its events run one by one");
 }
 
 bool lambda__batch_finish(struct lambda__event *event, struct lambda__outbox *outbox)
@@ -336,7 +334,7 @@ bool lambda__batch_finish(struct lambda__event *event, struct lambda__outbox *ou
     if (event->batch_end == 0)
         return false;
     const bool named = lambda__outbox_names_events(outbox, event->batch_size);
-    if (!event->batch_is_wide && (!named || outbox->first == NULL))
+    if (!event->batch_is_wide && (outbox->first == NULL || (!named && event->lambda->results != LAMBDA__UNNAMED)))
         return false;
     if (named && outbox->states != NULL && keep_origins(event, outbox))
         return false;

@@ -35,8 +35,10 @@ SLUICE_LAMBDA(config)
 {
     sluice::on_prefix("PREFIX/in/", [](const sluice::batch &events, sluice::context &context) {
         for (const sluice::event &event : events)
-            context.put("PREFIX/out/" + std::string(event.label("cow").value_or("none")), std::string("x"),
-                        sluice::options().labels_of(event).label("by", "c++"));
+            context.for_event(event, [&] {
+                context.put("PREFIX/out/" + std::string(event.label("cow").value_or("none")), std::string("x"),
+                            sluice::options().labels_of(event).label("by", "c++"));
+            });
     });
 }
 """

@@ -82,15 +82,6 @@ def test_a_backfill_is_repeated_with_its_pinned_model(store: Store, key: str, de
     check(store, file, f"{key}/alert", "newer than the event")
 
 
-def test_a_batch_is_repeated_with_the_events_of_its_shard(store: Store, key: str, deploy: Deploy) -> None:
-    store.put_pool(f"{key}/in", shards=2)
-    start = min(store.put(f"{key}/in/{number}", "x").time_ns for number in range(12))
-    file = deploy('on_prefix("KEY/in/", batch=True)(lambda events, context: context.put(f"KEY/out/{len(events)}", " ".join(each.key for each in events)))',
-                  batch=3, batch_ms=200, **{"from": str(start)})
-    wait_for(lambda: store.list(f"{key}/out/3"), 30, "no batch is full")
-    check(store, file, f"{key}/out/3", store.get(f"{key}/out/3", version=1).decode(str))
-
-
 def test_the_runs_of_lists_are_repeated_with_their_own_results(store: Store, key: str, deploy: Deploy) -> None:
     file = deploy("""
 @on_prefix("KEY/in/")

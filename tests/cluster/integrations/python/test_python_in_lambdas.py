@@ -103,7 +103,8 @@ import numpy, sluice
 from sluice_lambda import on_key
 @on_key("{key}/n", batch=True)
 def run(events, context):
-    context.put("{key}/batch", *sluice.encode([sluice.decode(events[0]), *context.tensor("{key}/n")]))
+    with context.for_event(events[-1]):
+        context.put("{key}/batch", *sluice.encode([sluice.decode(events[0]), *context.tensor("{key}/n")]))
 """, isolation=isolation, batch=3, batch_ms=10_000)
     for i in range(3):
         store.put(f"{key}/n", i)

@@ -17,11 +17,12 @@ def run(events, context):
         raise RuntimeError("broken")
     time.sleep(C.get("sleep", 0))
     event = events[-1]
-    told = json.dumps({"event": [event.key, event.version, event.time_ns, event.object_time_ns, event.deleted],
-                       "origin": [events[0].origin_time_ns, events[0].origin_object_time_ns], "hops": events[0].hops + 1,
-                       "events": len(events), "saw": {each.key: each.version for each in context.list(C["sees"])}})
-    for to in C["to"]:
-        context.put(to + event.key.rsplit("/")[-1], told)
+    with context.for_event(event):
+        told = json.dumps({"event": [event.key, event.version, event.time_ns, event.object_time_ns, event.deleted],
+                           "origin": [event.origin_time_ns, event.origin_object_time_ns], "hops": event.hops + 1,
+                           "events": len(events), "saw": {each.key: each.version for each in context.list(C["sees"])}})
+        for to in C["to"]:
+            context.put(to + event.key.rsplit("/")[-1], told)
 """
 
 

@@ -102,7 +102,7 @@ def run(event, context):
         context.put("{name}/log", b"x" * 2_000_000)
     else:
         context.patch("{name}/log", event.key, "append")
-""", order="shard")
+""", order="shard", deletes=True)
     assert client.put(f"{name}/in/first", b"y" * 2_000_000, Content_Type="text/plain").status == 201
     call(cluster, "POST", "/v1/batch", {"operations": [{"op": "put", "key": f"{name}/in/{key}", "data": ""} for key in "ab"]})
     call(cluster, "DELETE", f"/v1/objects/{name}/in/a")
@@ -128,7 +128,7 @@ def test_a_replay_names_the_parked_event(cluster):
     assert found["replayed"] and told["saw"] == {f"{name}/in/1": 1}
 
 
-def test_a_batch_names_the_last_event_that_it_handled(cluster):
+def test_the_summary_of_a_batch_has_the_event_that_it_names(cluster):
     """A backlog of superseded events, longer than the lambda's queue, follows the events of the first batch."""
     name, client = fresh_name(), cluster.http()
     pool(cluster, f"{name}/in")
@@ -140,7 +140,7 @@ def test_a_batch_names_the_last_event_that_it_handled(cluster):
     wait_version(cluster, f"{name}/also/4-999")
     checked = [check(client, key, version, name, f"{name}/in/f") for key, version in versions(client, f"{name}/also/")]
     assert any(told["events"] > 1 for _, told in checked)
-    assert all(found.get("batch", False) == (told["events"] > 1) for found, told in checked)
+    assert not any(found.get("batch") for found, _ in checked)
     call(cluster, "DELETE", f"/v1/lambdas/{name}")
 
 

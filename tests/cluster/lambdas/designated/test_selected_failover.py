@@ -21,9 +21,10 @@ from sluice_lambda import on_prefix
 @on_prefix("in/", batch=True)
 def run(events, context):
     for event in events:
-        count = int(bytes(context.state.get(event.key) or b"0")) + 1
-        context.state.put(event.key, str(count))
-        context.put(f"out/{bytes(event.value).decode()}/{os.environ['NODE']}/{count}/{event.version}/{uuid.uuid4().hex}", b"")
+        with context.for_event(event):
+            count = int(bytes(context.state.get(event.key) or b"0")) + 1
+            context.state.put(event.key, str(count))
+            context.put(f"out/{bytes(event.value).decode()}/{os.environ['NODE']}/{count}/{event.version}/{uuid.uuid4().hex}", b"")
 """
 
 

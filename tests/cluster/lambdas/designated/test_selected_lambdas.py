@@ -103,7 +103,7 @@ def run(event, context):
     if event.key == "tries/third" and event.attempt < 3 or event.key == "tries/parked" and not MENDED:
         raise ValueError(f"not on node {NODE}")
     report(context, event.key + "-deleted" * event.deleted, event.attempt, event.traceparent)
-""")
+""", deletes=True)
     client, trace = cluster.http(), "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
     assert cluster.put_pool("tries/bell", kind="trigger", shards=1).status == 200
     put(client, "tries/third", b"x")
@@ -194,8 +194,9 @@ def test_batches_and_large_values_travel_whole_and_a_faulty_event_is_parked_alon
 def run(events, context):
     assert all(event.key != "many/bad" for event in events)
     for event in events:
-        report(context, event.key, len(events), event.content_type, hashlib.sha256(event.value).hexdigest())
-        context.put("copy/" + event.key, event.value)
+        with context.for_event(event):
+            report(context, event.key, len(events), event.content_type, hashlib.sha256(event.value).hexdigest())
+            context.put("copy/" + event.key, event.value)
 """, batch=4, deadline_ms=30000)
     act(cluster, "many", "disable")
     values = {f"many/{number}": os.urandom(size) for number, size in enumerate([0, 1, 20 << 20, 70000, 7, 8, 9, 10])}

@@ -74,7 +74,15 @@ def run(events, context):
             with context.for_event(event):
                 context.put("kept/first", b"")
         else:
-            context.put(f"kept/{event.key}/{len({each.shard for each in events})}", b"")
+            context.put(f"kept/{event.key}/{len(events)}", b"")
+"""
+CARELESS = """
+from sluice_lambda import on_prefix
+
+@on_prefix("careless/", batch=True)
+def run(events, context):
+    for event in events:
+        context.put("parts/" + event.key, str(len(events)))
 """
 COUNTING = """
 from sluice_lambda import on_prefix
@@ -167,7 +175,7 @@ def test_each_event_reads_at_its_own_origin(cluster, tmp_path):
     assert [value(cluster, f"out/late/{number}") for number in range(3)] == [b"3 0", b"3 1", b"3 2"]
 
 
-def test_a_write_without_an_event_ends_batches_across_shards(cluster, tmp_path):
+def test_a_write_without_an_event_ends_batches(cluster, tmp_path):
     pool(cluster, "forget", shards=4)
     upload(cluster, tmp_path, "forget.py", FORGETFUL, "--batch", 6, "--batch-ms", 300)
     put(cluster, "forget/first")
@@ -176,8 +184,7 @@ def test_a_write_without_an_event_ends_batches_across_shards(cluster, tmp_path):
         put(cluster, f"forget/{number}")
     wait_idle(cluster, "forget", 7)
     assert sorted(names(cluster, "kept/forget/")) == [[str(number), "1"] for number in range(6)]
-    log_until(cluster, "forget", "a batch handler writes outside for_event, so batches stay within a shard, and calls run alone. A batch's writes "
-              'get the origin of its first event: a later fan-in or stage with the cut "origin" misses the others')
+    log_until(cluster, "forget", "a batch handler writes outside for_event, so its events run one by one")
 
 
 @pytest.mark.parametrize("cut", ["event", pytest.param("origin", marks=pytest.mark.deep)])
@@ -200,13 +207,15 @@ def test_a_batch_with_state_keeps_each_origin(cluster, tmp_path, cut):
     assert wait_idle(cluster, name, 9)["runs"] == 3
 
 
-def test_status_and_doctor_name_the_stage_that_misses_events(cluster, tmp_path):
-    upload(cluster, tmp_path, "careless.py", 'from sluice_lambda import on_prefix\n'
-           'on_prefix("careless/", batch=True)(lambda events, context: context.put("parts/left/1", b""))', "--batch", 4)
-    put(cluster, "careless/1")
-    assert "batch_warning" not in wait_status(cluster, "careless", lambda now: now.get("outputs"))
-    upload(cluster, tmp_path, "pair.py", 'from sluice_lambda import on_all\non_all(["parts/left/", "parts/right/"], timeout=1)(lambda *_: None)')
-    words = "its batch handler writes outside for_event, so pair joins only the first event of each batch"
+def test_writes_outside_for_event_keep_their_origins_and_are_reported(cluster, tmp_path):
+    pool(cluster, "careless")
+    upload(cluster, tmp_path, "careless.py", CARELESS, "--batch", 4, "--batch-ms", 10000)
+    events = [put(cluster, f"careless/{number}") for number in range(4)]
+    for event in events:
+        assert value(cluster, "parts/" + event["key"]) == b"1"
+        assert cause(cluster, "parts/" + event["key"])["origin"]["time_ns"] == event["time_ns"]
+    assert [each["version"] for each in objects(cluster, "parts/")] == [1] * 4
+    words = "its batch handler writes outside for_event, so its events run one by one"
     assert status(cluster, "careless")["batch_warning"] == words
     assert words in cluster.cli("lambda", "get", "careless", status=None).stdout
     assert words in " ".join(cluster.cli("doctor", "--only", "cluster", status=None).stdout.split())

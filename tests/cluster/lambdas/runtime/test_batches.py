@@ -15,7 +15,8 @@ from sluice_lambda import on_prefix
 
 @on_prefix("py/", batch=True)
 def run(events, context):
-    context.put("joined/" + events[0].key, b"".join(event.value for event in [*events, context.get(events[-1].key)]))
+    with context.for_event(events[-1]):
+        context.put("joined/" + events[0].key, b"".join(event.value for event in [*events, context.get(events[-1].key)]))
 """,
     "c": """
 #include <stdio.h>
@@ -29,7 +30,7 @@ static int run(struct sluice_context *context, const struct sluice_event *const 
     char key[64], joined[16];
     struct sluice_lambda_object last;
     (void)closure;
-    if (host->get(context, events[count - 1]->object.key, &last) != 0)
+    if (host->for_event(context, events[count - 1]) != 0 || host->get(context, events[count - 1]->object.key, &last) != 0)
         return 1;
     for (size_t i = 0; i <= count; i++)
         memcpy(joined + i, i < count ? events[i]->object.value : last.value, 1);
@@ -55,7 +56,7 @@ SLUICE_LAMBDA(config)
         for (const sluice::event &event : events)
             joined += event.value();
         joined += context.get(std::string(events.back().key()))->value();
-        context.put("joined/" + std::string(events.front().key()), joined, "text/plain");
+        context.for_event(events.back(), [&] { context.put("joined/" + std::string(events.front().key()), joined, "text/plain"); });
     });
 }
 """,
@@ -78,9 +79,11 @@ def run(events, context):
     if STATEFUL:
         total = int(context.state.get("total") or 0) + len(events)
         context.state.put("total", str(total))
-        context.put("total", str(total))
+        with context.for_event(events[-1]):
+            context.put("total", str(total))
     for event in events:
-        context.put(f"out/{event.key}/{event.version}/{run}/{len(events)}", b"")
+        with context.for_event(event):
+            context.put(f"out/{event.key}/{event.version}/{run}/{len(events)}", b"")
 """
 
 

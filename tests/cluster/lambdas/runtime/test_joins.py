@@ -186,7 +186,8 @@ def join(frames, context):
     assert all(time.time_ns() >= frame.object_time_ns + 500_000_000 for frame in frames)
     assert all(context.get(f"{name}/sensors/door", event_time=frame.object_time_ns).final for frame in frames)
     time.sleep(0.1)
-    context.put(f"{name}/out/{len(frames)}/{frames[0].time_ns}", "")
+    with context.for_event(frames[-1]):
+        context.put(f"{name}/out/{len(frames)}/{frames[0].time_ns}", "")
 """
 
 

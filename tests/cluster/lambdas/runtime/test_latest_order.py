@@ -30,7 +30,8 @@ def run(events, context):
     run = uuid.uuid4()
     for part in range(20):
         for event in events:
-            context.put(f"seen/{event.key}/{event.version}/{run}/{part}", b"")
+            with context.for_event(event):
+                context.put(f"seen/{event.key}/{event.version}/{run}/{part}", b"")
 """
 
 

@@ -138,7 +138,8 @@ def test_other_replicas_run_the_batches_of_a_spread_lambda_that_the_leader_lacks
 @on_prefix("in/", batch=True)
 def copy(events, context):
     for event in events:
-        context.put("out/" + event.key, "ran")
+        with context.for_event(event):
+            context.put("out/" + event.key, "ran")
 """
     with Cluster(nodes=3, sluiced_options=("--lambda-env", "LOAD")) as cluster:
         install_lambda(cluster, "copy", source, isolation="process", placement="spread", batch=4)

@@ -143,9 +143,10 @@ def test_batches_and_fan_in_inputs_are_copies(cluster, isolation):
 @on_prefix(NAME + "/in", batch=True)
 def annotate(events, context):
     for event in events:
-        context.put(f"{NAME}/a/{event.version}", event.value)
-        context.put(f"{NAME}/b/{event.version}", draw(event.value))
-        report(context, f"seen/{event.version}")
+        with context.for_event(event):
+            context.put(f"{NAME}/a/{event.version}", event.value)
+            context.put(f"{NAME}/b/{event.version}", draw(event.value))
+            report(context, f"seen/{event.version}")
 """, isolation, batch=4, batch_ms=10000)
     for number in range(1, 5):
         put(cluster.http(), f"{batched}/in", frame(300_000, number))

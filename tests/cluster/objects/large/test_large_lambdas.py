@@ -160,7 +160,8 @@ import zlib
 @on_prefix(NAME + "/in/", batch=True)
 def handle(events, context):
     for event in events:
-        answer(event, context, [event.size, zlib.crc32(event.value)])
+        with context.for_event(event):
+            answer(event, context, [event.size, zlib.crc32(event.value)])
 """
     probe, values = Lambda(cluster, "process", source, **options), [b"a", content(FIRST), b"b", b"c"]
     act(cluster, probe.name, "disable")

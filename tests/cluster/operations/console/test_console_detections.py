@@ -24,13 +24,6 @@ def detect(event, context):
 def track(event, context):
     context.put("caused/tracked", json.dumps({"detections": json.loads(bytes(event.value))}))
 """
-BATCH = """
-from sluice_lambda import on_prefix
-
-@on_prefix("batch/camera", batch=True)
-def detect(events, context):
-    context.put("batch/found", '[{"box": [1, 2, 30, 40]}]')
-"""
 # The box as it is on the screen, in pixels of the picture.
 DRAWN = """
 const picture = document.querySelector(`${args[0]} canvas`);
@@ -84,9 +77,6 @@ def test_a_lambdas_boxes_find_their_frame_by_their_cause(page, lan, footage):
 @pytest.mark.deep
 def test_boxes_without_a_certain_frame_stay_json_with_a_reason(page, lan, footage):
     http, source = lan.http(), footage("h264")
-    install_lambda(lan, "batch", BATCH, batch=2, batch_ms=5000)
-    for number in range(2):
-        put_picture(http, "batch/camera", number)
     copy_frames(http, "headless/camera", source.versions[1:4])
     put(http, "unsure/unnamed", json.dumps([COW]))
     put(http, "unsure/list", "[]")
@@ -100,11 +90,10 @@ def test_boxes_without_a_certain_frame_stay_json_with_a_reason(page, lan, footag
     }
     for name, (*result, _) in cases.items():
         put_result(http, f"unsure/{name}", *result)
-    page.open(lan.http_port, "objects?prefix=unsure/&pin=batch/found", LAN_HOST)
+    page.open(lan.http_port, "objects?prefix=unsure/", LAN_HOST)
     for name, (*_, reason) in cases.items():
         page.see(f"[data-key='unsure/{name}'] .note", reason)
     page.see("[data-key='unsure/unnamed'] .note", "the label frame=KEY")
-    page.see("[data-key='batch/found'] .note", "a batch of frames")
     assert page.texts("[data-key='unsure/list'] .content") == ["[]"]
     assert page.texts(".boxes") == []
 
