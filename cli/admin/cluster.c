@@ -172,8 +172,8 @@ static void show_devices(const json_t *nodes)
             const json_t *device = json_array_get(devices, k);
             cli_member_size(device, "used_bytes", used);
             cli_member_size(device, "budget_bytes", budget);
-            printf("node %s has the device %s: resources use %s of %s\n", cli_member(node, "id", id),
-                   cli_member(device, "name", name), used, budget);
+            cli_printf(stdout, "node %s has the device %s: resources use %s of %s\n", cli_member(node, "id", id),
+                       cli_member(device, "name", name), used, budget);
         }
     }
 }
@@ -187,10 +187,10 @@ static void show_unready(const json_t *nodes)
     {
         const char *why = json_string_value(json_object_get(node, "not_ready"));
         if (why != NULL)
-            printf("node %s is not ready: %s\n", cli_member(node, "id", scratch), why);
+            cli_printf(stdout, "node %s is not ready: %s\n", cli_member(node, "id", scratch), why);
         const char *error = json_string_value(json_object_get(node, "error"));
         if (error != NULL)
-            printf("node %s does not respond: %s\n", cli_member(node, "id", scratch), error);
+            cli_printf(stdout, "node %s does not respond: %s\n", cli_member(node, "id", scratch), error);
         const char *absence = json_string_value(json_object_get(node, "absence"));
         if (absence != NULL)
             printf("node %s %s; see sluice doctor\n", cli_member(node, "id", scratch),
@@ -499,7 +499,8 @@ static void say_start(const json_t *json)
     if (strcmp(cli_member(json, "state", scratch), "joining") == 0)
         printf("node %s may join; start it there:\n"
                "  sluiced --id %s --data DIRECTORY --listen tcp:0.0.0.0:PORT --advertise tcp:ITS-HOST:PORT --join "
-               "ADDRESS-OF-A-MEMBER\n",
+               "ADDRESS-OF-A-MEMBER\n"
+               "Add the TLS options of the other nodes, or --insecure if they have none.\n",
                cli_member(json, "node", scratch), cli_member(json, "node", scratch));
     else
         printf("node %s is %s\n", cli_member(json, "node", scratch), json_string_value(json_object_get(json, "state")));

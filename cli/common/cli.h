@@ -55,6 +55,7 @@ enum cli_exit {
 struct cli_common {
     const char *command; /* "sluice put", for messages */
     char url[512];       /* without a slash at its end */
+    const char *token;   /* for a second store, instead of SLUICE_TOKEN; empty: none */
     bool json;
     bool timeout_implied; /* neither the user nor the command has chosen it */
     uint32_t timeout_ms;  /* before cli_parse: this command's default, or 0 */
@@ -119,8 +120,12 @@ const char *cli_text(struct bytes *bytes);
 
 /* One compact JSON document and a line feed. */
 void cli_print_json(const json_t *json);
-/* Text for people: control characters become `?`. */
+/* Text for people: control characters other than line feeds and tabs, and bytes that are not UTF-8, become `?`. */
 void cli_print_text(FILE *file, const char *text, size_t size);
+/* The same within one line, so that the text cannot forge a row: line ends and tabs become spaces. */
+void cli_print_line(FILE *file, const char *text, size_t size);
+/* fprintf through cli_print_text, for messages that contain text from users or servers. */
+void cli_printf(FILE *file, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* A member as text, whether it came as a number or a string; "-" where there is none. `scratch` holds numbers. */
 #define CLI_NUMBER_BYTES 24
 const char *cli_member(const json_t *object, const char *name, char scratch[CLI_NUMBER_BYTES]);

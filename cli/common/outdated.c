@@ -39,7 +39,7 @@ void cli_tell_outdated(const struct cli_common *common, const json_t *list)
                      cli_text(&names));
     for (size_t i = 0; i < json_array_size(list); i++)
         if (text_in(json_array_get(list, i), "command") != NULL)
-            (void)fprintf(stderr, "  %s\n", text_in(json_array_get(list, i), "command"));
+            cli_printf(stderr, "  %s\n", text_in(json_array_get(list, i), "command"));
     bytes_free(&names);
 }
 

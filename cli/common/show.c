@@ -1,5 +1,6 @@
 /* How answers are shown, and values read and coded. */
 #include <errno.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -7,6 +8,7 @@
 
 #include "cli/common/cli.h"
 #include "core/base/panic.h"
+#include "core/base/text.h"
 #include "protocol/base64.h"
 #include "protocol/wire.h"
 
@@ -19,10 +21,43 @@ void cli_print_json(const json_t *json)
 
 void cli_print_text(FILE *file, const char *text, size_t size)
 {
-    for (size_t i = 0; i < size; i++) {
-        unsigned char c = (unsigned char)text[i];
-        putc((c < 0x20 && c != '\n' && c != '\t') || c == 0x7f ? '?' : c, file);
+    for (size_t at = 0, length; at < size; at += length) {
+        const unsigned char first = (unsigned char)text[at];
+        length = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : first >= 0x80 ? 2 : 1;
+        const bool valid = length <= size - at && text_utf8_valid(text + at, length);
+        const bool c0 = (first < 0x20 && first != '\n' && first != '\t') || first == 0x7f;
+        const bool c1 = valid && first == 0xc2 && (unsigned char)text[at + 1] < 0xa0;
+        if (!valid)
+            length = 1;
+        if (!valid || c0 || c1)
+            (void)putc('?', file);
+        else
+            (void)fwrite(text + at, 1, length, file);
     }
+}
+
+void cli_print_line(FILE *file, const char *text, size_t size)
+{
+    size_t start = 0;
+    for (size_t at = 0; at < size; at++) {
+        if (text[at] != '\n' && text[at] != '\r' && text[at] != '\t')
+            continue;
+        cli_print_text(file, text + start, at - start);
+        (void)putc(' ', file);
+        start = at + 1;
+    }
+    cli_print_text(file, text + start, size - start);
+}
+
+void cli_printf(FILE *file, const char *format, ...)
+{
+    char *text = NULL;
+    va_list arguments;
+    va_start(arguments, format);
+    const int size = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    cli_print_text(file, cli_must(size < 0 ? NULL : text), (size_t)size);
+    free(text);
 }
 
 const char *cli_member(const json_t *object, const char *name, char scratch[CLI_NUMBER_BYTES])
@@ -97,7 +132,7 @@ void cli_table_print(struct cli_table *self)
             widest[i % self->columns] = width(self->cells[i]);
     for (size_t i = 0; i < self->count; i++) {
         bool last = (i + 1) % self->columns == 0;
-        cli_print_text(stdout, self->cells[i], strlen(self->cells[i]));
+        cli_print_line(stdout, self->cells[i], strlen(self->cells[i]));
         if (last)
             putchar('\n');
         else

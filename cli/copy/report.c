@@ -147,7 +147,7 @@ void report_copied(struct report *self, enum copy_kind kind, const char *source,
                                   escape(target, &to), "size", (json_int_t)size));
     } else if (self->verbose) {
         erase(self);
-        printf("%s -> %s\n", escape(source, &from), escape(target, &to));
+        cli_printf(stdout, "%s -> %s\n", escape(source, &from), escape(target, &to));
         (void)fflush(stdout);
     }
     pthread_mutex_unlock(&self->lock);

@@ -102,7 +102,7 @@ static void print_wrapped(const char *text, int indent)
 {
     for (;;) {
         const size_t length = line_length(text, (size_t)(COLUMNS - indent));
-        cli_print_text(stdout, text, length);
+        cli_print_line(stdout, text, length);
         putchar('\n');
         if (text[length] == '\0')
             return;
@@ -116,7 +116,7 @@ static void print_text(const struct findings *self)
     for (size_t i = 0; i < self->count; i++) {
         const struct finding *finding = &self->items[i];
         if (i == 0 || strcmp(finding->scope, self->items[i - 1].scope) != 0)
-            printf("%s%s\n", i == 0 ? "" : "\n", finding->scope);
+            cli_printf(stdout, "%s%s\n", i == 0 ? "" : "\n", finding->scope);
         printf("  %-8s %-*s", finding->status == FINDING_FAILURE ? "FAILURE" : status_names[finding->status],
                INDENT - 11, finding->check);
         print_wrapped(finding->message, INDENT);

@@ -25,8 +25,7 @@ static void print_row(const char *heading, const char *value)
     while (size > 0 && ((unsigned char)value[size] & 0xc0) == 0x80)
         size--;
     printf("%-11s ", heading);
-    for (size_t i = 0; i < size; i++)
-        cli_print_text(stdout, value[i] == '\n' || value[i] == '\t' ? " " : value + i, 1);
+    cli_print_line(stdout, value, size);
     puts(value[size] != '\0' ? "..." : "");
 }
 

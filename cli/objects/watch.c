@@ -178,7 +178,8 @@ static void show_value(const json_t *json)
         printf("    (too large for an event; \"sluice get KEY --version N\" reads it)\n");
     } else if (data != NULL && cli_base64_decode(data, &value)) {
         if (readable(&value) && value.size > 0)
-            printf("%.*s%s", (int)value.size, (const char *)value.data, value.data[value.size - 1] == '\n' ? "" : "\n");
+            cli_printf(stdout, "%.*s%s", (int)value.size, (const char *)value.data,
+                       value.data[value.size - 1] == '\n' ? "" : "\n");
         else
             printf("    (%zu bytes that are no text; --json shows them in base64)\n", value.size);
     }
