@@ -1,18 +1,15 @@
 /* mirror: asynchronous replication of a prefix to or from another cluster. The gateway validates the definition. */
 #include "cli/admin/mirror.h"
 
-#include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/common/credential.h"
 #include "cli/common/labels.h"
 #include "cli/common/outdated.h"
 #include "core/base/text.h"
-#include "protocol/bom.h"
 
 #define REMOTE_TIMEOUT_MS 30000u /* for requests in which the gateway calls the other cluster */
-#define FILE_BYTES_MAX    16384
 
 enum {
     OPTION_TOKEN_FILE = 256,
@@ -172,64 +169,18 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 
 /* --- Credential files -------------------------------------------------------------------------------------------- */
 
-/* Reads a text file without its byte order mark and surrounding white space. Returns NULL, or why it failed. */
-static const char *read_text(const char *path, char out[FILE_BYTES_MAX + 1])
-{
-    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "rbe");
-    if (file == NULL)
-        return strerror(errno);
-    size_t end = fread(out, 1, FILE_BYTES_MAX + 1, file);
-    int error = ferror(file) ? errno : 0;
-    if (file != stdin)
-        (void)fclose(file);
-    if (error != 0)
-        return strerror(error);
-    if (end > FILE_BYTES_MAX)
-        return "the file is larger than 16 KiB";
-    if (memchr(out, '\0', end) != NULL || !text_utf8_valid(out, end))
-        return "the file is binary or in an encoding such as UTF-16; save it as UTF-8 text";
-    size_t start = bom_size(out, end);
-    while (start < end && isspace((unsigned char)out[start]))
-        start++;
-    while (end > start && isspace((unsigned char)out[end - 1]))
-        end--;
-    memmove(out, out + start, end - start);
-    out[end - start] = '\0';
-    return start == end ? "the file is empty" : NULL;
-}
-
-/* Messages leave out the path: argp takes "--remote-token SECRET" as an abbreviation of --remote-token-file. */
 static bool define_file(struct mirror_command *self, const char *member, const char *option, const char *path)
 {
-    char text[FILE_BYTES_MAX + 1] = "";
+    char text[CREDENTIAL_BYTES_MAX + 1];
     if (path == NULL)
         return true;
-    const char *why = read_text(path, text);
-    if (why == NULL && strcmp(member, "token") == 0 && (text[0] == '{' || strpbrk(text, " \t\r\n") != NULL))
-        why = "the file must contain only the token, as \"sluice token create\" prints it";
-    if (why != NULL)
-        cli_complain(&self->common, "%s: %s", option, why);
-    else
-        define(self, member, json_string(text));
-    return why == NULL;
+    if (!(strcmp(member, "token") == 0 ? credential_read_token : credential_read)(&self->common, option, path, text))
+        return false;
+    define(self, member, json_string(text));
+    return true;
 }
 
 /* --- Output ------------------------------------------------------------------------------------------------------ */
-
-/* Names and errors can come from the other cluster. Tables replace most control characters, but keep line feeds, which
- * could forge a row, and the C1 controls. */
-static void add_cell(struct cli_table *table, const char *text)
-{
-    char *line = cli_must(strdup(text)), *out = line;
-    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++) {
-        bool c1 = at[0] == 0xc2 && at[1] >= 0x80 && at[1] <= 0x9f;
-        *out++ = (char)(c1 ? '?' : isspace(*at) ? ' ' : *at);
-        at += c1;
-    }
-    *out = '\0';
-    cli_table_cell(table, line);
-    free(line);
-}
 
 static const char *lag_text(const json_t *mirror, char out[CLI_NUMBER_BYTES])
 {
@@ -249,8 +200,8 @@ static const char *lag_text(const json_t *mirror, char out[CLI_NUMBER_BYTES])
 
 static void add_field(struct cli_table *table, const char *name, const char *text)
 {
-    add_cell(table, name);
-    add_cell(table, text);
+    cli_table_cell(table, name);
+    cli_table_cell(table, text);
 }
 
 static void add_member(struct cli_table *table, const json_t *object, const char *member)
@@ -311,13 +262,13 @@ static void add_row(struct cli_table *table, const json_t *mirror)
     static const char *const members[] = {"name", "role", "prefix", "into", "state"};
     char scratch[CLI_NUMBER_BYTES];
     for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++)
-        add_cell(table, cli_member(mirror, members[i], scratch));
-    add_cell(table, lag_text(mirror, scratch));
-    add_cell(table, cli_member(mirror, "versions", scratch));
+        cli_table_cell(table, cli_member(mirror, members[i], scratch));
+    cli_table_cell(table, lag_text(mirror, scratch));
+    cli_table_cell(table, cli_member(mirror, "versions", scratch));
     cli_member_size(mirror, "bytes", scratch);
-    add_cell(table, scratch);
-    add_cell(table, cli_member(mirror, "gap_count", scratch));
-    add_cell(table, cli_member(mirror, "url", scratch));
+    cli_table_cell(table, scratch);
+    cli_table_cell(table, cli_member(mirror, "gap_count", scratch));
+    cli_table_cell(table, cli_member(mirror, "url", scratch));
 }
 
 static void show_all(const json_t *mirrors)

@@ -94,7 +94,7 @@ static struct curl_slist *all_headers(const struct cli_common *common, const str
                                       uint64_t timeout_ms)
 {
     struct curl_slist *all = NULL;
-    const char *token = getenv("SLUICE_TOKEN");
+    const char *token = common->token != NULL ? common->token : getenv("SLUICE_TOKEN");
     char timeout[CLI_NUMBER_BYTES], *line = NULL;
     if (token != NULL && http_client_trim(token).size > 0) {
         if (http_client_bearer(token, &line) == SLUICE_INVALID) {
@@ -409,7 +409,9 @@ static int complain_status(const struct cli_common *common, const struct http_re
                      common->url, answer->status);
     else
         cli_complain(common, "%s%s%s answered with HTTP status %ld", what, colon, common->url, answer->status);
-    if (answer->status == 401 && getenv("SLUICE_TOKEN") == NULL)
+    if (answer->status == 401 && common->token != NULL)
+        cli_complain(common, "give a token of %s with --remote-token-file", common->url);
+    else if (answer->status == 401 && getenv("SLUICE_TOKEN") == NULL)
         cli_complain(common, "set SLUICE_TOKEN to your token");
     json_decref(problem);
     return exit_code(answer->status);
@@ -642,7 +644,7 @@ int http_do(const struct cli_common *common, struct http_request *request, const
     if (code == CLI_OK && common->json)
         printf("%s\n", answer.body.size > 0 ? cli_text(&answer.body) : "{}");
     else if (code == CLI_OK && name != NULL)
-        printf("%s: %s\n", name, done);
+        cli_printf(stdout, "%s: %s\n", name, done);
     else if (code == CLI_OK)
         printf("%s\n", done);
     http_answer_free(&answer);

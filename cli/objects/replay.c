@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cli/common/credential.h"
 #include "cli/common/gap.h"
 #include "cli/common/labels.h"
 #include "cli/objects/large.h"
@@ -21,6 +22,7 @@ enum {
     OPTION_UNTIL,
     OPTION_SPEED,
     OPTION_TO,
+    OPTION_TOKEN_FILE,
     OPTION_PREFIX_TO,
     OPTION_CURSOR,
     OPTION_DATA,
@@ -30,8 +32,9 @@ enum {
 struct replay {
     struct cli_common common;
     struct cli_common target; /* where it is put */
-    const char *prefix, *prefix_to, *to;
-    const char *until_given; /* NULL: the store's present */
+    const char *prefix, *prefix_to, *to, *token_file;
+    char token[CREDENTIAL_BYTES_MAX + 1]; /* of the target */
+    const char *until_given;              /* NULL: the store's present */
     char from[CLI_TIME_BYTES];
     /* Empty: now, as the store knows it. Its times may be ahead of this machine's clock, and what was acknowledged
      * already must not be missed. Cursors keep that end. */
@@ -63,6 +66,8 @@ static const struct argp_option replay_options[] = {
     {"until", OPTION_UNTIL, "TIME", 0, "End at this time (default: now)", 0},
     {"speed", OPTION_SPEED, "N", 0, "Speed factor, 0.001 to 1000, or \"max\" for no pauses (default: 1)", 0},
     {"to", OPTION_TO, "URL", 0, "Write to the store at this URL (default with --prefix-to: the same store)", 0},
+    {"remote-token-file", OPTION_TOKEN_FILE, "FILE", 0,
+     "A token of the store at --to, which does not get SLUICE_TOKEN; - is standard input", 0},
     {"prefix-to", OPTION_PREFIX_TO, "PREFIX", 0, "Write under this prefix instead of the original one", 0},
     /* Other commands select keys with --prefix. Here argp would take it for an abbreviation of --prefix-to. */
     {"prefix", OPTION_PREFIX, "PREFIX", OPTION_HIDDEN, NULL, 0},
@@ -94,7 +99,12 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
     case OPTION_UNTIL:
         self->until_given = strcmp(arg, "now") != 0 ? arg : NULL;
         return 0;
+    case OPTION_TOKEN_FILE:
+        self->token_file = arg;
+        return 0;
     case ARGP_KEY_END:
+        if (self->token_file != NULL && self->to == NULL)
+            argp_error(state, "--remote-token-file needs --to");
         if (self->until_given != NULL)
             cli_store_time(state, self->until_given, self->until);
         return 0;
@@ -378,6 +388,21 @@ static int replay_page(struct replay *self, bool *more)
     return code;
 }
 
+/* SLUICE_TOKEN goes only to the source's own URL: behind a proxy, another path can be another store. */
+static bool choose_target(struct replay *self)
+{
+    self->target = self->common;
+    if (self->to == NULL)
+        return true;
+    snprintf(self->target.url, sizeof(self->target.url), "%s", self->to);
+    for (size_t length = strlen(self->target.url); length > 0 && self->target.url[length - 1] == '/';)
+        self->target.url[--length] = '\0';
+    if (self->token_file != NULL || strcmp(self->target.url, self->common.url) != 0)
+        self->target.token = self->token;
+    return self->token_file == NULL ||
+           credential_read_token(&self->common, "--remote-token-file", self->token_file, self->token);
+}
+
 int cli_replay(int argc, char **argv)
 {
     static const struct argp argp = {
@@ -398,13 +423,9 @@ int cli_replay(int argc, char **argv)
     bool more = true;
     int code = CLI_OK;
     cli_parse(&argp, argc, argv, &self);
-    self.target = self.common;
+    if (!choose_target(&self))
+        return CLI_ERROR;
     self.gap_pools = cli_must(json_object());
-    if (self.to != NULL) {
-        snprintf(self.target.url, sizeof(self.target.url), "%s", self.to);
-        for (size_t length = strlen(self.target.url); length > 0 && self.target.url[length - 1] == '/';)
-            self.target.url[--length] = '\0';
-    }
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);
     while (code == CLI_OK && more)

@@ -12,7 +12,12 @@ SLUICE_URL ?= http://127.0.0.1:8080
 CONFIG ?= {}
 CFLAGS ?= -O2 -g -Wall -Wextra
 CXXFLAGS ?= -std=c++17 -fno-gnu-unique $(CFLAGS)
-curl := curl --silent --show-error --fail-with-body $(if $(SLUICE_TOKEN),-H 'Authorization: Bearer $(SLUICE_TOKEN)')
+curl := curl --silent --show-error --fail-with-body
+# The token goes through a pipe, because make prints its commands and ps shows their arguments.
+ifneq ($(SLUICE_TOKEN),)
+export SLUICE_TOKEN
+curl := printf 'Authorization: Bearer %s\n' "$$SLUICE_TOKEN" | $(curl) -H @-
+endif
 
 shared := -fPIC -fvisibility=hidden -I$(sluice) -I$(sluice)/api
 $(LAMBDA).so: $(addsuffix .o,$(wildcard *.c *.cc))
