@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "cli/common/cli.h"
+#include "core/base/files.h"
 #include "protocol/map/map.h"
 
 static const unsigned char cli_template_makefile[] = {
@@ -109,8 +110,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
 static void find_program(struct project *self)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._+-";
-    ssize_t size = readlink("/proc/self/exe", self->program, sizeof(self->program) - 1);
-    if (size <= 0 || strspn(self->program, plain) != (size_t)size)
+    if (!files_own_program(self->program) || self->program[strspn(self->program, plain)] != '\0')
         (void)snprintf(self->program, sizeof(self->program), "sluice");
 }
 

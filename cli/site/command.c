@@ -13,6 +13,7 @@
 #include "cli/site/service.h"
 #include "cli/site/workers.h"
 #include "core/base/clock.h"
+#include "core/base/files.h"
 #include "core/base/log/log.h"
 
 #define TICK_MS 500
@@ -67,8 +68,7 @@ static bool prepare(struct run_options *options)
     char trusted[PATH_MAX];
     if (given != NULL && realpath(given, trusted) != NULL)
         (void)setenv("SLUICE_CA", trusted, 1);
-    if (setenv("SLUICE_URL", options->common.url, 1) == 0 &&
-        readlink("/proc/self/exe", options->program, sizeof(options->program) - 1) > 0)
+    if (setenv("SLUICE_URL", options->common.url, 1) == 0 && files_own_program(options->program))
         return true;
     cli_complain(&options->common, "cannot find this program's file: %s", strerror(errno));
     return false;

@@ -13,6 +13,7 @@
 #include "cli/site/child.h"
 #include "cli/site/command.h"
 #include "core/base/clock.h"
+#include "core/base/files.h"
 #include "core/base/log/log.h"
 
 #define RESTART_NS      NS_PER_S
@@ -83,7 +84,7 @@ bool up_site_init(struct up_site *self, const struct cli_common *common)
         return false;
     }
     (void)signal(SIGCHLD, SIG_DFL);
-    if (readlink("/proc/self/exe", program, sizeof(program) - 1) < 0) {
+    if (!files_own_program(program)) {
         cli_complain(common, "cannot find this program's file: %s", strerror(errno));
         return false;
     }
@@ -102,6 +103,11 @@ bool up_site_init(struct up_site *self, const struct cli_common *common)
  * reads once it is ready for them. */
 static void start(struct up_site *self)
 {
+    if (access(self->arguments[0], X_OK) != 0) {
+        cli_complain(self->common, "cannot start the site with %s: %s", self->arguments[0], strerror(errno));
+        self->start_at_ns = clock_monotonic_ns() + RESTART_NS;
+        return;
+    }
     const pid_t parent = getpid();
     self->pid = fork();
     if (self->pid == 0) {

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -52,4 +53,14 @@ bool files_sync_directory(const char *path)
     (void)close(fd);
     errno = error;
     return synced;
+}
+
+bool files_own_program(char out[PATH_MAX])
+{
+    static const char unlinked[] = " (deleted)"; /* see proc(5) */
+    const ssize_t size = readlink("/proc/self/exe", out, PATH_MAX - 1), bare = size - (ssize_t)strlen(unlinked);
+    out[size < 0 ? 0 : size] = '\0';
+    if (bare > 0 && strcmp(out + bare, unlinked) == 0)
+        out[bare] = '\0';
+    return size > 0;
 }

@@ -2,6 +2,7 @@
 #ifndef BASE_FILES_H
 #define BASE_FILES_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -15,5 +16,7 @@ uint32_t files_for_values(void);
 uint32_t files_for_connections(bool with_store);
 /* Makes the creations, renames and removals in a directory durable. False: errno says why not. */
 bool files_sync_directory(const char *path);
+/* The path of this program, also after an upgrade has replaced its file. False: errno says why not. */
+bool files_own_program(char out[PATH_MAX]);
 
 #endif
