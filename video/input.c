@@ -82,8 +82,8 @@ enum input_result input_explain(struct input *self, int code)
     else if (kind == SOURCE_DEVICE && (code == AVERROR(EINVAL) || code == AVERROR(ENOTTY)))
         return input_refuse(self, "the device is not a V4L2 camera that offers H.264 or MJPEG");
     else if (kind == SOURCE_HTTP && self->verifies && code == AVERROR(EIO))
-        (void)input_refuse(self,
-                           "cannot connect to the camera: its certificate is not trusted, or its name is unknown");
+        (void)input_refuse(self, "cannot connect to the camera: its certificate is not trusted, or its name is "
+                                 "unknown; " INPUT_TRUST_ADVICE);
     else
         (void)input_refuse(self, "cannot connect to the camera: %s",
                            code == AVERROR(EIO) ? "unknown host name, or an I/O error" : av_err2str(code));
@@ -156,11 +156,13 @@ static enum input_result read_settings(struct input *self)
             return input_refuse(self, UNKNOWN_OPTION, each->key);
         names_trust |= av_match_name(each->key, "ca_file,cafile,verifyhost") != 0;
     }
-    self->verifies = !av_match_name(input_setting(self, "tls_verify", names_trust ? "1" : "0"), "0,false,no,off");
+    const char *source = self->options->source;
+    const bool secure = av_stristart(source, "rtsps:", NULL) || av_stristart(source, "https:", NULL);
+    const char *verify = input_setting(self, "tls_verify", secure || names_trust ? "1" : "0");
+    self->verifies = !av_match_name(verify, "0,false,no,off");
     if (self->verifies && av_dict_set(&self->settings, "tls_verify", "1", 0) < 0)
         cli_must(NULL);
-    const char *source = self->options->source;
-    if (self->verifies && !av_stristart(source, "rtsps:", NULL) && !av_stristart(source, "https:", NULL))
+    if (self->verifies && !secure)
         return input_refuse(self, "--input-options asks to verify a certificate, which needs rtsps:// or https://");
     return INPUT_OK;
 }

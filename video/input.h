@@ -9,6 +9,8 @@
 
 #define INPUT_ERROR_BYTES     512
 #define INPUT_FRAME_BYTES_MAX (60u << 20)
+#define INPUT_TRUST_ADVICE                                                                                             \
+    "to trust a self-signed certificate, save it as FILE and add --input-options ca_file=FILE,verifyhost=ITS-NAME"
 
 enum input_result {
     INPUT_OK,
@@ -24,7 +26,7 @@ struct input {
     const atomic_bool *stopping;
     struct rtsp_choice *choice; /* lasts from one connection to the next */
     AVDictionary *settings;     /* from --input-options */
-    bool verifies;              /* they ask to verify the camera's certificate */
+    bool verifies;              /* the camera's certificate must be trusted */
     struct rtsp_source *rtsp;   /* NULL also with FFmpeg's RTSP client */
     struct jpeg_scanner jpeg;   /* for HTTP */
     AVFormatContext *format;

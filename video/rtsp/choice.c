@@ -28,7 +28,10 @@ static enum input_result open_ffmpeg(struct input *input, const char *url, const
 static enum input_result open_for_option(struct input *input, const char *url, const char *option)
 {
     if (input->verifies)
-        return input_refuse(input, "--input-options: %.100s cannot be combined with certificate verification", option);
+        return input_refuse(input,
+                            "--input-options: %.100s cannot be combined with certificate verification; remove it, or "
+                            "accept any certificate with tls_verify=0",
+                            option);
     char reason[INPUT_ERROR_BYTES];
     (void)snprintf(reason, sizeof(reason), "--input-options has %.100s", option);
     return open_ffmpeg(input, url, reason);

@@ -39,7 +39,7 @@ static enum input_result explain(struct rtsp_connection *self, CURLcode code)
     self->input->unreachable = code != CURLE_SSL_CONNECT_ERROR && code != CURLE_URL_MALFORMAT;
     if (code == CURLE_PEER_FAILED_VERIFICATION)
         return input_refuse(self->input, "the camera's certificate is not trusted, or is for another name, so no "
-                                         "password was sent; check ca_file and verifyhost in --input-options");
+                                         "password was sent; " INPUT_TRUST_ADVICE);
     if (code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CERTPROBLEM)
         return input_refuse(self->input, "--input-options: cannot read %s as PEM",
                             code == CURLE_SSL_CERTPROBLEM ? "cert_file or key_file" : "ca_file");
