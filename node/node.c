@@ -115,6 +115,18 @@ static bool trusted(const struct node *self, const char *address, char *error, s
     return false;
 }
 
+/* Only gateways check tokens, so a client that reaches a node without TLS may do everything. */
+static bool may_listen(const struct node *self, const char *address, char *error, size_t error_size)
+{
+    if (self->options.insecure || self->options.tls_ca != NULL || !address_is_exposed_tcp(address))
+        return trusted(self, address, error, error_size);
+    snprintf(error, error_size,
+             "%s can be reached from other machines, which would need no token: give --tls-ca, --tls-cert and "
+             "--tls-key, or listen on 127.0.0.1, or take the risk with --insecure",
+             address);
+    return false;
+}
+
 /* "2=shm:NAME". NULL: it is not. */
 static const char *split_peer(const char *text, unsigned long *id)
 {
@@ -205,7 +217,7 @@ static enum sluice_status check_options(struct node *self, char *error, size_t e
         return SLUICE_INVALID;
     }
     for (size_t i = 0; i < self->options.listen_count; i++) {
-        if (!trusted(self, self->options.listen[i], error, error_size))
+        if (!may_listen(self, self->options.listen[i], error, error_size))
             return SLUICE_INVALID;
     }
     if (self->options.advertise != NULL && !trusted(self, self->options.advertise, error, error_size))

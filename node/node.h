@@ -52,6 +52,7 @@ struct node_options {
     const char *tls_ca; /* PEM files for TLS between nodes, and with clients, over tcp: all three or none. Whose */
     const char *tls_certificate; /* certificates are accepted; this node's own with its chain; its key. Read at the */
     const char *tls_key;         /* start, and not again */
+    bool insecure;               /* listen on tcp beyond loopback without TLS */
     bool trust_verbs_network; /* verbs carries everything in the clear, TLS or not; without this word its addresses are
                                  refused */
     uint32_t verbs_traffic_class; /* see sluice_options */

@@ -168,6 +168,9 @@ const struct option_row node_option_table[] = {
      .help = "This node's certificate chain (PEM), for server and client use"},
     {.name = "tls-key", .kind = OPTION_PATH, .argument = "FILE", MEMBER(options.tls_key), .aliases = {"core-tls-key"},
      .help = "Private key of the certificate (PEM, without a password)"},
+    {.name = "insecure", .kind = OPTION_SWITCH, MEMBER(options.insecure),
+     .help = "Allow a non-loopback tcp address without TLS. Every client that reaches it has full access, without a "
+             "token (default: no)"},
     {.name = "trust-verbs-network", .kind = OPTION_SWITCH, MEMBER(options.trust_verbs_network),
      .help = "Allow verbs addresses. RDMA links are never encrypted or authenticated (default: no)"},
     {.name = "verbs-traffic-class", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.verbs_traffic_class),

@@ -14,5 +14,7 @@ bool address_is_shm(const char *text);
 bool address_is_verbs(const char *text);
 /* Does it stand for every interface of a host? */
 bool address_is_wildcard(const char *text);
+/* Is it a tcp: address that names a host other than loopback? No name is looked up, so only "localhost" is loopback. */
+bool address_is_exposed_tcp(const char *text);
 
 #endif

@@ -43,6 +43,7 @@ x-node: &node
 x-environment: &environment
   SLUICE_DATA: /var/lib/sluice
   SLUICE_LISTEN: tcp:0.0.0.0:7000
+  SLUICE_INSECURE: "yes" # no TLS: only the nodes and the gateway are on the network fabric
   SLUICE_PEERS: 1=tcp:node1:7000,2=tcp:node2:7000,3=tcp:node3:7000
   SLUICE_HEALTH: 0.0.0.0:7080
   SLUICE_CLUSTER_NAME: compose

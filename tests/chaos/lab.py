@@ -22,6 +22,7 @@ from sluice_cli import run_cli
 LOAD, WEATHER = BUILD / "tests/chaos/load", BUILD / "tests/chaos/weather"
 INSIDE = "SLUICE_LAB"
 PORT = 7000
+NO_TLS = {"SLUICE_INSECURE": "yes"}  # a variable, because released programs refuse the option
 
 
 def missing():
@@ -151,7 +152,7 @@ class Lab:
             if i == small_disk:
                 self.mount_small(data)
             self.nodes[i] = Process(f"node{i}", place.command(self.program, "--id", i, "--data", data / "data", "--listen", self.addresses[i], "--allow-inprocess", "yes",
-                                                              "--segment-bytes", 16 << 20, *peers, *sluiced_options), self.directory / f"node{i}.log")
+                                                              "--segment-bytes", 16 << 20, *peers, *sluiced_options), self.directory / f"node{i}.log", NO_TLS)
         for i in self.places:
             (self.directory / f"node{i}").mkdir(exist_ok=True)
         self.gates = {i: self.gate(f"gateway{i}", place, self.addresses.values()) for i, place in self.gate_places.items()}
@@ -209,7 +210,7 @@ class Lab:
         self.count += 1
         number, place = self.count, Place(f"n{self.count}", 10 + self.count)
         process = Process(f"node{number}", place.command(self.program, "--id", number, "--data", self.directory / f"node{number}" / "data", "--listen", f"tcp:{place.address}:{PORT}",
-                                                         "--allow-inprocess", "yes", "--segment-bytes", 16 << 20, "--join", self.addresses[1]), self.directory / f"node{number}.log")
+                                                         "--allow-inprocess", "yes", "--segment-bytes", 16 << 20, "--join", self.addresses[1]), self.directory / f"node{number}.log", NO_TLS)
         (self.directory / f"node{number}").mkdir(exist_ok=True)
         self.guests[number] = place, process.start()
         return number

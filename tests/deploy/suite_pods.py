@@ -17,8 +17,8 @@ from testbed.client import Store
 from testbed.sites import BACKUPS, ChartSite
 from testbed.system import ROOT, wait_for
 
-# The only change to the defaults: their CPU and memory requests do not fit the virtual machine.
-SMALL = ("--set", "core.resources.requests.cpu=100m,core.resources.requests.memory=1Gi,gateway.resources.requests.cpu=100m")
+# The default CPU and memory requests do not fit the virtual machine, and the suite's clients use plain HTTP.
+SMALL = ("--set", "core.resources.requests.cpu=100m,core.resources.requests.memory=1Gi,gateway.resources.requests.cpu=100m,gateway.tls.insecure=true")
 CORE, GATEWAY = "statefulset/sluice-core", "deployment/sluice-gateway"
 
 

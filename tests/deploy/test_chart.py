@@ -170,28 +170,33 @@ def check_members(objects, nodes, replicas, next_pod="127.0.0.1", attempts=30):
     return run(*container(hook)["command"], env=local | {"PATH": f"{BUILD.resolve()}:{os.environ['PATH']}"}, check=False)
 
 
-def test_the_hook_refuses_to_stop_a_member(default):
+@pytest.fixture(scope="module")
+def plain():
+    return manifests("--set", "fabricTls.insecure=true")
+
+
+def test_the_hook_refuses_to_stop_a_member(plain):
     with Cluster(4, "tcp") as cluster:
         nodes = ",".join(cluster.addresses.values())
-        assert check_members(default, nodes, 4).returncode == 0
-        refused = check_members(default, nodes, 2)
+        assert check_members(plain, nodes, 4).returncode == 0
+        refused = check_members(plain, nodes, 2)
         assert refused.returncode == 1 and "members of the cluster: 3 (up), 4 (up)." in refused.stdout
 
         wait_for(lambda: cluster.http().call("DELETE", "/v1/cluster/nodes/4").status == 200, 30, "the removal to start")
         wait_for(lambda: cluster.status()["nodes"][3]["membership"] == "gone", 120, "node 4 to leave")
-        assert check_members(default, nodes, 3).returncode == 0
+        assert check_members(plain, nodes, 3).returncode == 0
 
 
 @pytest.mark.parametrize(("next_pod", "status"), [("127.0.0.1", 1), ("", 0)], ids=["a pod would stop", "no pod would stop"])
-def test_the_hook_without_a_cluster(default, next_pod, status):
-    result = check_members(default, f"tcp:127.0.0.1:{free_ports(1)[0]}", 3, next_pod, attempts=1)
+def test_the_hook_without_a_cluster(plain, next_pod, status):
+    result = check_members(plain, f"tcp:127.0.0.1:{free_ports(1)[0]}", 3, next_pod, attempts=1)
     assert result.returncode == status, result.stdout + result.stderr
 
 
 @pytest.mark.deep
 def test_a_compute_pod_joins_with_its_labels_and_again_with_an_empty_volume(tmp_path):
     group = '{"firstId":32,"replicas":2,"labels":{"gpu":"a100","site":"barn"},"allowInprocess":false}'
-    objects = manifests("--set-json", f'compute.gpu={group},core.labels={{"disk":"ssd"}}')
+    objects = manifests("--set-json", f'compute.gpu={group},core.labels={{"disk":"ssd"}},fabricTls.insecure=true')
     sets = {each["metadata"]["labels"]["app.kubernetes.io/component"]: each for each in objects if each["kind"] == "StatefulSet"}
     assert {"name": "LABELS", "value": "disk=ssd"} in sets["core"]["spec"]["template"]["spec"]["initContainers"][0]["env"]
     assert variables(sets["compute"])["SLUICE_ALLOW_INPROCESS"] == "no"
@@ -244,7 +249,7 @@ def test_one_pod_records_the_cameras_of_a_secret_and_may_reach_the_gateways(defa
     cameras = named["Deployment", "cameras"]
     assert (cameras["spec"]["replicas"], cameras["spec"]["strategy"]) == (1, {"type": "Recreate"})
     assert variables(cameras)["SLUICE_TOKEN"] == {"secretKeyRef": {"name": "barn", "key": "token"}}
-    assert variables(cameras)["SLUICE_URL"].startswith(f"http://{named['Service', 'gateway']['metadata']['name']}.")
+    assert variables(cameras)["SLUICE_URL"].startswith(f"https://{named['Service', 'gateway']['metadata']['name']}.")
     assert {"podSelector": cameras["spec"]["selector"]} in named["NetworkPolicy", "gateway"]["spec"]["ingress"][0]["from"]
     (tmp_path / "cameras.conf").write_text("[cams/gate]\nsource = gate.mp4\n")
     program, *arguments = container(cameras)["command"] + container(cameras)["args"]
@@ -265,9 +270,10 @@ def test_one_pod_runs_the_site_of_a_secret_and_may_reach_the_gateways(default, t
     site = named["Deployment", "site"]
     assert (site["spec"]["replicas"], site["spec"]["strategy"]) == (1, {"type": "Recreate"})
     assert variables(site)["SLUICE_TOKEN"] == {"secretKeyRef": {"name": "gate", "key": "token"}}
-    assert variables(site)["SLUICE_URL"].startswith(f"http://{named['Service', 'gateway']['metadata']['name']}.")
+    assert variables(site)["SLUICE_URL"].startswith(f"https://{named['Service', 'gateway']['metadata']['name']}.")
     assert {"podSelector": site["spec"]["selector"]} in named["NetworkPolicy", "gateway"]["spec"]["ingress"][0]["from"]
     assert volumes(site) == {container(site)["workingDir"]: {"secret": {"secretName": "gate", "defaultMode": 0o440}}, "/tmp": {"emptyDir": {}},
+                             "/etc/sluice/gateway-ca": {"secret": {"secretName": "demo-sluice-gateway-tls", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
                              "/var/lib/sluice-backups": {"persistentVolumeClaim": {"claimName": "disk"}}}
     (tmp_path / "site.yaml").write_text('variables: {key: }\ncameras:\n  ${key}: {source: "rtsp://127.0.0.1/main"}')
     program, *arguments = container(site)["command"] + container(site)["args"]

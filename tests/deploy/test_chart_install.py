@@ -91,6 +91,22 @@ def test_founders_and_name_are_fixed_and_volumes_grow_by_the_documented_steps(ku
     assert kube.get("pod/sluice-core-0")["metadata"]["uid"] == pod
 
 
+def test_certificates_are_kept_and_tls_is_switched_only_by_the_documented_steps(kube):
+    def certificates():
+        return [kube.get(f"secret/sluice-{name}-tls")["data"] for name in ("fabric", "gateway")]
+
+    kube.release("install", "--set", "fabricTls.insecure=true,gateway.tls.insecure=true")
+    assert "nodes run without TLS" in refusal(kube, "upgrade")
+    kube.kubectl("scale", CORE, "--replicas=0")
+    assert "gateways serve plain text" in refusal(kube, "upgrade", "--force-conflicts")
+    kube.release("upgrade", "--force-conflicts", "--set", "gateway.tls.insecure=false")
+    core_pods(kube, 3)
+    first = certificates()
+    kube.release("upgrade", "--reset-values")
+    assert certificates() == first
+    assert "nodes run with TLS" in refusal(kube, "upgrade", "--set", "fabricTls.insecure=true")
+
+
 def test_the_job_forbids_founding_once_a_node_is_ready(kube, tmp_path):
     def mode():
         return kube.get("configmap/sluice-state")["data"].get("bootstrap")
@@ -156,5 +172,6 @@ def test_a_release_of_the_previous_chart_upgrades(kube, tmp_path):
     run("tar", "--extract", "--file", archive, cwd=tmp_path)
     kube.release("install", "--set", "core.replicas=5", chart=tmp_path / "deploy/k8s/sluice")
     assert "5 core nodes are running" in refusal(kube, "upgrade")
-    kube.release("upgrade", "--reuse-values")
+    assert "fabricTls.insecure=true" in refusal(kube, "upgrade", "--reuse-values")
+    kube.release("upgrade", "--reuse-values", "--set", "fabricTls.insecure=true,gateway.tls.insecure=true")
     assert kube.get(CORE)["spec"]["replicas"] == 5 and len(kube.names("jobs")) == 1

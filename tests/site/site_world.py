@@ -10,7 +10,7 @@ import subprocess
 import threading
 
 from harness import BUILD, Empty, Process
-from lab import PORT, At, Lab, Place
+from lab import NO_TLS, PORT, At, Lab, Place
 from site_plan import Version, draw_pools
 from site_store import Store, digest
 from slow_disk import slow_disk
@@ -91,7 +91,7 @@ class Site(Lab):
         self.mount_small(self.disk(node))
         command = place.command(self.program, "--id", node, "--data", self.disk(node) / "data", "--listen", self.addresses[node], "--allow-inprocess", "yes",
                                 "--segment-bytes", 16 << 20, "--join", self.addresses[through], *self.node_options)
-        self.nodes[node] = Process(f"node{node}", command, self.directory / f"node{node}.log")
+        self.nodes[node] = Process(f"node{node}", command, self.directory / f"node{node}.log", NO_TLS)
         self.syncs[node] = slow_disk(self, node)
         self.nodes[node].start()
         return node

@@ -23,12 +23,15 @@ serviceAccount:
   name: "" # default: the release's full name; with create: false the namespace's default
   annotations: {}
 
-# Mutual TLS between the core nodes, and between them and the gateways: two Secrets with the keys ca.crt, tls.crt and tls.key,
-# as cert-manager makes them, of a CA that signs for this cluster alone. The nodes' certificate is for servers and clients, the
-# gateways' for clients only (extended key usage). Both or none; the pods are to be restarted when they change.
+# Mutual TLS between the core nodes, and between them and the gateways. By default the chart makes the certificates.
 fabricTls:
+  # Your own instead, both or none: two Secrets with the keys ca.crt, tls.crt and tls.key, as cert-manager makes them, of a
+  # CA that signs for this cluster alone. The nodes' certificate is for servers and clients, the gateways' for clients only
+  # (extended key usage).
   nodesSecret: ""
   gatewaysSecret: ""
+  # No TLS. Every pod that reaches a node then has full access, without a token.
+  insecure: false
 
 # RDMA instead of TCP between all nodes and gateways. It is never encrypted. See deploy/kubernetes.md for what the pods need.
 rdma:
@@ -132,9 +135,10 @@ gateway:
     http: 8080
     grpc: 8081
   tls:
-    # A Secret of type kubernetes.io/tls. Without one the gateway speaks plain text (and is started with --insecure):
-    # then let an ingress or a mesh do TLS.
+    # A Secret of type kubernetes.io/tls. Without one, the chart makes a certificate for the Service's names and localhost.
     secretName: ""
+    # Plain text instead, behind an ingress or a mesh that encrypts.
+    # insecure: true
   tokens:
     # A Secret whose key tokens.json is {"tokens":[{"token":"…","role":"admin","prefix":"","subject":"…"}]}.
     # Without a name the chart makes one with a random admin token, which stays the same over upgrades.
@@ -189,7 +193,7 @@ site:
   noApply: false
   # A PersistentVolumeClaim to mount at /var/lib/sluice-backups.
   backupsClaim: ""
-  # The gateways' URL. Default: their Service. With gateway.tls, their certificate must list its host name.
+  # The gateways' URL. Default: their Service. Their certificate must list its host name.
   url: ""
   # More environment variables, such as [{name: SLUICE_CA, value: ca.crt}] for a further key of the Secret.
   extraEnv: []
@@ -208,7 +212,7 @@ site:
 cameras:
   # A Secret with the keys cameras.conf and token, and the password files that cameras.conf names. Empty: no such pod.
   secretName: ""
-  # The gateways' URL. Default: their Service. With gateway.tls, their certificate must list its host name.
+  # The gateways' URL. Default: their Service. Their certificate must list its host name.
   url: ""
   # More environment variables, such as [{name: SLUICE_CA, value: ca.crt}] for a further key of the Secret.
   extraEnv: []
@@ -241,7 +245,7 @@ monitoring:
   serviceMonitor:
     enabled: false
     interval: 15s
-    # Required with gateway.tls: {serverName: sluice.example, ca: {secret: {name: sluice-tls, key: ca.crt}}}.
+    # Required with gateway.tls.secretName: {serverName: sluice.example, ca: {secret: {name: sluice-tls, key: ca.crt}}}.
     tlsConfig: {}
     # Applied to all targets: [{targetLabel: cluster, replacement: barn}].
     relabelings: []

@@ -31,7 +31,8 @@ VARIANTS = {
     "grown": ["--set", "core.replicas=6"],
     "five nodes, another name": ["--set", "core.replicas=5,core.founders=5,fullnameOverride=herd,core.clusterName=farm", "--namespace", "farm"],
     "TLS, own tokens, autoscaling": ["--set", "gateway.tls.secretName=cert,gateway.tokens.existingSecret=mine,fabricTls.nodesSecret=nodes,fabricTls.gatewaysSecret=gateways,gateway.autoscaling.enabled=true,gateway.origins={https://app.example}"],
-    "other ports, a class, no policies": ["--set", "core.ports.fabric=7100,core.ports.health=7180,gateway.ports.http=8180,gateway.service.httpPort=80,core.persistence.storageClass=-,"
+    "other ports, a class, no policies, no TLS": ["--set", "fabricTls.insecure=true,gateway.tls.insecure=true,"
+                                          "core.ports.fabric=7100,core.ports.health=7180,gateway.ports.http=8180,gateway.service.httpPort=80,core.persistence.storageClass=-,"
                                           "networkPolicy.enabled=false,core.podDisruptionBudget.enabled=false,gateway.podDisruptionBudget.enabled=false,serviceAccount.create=false,core.allowInprocess=false"],
     "much of everything": [word for name, value in FULL.items() for word in ("--set-json", f"{name}={json.dumps(value)}")],
 }

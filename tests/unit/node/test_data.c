@@ -113,6 +113,7 @@ Test(options, a_node_that_joins_must_be_reachable, .init = open_directory, .fini
     const char *listen = "tcp:0.0.0.0:7000";
     const char *join = "tcp:127.0.0.1:1";
     struct node_options options = options_of(4, &listen);
+    options.insecure = true;
     options.join = &join;
     options.join_count = 1;
     refused(&options, SLUICE_INVALID, "--advertise");
@@ -129,6 +130,7 @@ Test(options, who_is_none_of_its_peers_joins_them, .init = open_directory, .fini
     const char *listen = "tcp:0.0.0.0:7000";
     const char *peers[] = {"1=tcp:127.0.0.1:1", "2=tcp:127.0.0.1:2"};
     struct node_options options = options_of(4, &listen);
+    options.insecure = true;
     options.peers = peers;
     options.peer_count = 2;
     refused(&options, SLUICE_INVALID, "--advertise"); /* a founder would be content */

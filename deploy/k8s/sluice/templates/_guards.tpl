@@ -8,11 +8,16 @@
 {{- $clusterName := "" }}
 
 {{- if $live }}
+{{- $hadTls := false }}
 {{- range (first $live.spec.template.spec.containers).env }}
 {{- if eq .name "SLUICE_PEERS" }}{{ $founders = splitList "," .value | len | toString }}{{ end }}
 {{- if eq .name "SLUICE_CLUSTER_NAME" }}{{ $clusterName = .value }}{{ end }}
+{{- if eq .name "SLUICE_TLS_CA" }}{{ $hadTls = true }}{{ end }}
 {{- end }}
 {{- $replicas := int $live.spec.replicas }}
+{{- if and (gt $replicas 0) (ne $hadTls (ne (include "sluice.nodesSecret" .) "")) }}
+{{- fail (printf "the nodes run %s TLS, and nodes with and without it refuse each other. To keep that, set fabricTls.insecure=%t. To switch, stop them all with 'kubectl -n %s scale statefulset %s --replicas=0', then upgrade with --force-conflicts" (ternary "with" "without" $hadTls) (not $hadTls) .Release.Namespace $name) }}
+{{- end }}
 {{- if and (lt (int $core.replicas) $replicas) (not $core.allowScaleDown) }}
 {{- fail (printf "core.replicas is %d, but %d core nodes are running and may hold data. To keep them, set core.replicas=%d. To scale down, run 'sluice cluster remove NODE' for each node above %d, wait until 'sluice cluster' shows it as gone, then upgrade with core.allowScaleDown=true" (int $core.replicas) $replicas $replicas (int $core.replicas)) }}
 {{- end }}
@@ -31,6 +36,12 @@
 {{- end }}
 {{- if not $volumes }}
 {{- fail (printf "a cluster was founded under this release name, and none of its volumes is left. Restore the PersistentVolumeClaims, or allow a new, empty cluster with 'kubectl -n %s delete configmap %s'" .Release.Namespace (include "sluice.state" .)) }}
+{{- end }}
+{{- end }}
+
+{{- with lookup "apps/v1" "Deployment" .Release.Namespace (include "sluice.gateway" .) }}
+{{- if and (has "--insecure" (first .spec.template.spec.containers).args) (include "sluice.ownServerSecret" $) (not (hasKey $.Values.gateway.tls "insecure")) }}
+{{- fail "the gateways serve plain text, and their clients would fail with TLS. To keep that, set gateway.tls.insecure=true. To switch, set gateway.tls.insecure=false, and give the clients an https:// URL and the CA" }}
 {{- end }}
 {{- end }}
 

@@ -128,7 +128,7 @@ seccompProfile:
 {{- end }}
 
 {{- define "sluice.gatewayUrl" -}}
-{{- $scheme := ternary "https" "http" (ne .Values.gateway.tls.secretName "") }}
+{{- $scheme := ternary "https" "http" (ne (include "sluice.serverSecret" .) "") }}
 {{- printf "%s://%s.%s.svc:%d" $scheme (include "sluice.gateway" .) .Release.Namespace (int .Values.gateway.service.httpPort) }}
 {{- end }}
 
@@ -237,13 +237,16 @@ resources:
 - name: SLUICE_LOG_FORMAT
   value: json
 {{- end }}
-{{- if $root.Values.fabricTls.nodesSecret }}
+{{- if include "sluice.nodesSecret" $root }}
 - name: SLUICE_TLS_CA
   value: /etc/sluice/fabric-tls/ca.crt
 - name: SLUICE_TLS_CERT
   value: /etc/sluice/fabric-tls/tls.crt
 - name: SLUICE_TLS_KEY
   value: /etc/sluice/fabric-tls/tls.key
+{{- else if $root.Values.fabricTls.insecure }}
+- name: SLUICE_INSECURE
+  value: "yes"
 {{- end }}
 {{- with .labels }}
 - name: SLUICE_LABELS
@@ -255,4 +258,46 @@ resources:
 {{/* Nonempty if the chart has ServiceMonitors. An upgrade with --reuse-values may have no monitoring section. */}}
 {{- define "sluice.scraped" -}}
 {{- if dig "serviceMonitor" "enabled" false (.Values.monitoring | default dict) }}yes{{ end }}
+{{- end }}
+
+{{/* The chart's own Secret for mutual TLS. Empty with the user's Secrets, with RDMA, and without TLS. */}}
+{{- define "sluice.ownFabricSecret" -}}
+{{- $tls := .Values.fabricTls }}
+{{- if and $tls.insecure $tls.nodesSecret }}
+{{- fail "fabricTls.insecure cannot be combined with fabricTls.nodesSecret" }}
+{{- else if not (or $tls.insecure $tls.nodesSecret (eq (include "sluice.scheme" .) "verbs")) }}
+{{- include "sluice.fullname" . }}-fabric-tls
+{{- end }}
+{{- end }}
+
+{{/* The Secrets with which nodes and gateways use mutual TLS; empty without it. */}}
+{{- define "sluice.nodesSecret" -}}
+{{ include "sluice.ownFabricSecret" . | default .Values.fabricTls.nodesSecret }}
+{{- end }}
+
+{{- define "sluice.gatewaysSecret" -}}
+{{ include "sluice.ownFabricSecret" . | default .Values.fabricTls.gatewaysSecret }}
+{{- end }}
+
+{{/* The chart's own Secret for TLS toward clients. Empty with the user's Secret, and without TLS. */}}
+{{- define "sluice.ownServerSecret" -}}
+{{- $tls := .Values.gateway.tls }}
+{{- if and $tls.insecure $tls.secretName }}
+{{- fail "gateway.tls.insecure cannot be combined with gateway.tls.secretName" }}
+{{- else if not (or $tls.insecure $tls.secretName) }}
+{{- include "sluice.gateway" . }}-tls
+{{- end }}
+{{- end }}
+
+{{/* The Secret with which the gateways serve clients; empty without TLS. */}}
+{{- define "sluice.serverSecret" -}}
+{{ include "sluice.ownServerSecret" . | default .Values.gateway.tls.secretName }}
+{{- end }}
+
+{{/* The Secret with the CA that the site or the cameras must trust; empty if the chart did not make it, or if their values
+     name another URL or CA. Called with (dict "root" $ "client" VALUES). */}}
+{{- define "sluice.clientCaSecret" -}}
+{{- $chosen := .client.url }}
+{{- range .client.extraEnv }}{{ if eq .name "SLUICE_CA" }}{{ $chosen = true }}{{ end }}{{ end }}
+{{- if not $chosen }}{{ include "sluice.ownServerSecret" .root }}{{ end }}
 {{- end }}

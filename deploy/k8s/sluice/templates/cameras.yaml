@@ -1,6 +1,7 @@
 {{- $root := . }}
 {{- with .Values.cameras }}
 {{- if .secretName }}
+{{- $ca := include "sluice.clientCaSecret" (dict "root" $root "client" .) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -48,6 +49,10 @@ spec:
             - name: SLUICE_TOKEN
               valueFrom:
                 secretKeyRef: {name: {{ .secretName | quote }}, key: token}
+            {{- if $ca }}
+            - name: SLUICE_CA
+              value: /etc/sluice/gateway-ca/ca.crt
+            {{- end }}
             {{- include "sluice.extraEnv" (dict "own" (list "SLUICE_URL" "SLUICE_TOKEN") "extra" .extraEnv "path" "cameras.extraEnv") | nindent 12 }}
           ports:
             - {name: metrics, containerPort: 9554}
@@ -56,12 +61,21 @@ spec:
           resources: {{ .resources | default dict | toJson }}
           volumeMounts:
             - {name: cameras, mountPath: /etc/sluice/cameras, readOnly: true}
+            {{- if $ca }}
+            - {name: gateway-ca, mountPath: /etc/sluice/gateway-ca, readOnly: true}
+            {{- end }}
             {{- with .extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         {{- with .extraVolumes }}
         {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- with $ca }}
+        - name: gateway-ca
+          secret:
+            secretName: {{ . }}
+            items: [{key: ca.crt, path: ca.crt}]
         {{- end }}
         - name: cameras
           secret:

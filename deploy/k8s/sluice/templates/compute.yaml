@@ -94,7 +94,7 @@ spec:
             - name: SLUICE_HEALTH
               value: {{ printf "%s:%d" (include "sluice.anyHost" $root) (int $root.Values.core.ports.health) | quote }}
             {{- include "sluice.nodeEnv" (dict "root" $root "node" $node) | trim | nindent 12 }}
-            {{- $own := splitList " " "FIRST_ID POD_NAME SLUICE_ID SLUICE_ROLE SLUICE_LABELS SLUICE_DATA SLUICE_LISTEN SLUICE_JOIN SLUICE_PEERS SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- $own := splitList " " "FIRST_ID POD_NAME SLUICE_ID SLUICE_ROLE SLUICE_LABELS SLUICE_DATA SLUICE_LISTEN SLUICE_JOIN SLUICE_PEERS SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY SLUICE_INSECURE" }}
             {{- if eq ($root.Values.logFormat | default "text") "json" }}{{ $own = append $own "SLUICE_LOG_FORMAT" }}{{ end }}
             {{- include "sluice.extraEnv" (dict "own" $own "extra" .extraEnv "path" (printf "compute.%s.extraEnv" $name)) | nindent 12 }}
           ports:
@@ -125,7 +125,7 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/sluice
-            {{- if $root.Values.fabricTls.nodesSecret }}
+            {{- if include "sluice.nodesSecret" $root }}
             - name: fabric-tls
               mountPath: /etc/sluice/fabric-tls
               readOnly: true
@@ -139,7 +139,7 @@ spec:
         {{- with .extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-        {{- with $root.Values.fabricTls.nodesSecret }}
+        {{- with include "sluice.nodesSecret" $root }}
         - name: fabric-tls
           secret:
             secretName: {{ . }}

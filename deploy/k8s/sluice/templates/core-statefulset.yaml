@@ -99,7 +99,7 @@ spec:
             - name: SLUICE_VOLATILE_BYTES
               value: {{ int64 .volatileBytes | toString | quote }}
             {{- include "sluice.nodeEnv" (dict "root" $root "node" (ternary (omit . "labels") . $topology)) | trim | nindent 12 }}
-            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_ROOT_SHARDS SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY" }}
+            {{- $own := splitList " " "SLUICE_ID SLUICE_DATA SLUICE_LISTEN SLUICE_PEERS POD_NAME SLUICE_ADVERTISE SLUICE_HEALTH SLUICE_CLUSTER_NAME SLUICE_ROOT_SHARDS SLUICE_BOOTSTRAP SLUICE_CACHE_BYTES SLUICE_VOLATILE_BYTES SLUICE_PEER_TIMEOUT_MS SLUICE_PEER_TIMEOUT_MAX_MS SLUICE_ALLOW_INPROCESS SLUICE_ALLOW_COMPILER SLUICE_LAMBDA_CAPS SLUICE_LAMBDA_ENV SLUICE_LOG_LEVEL SLUICE_TLS_CA SLUICE_TLS_CERT SLUICE_TLS_KEY SLUICE_INSECURE" }}
             {{- if .replaceAfter }}{{ $own = append $own "SLUICE_REPLACE_AFTER" }}{{ end }}
             {{- if or .labels $topology }}{{ $own = append $own "SLUICE_LABELS" }}{{ end }}
             {{- if eq ($root.Values.logFormat | default "text") "json" }}{{ $own = append $own "SLUICE_LOG_FORMAT" }}{{ end }}
@@ -132,7 +132,7 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/sluice
-            {{- if $root.Values.fabricTls.nodesSecret }}
+            {{- if include "sluice.nodesSecret" $root }}
             - name: fabric-tls
               mountPath: /etc/sluice/fabric-tls
               readOnly: true
@@ -154,7 +154,7 @@ spec:
         {{- if $topology }}
         {{- include "sluice.labelsVolumes" $root | nindent 8 }}
         {{- end }}
-        {{- with $root.Values.fabricTls.nodesSecret }}
+        {{- with include "sluice.nodesSecret" $root }}
         - name: fabric-tls
           secret:
             secretName: {{ . }}

@@ -1,6 +1,7 @@
 {{- $root := . }}
 {{- with .Values.gateway }}
-{{- $scheme := ternary "HTTPS" "HTTP" (ne .tls.secretName "") }}
+{{- $tls := include "sluice.serverSecret" $root }}
+{{- $scheme := ternary "HTTPS" "HTTP" (ne $tls "") }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -53,13 +54,13 @@ spec:
             - --grpc={{ include "sluice.anyHost" $root }}:{{ .ports.grpc }}
             - --nodes={{ include "sluice.nodes" $root }}
             - --tokens=/etc/sluice/tokens/tokens.json
-            {{- if .tls.secretName }}
+            {{- if $tls }}
             - --tls-certificate=/etc/sluice/tls/tls.crt
             - --tls-key=/etc/sluice/tls/tls.key
             {{- else }}
             - --insecure
             {{- end }}
-            {{- if $root.Values.fabricTls.gatewaysSecret }}
+            {{- if include "sluice.gatewaysSecret" $root }}
             - --core-tls-ca=/etc/sluice/fabric-tls/ca.crt
             - --core-tls-cert=/etc/sluice/fabric-tls/tls.crt
             - --core-tls-key=/etc/sluice/fabric-tls/tls.key
@@ -126,12 +127,12 @@ spec:
             - name: tokens
               mountPath: /etc/sluice/tokens
               readOnly: true
-            {{- if .tls.secretName }}
+            {{- if $tls }}
             - name: tls
               mountPath: /etc/sluice/tls
               readOnly: true
             {{- end }}
-            {{- if $root.Values.fabricTls.gatewaysSecret }}
+            {{- if include "sluice.gatewaysSecret" $root }}
             - name: fabric-tls
               mountPath: /etc/sluice/fabric-tls
               readOnly: true
@@ -145,7 +146,7 @@ spec:
         {{- with .extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-        {{- with $root.Values.fabricTls.gatewaysSecret }}
+        {{- with include "sluice.gatewaysSecret" $root }}
         - name: fabric-tls
           secret:
             secretName: {{ . }}
@@ -157,7 +158,7 @@ spec:
             defaultMode: 0440
             items:
               - {key: tokens.json, path: tokens.json}
-        {{- with .tls.secretName }}
+        {{- with $tls }}
         - name: tls
           secret:
             secretName: {{ . }}

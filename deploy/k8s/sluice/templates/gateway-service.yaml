@@ -26,7 +26,7 @@ spec:
     - name: grpc
       port: {{ .service.grpcPort }}
       targetPort: grpc
-      {{- if not .tls.secretName }}
+      {{- if .tls.insecure }}
       appProtocol: kubernetes.io/h2c
       {{- end }}
 {{- end }}

@@ -36,7 +36,7 @@ spec:
               value: 127.0.0.1:8080
             - name: SLUICE_GATEWAY_NODES
               value: {{ include "sluice.nodes" . | quote }}
-          {{- if .Values.fabricTls.gatewaysSecret }}
+          {{- if include "sluice.gatewaysSecret" . }}
             - name: SLUICE_GATEWAY_CORE_TLS_CA
               value: /etc/sluice/fabric-tls/ca.crt
             - name: SLUICE_GATEWAY_CORE_TLS_CERT
@@ -50,6 +50,7 @@ spec:
       volumes:
         - name: fabric-tls
           secret:
-            secretName: {{ .Values.fabricTls.gatewaysSecret }}
+            secretName: {{ include "sluice.gatewaysSecret" . }}
             defaultMode: 0440
+            optional: true # the upgrade that turns TLS on creates it after this hook
           {{- end }}

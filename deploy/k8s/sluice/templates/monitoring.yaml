@@ -27,10 +27,16 @@ spec:
       {{- if eq $job "gateway" }}
       authorization:
         credentials: {name: {{ include "sluice.tokensSecret" $root }}, key: metrics-token}
-      {{- if $root.Values.gateway.tls.secretName }}
+      {{- if include "sluice.serverSecret" $root }}
       scheme: https
       tlsConfig:
-        {{- toYaml $monitor.tlsConfig | nindent 8 }}
+        {{- with $monitor.tlsConfig }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        serverName: {{ include "sluice.gateway" $root }}
+        ca:
+          secret: {name: {{ include "sluice.ownServerSecret" $root }}, key: ca.crt}
+        {{- end }}
       {{- end }}
       {{- end }}
       relabelings:

@@ -1,6 +1,7 @@
 {{- $root := . }}
 {{- with .Values.site }}
 {{- if .secretName }}
+{{- $ca := include "sluice.clientCaSecret" (dict "root" $root "client" .) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -53,6 +54,10 @@ spec:
             - name: SLUICE_TOKEN
               valueFrom:
                 secretKeyRef: {name: {{ .secretName | quote }}, key: token}
+            {{- if $ca }}
+            - name: SLUICE_CA
+              value: /etc/sluice/gateway-ca/ca.crt
+            {{- end }}
             {{- include "sluice.extraEnv" (dict "own" (list "SLUICE_URL" "SLUICE_TOKEN") "extra" .extraEnv "path" "site.extraEnv") | nindent 12 }}
           securityContext:
             {{- include "sluice.containerSecurity" $root | nindent 12 }}
@@ -63,12 +68,21 @@ spec:
             {{- if .backupsClaim }}
             - {name: backups, mountPath: /var/lib/sluice-backups}
             {{- end }}
+            {{- if $ca }}
+            - {name: gateway-ca, mountPath: /etc/sluice/gateway-ca, readOnly: true}
+            {{- end }}
             {{- with .extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         {{- with .extraVolumes }}
         {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- with $ca }}
+        - name: gateway-ca
+          secret:
+            secretName: {{ . }}
+            items: [{key: ca.crt, path: ca.crt}]
         {{- end }}
         - name: site
           {{- if .volume }}

@@ -13,7 +13,7 @@ from harness import ROOT, Cluster, free_ports
 def serve_both_families():
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     health, = free_ports(1)
-    cluster = Cluster(nodes=1, fabric="tcp", sluiced_options=("--health", f"[::]:{health}"))
+    cluster = Cluster(nodes=1, fabric="tcp", sluiced_options=("--health", f"[::]:{health}", "--insecure"))
     cluster.gateway.command += ["--insecure"]
     for process in cluster.nodes[1], cluster.gateway:
         words = [str(word) for word in process.command]

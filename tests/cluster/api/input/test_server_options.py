@@ -55,7 +55,7 @@ def test_up_takes_every_option_of_the_servers(server, required, tmp_path):
 
 def test_a_name_in_both_tables_has_a_known_meaning_in_up():
     """`sluice up` gives a shared option to both servers. If a new name means two things, cli/up/up_options.c must decide."""
-    same = {"log-level", "log-format", "trust-verbs-network", "verbs-traffic-class", "core-tls-ca", "core-tls-cert", "core-tls-key"}
+    same = {"insecure", "log-level", "log-format", "trust-verbs-network", "verbs-traffic-class", "core-tls-ca", "core-tls-cert", "core-tls-key"}
     decided = {"listen", "tls-cert", "tls-certificate", "tls-key"}
     assert set(options(NODE)) & set(options(GATEWAY)) == same | decided
 
