@@ -15,11 +15,11 @@
 {{- if eq .name "SLUICE_TLS_CA" }}{{ $hadTls = true }}{{ end }}
 {{- end }}
 {{- $replicas := int $live.spec.replicas }}
-{{- if and (gt $replicas 0) (ne $hadTls (ne (include "sluice.nodesSecret" .) "")) }}
-{{- fail (printf "the nodes run %s TLS, and nodes with and without it refuse each other. To keep that, set fabricTls.insecure=%t. To switch, stop them all with 'kubectl -n %s scale statefulset %s --replicas=0', then upgrade with --force-conflicts" (ternary "with" "without" $hadTls) (not $hadTls) .Release.Namespace $name) }}
-{{- end }}
 {{- if and (lt (int $core.replicas) $replicas) (not $core.allowScaleDown) }}
 {{- fail (printf "core.replicas is %d, but %d core nodes are running and may hold data. To keep them, set core.replicas=%d. To scale down, run 'sluice cluster remove NODE' for each node above %d, wait until 'sluice cluster' shows it as gone, then upgrade with core.allowScaleDown=true" (int $core.replicas) $replicas $replicas (int $core.replicas)) }}
+{{- end }}
+{{- if and (gt $replicas 0) (ne $hadTls (ne (include "sluice.nodesSecret" .) "")) }}
+{{- fail (printf "the nodes run %s TLS, and nodes with and without it refuse each other. To keep that, set fabricTls.insecure=%t. To switch, stop them all first, as 'Certificates' in deploy/kubernetes.md describes" (ternary "with" "without" $hadTls) (not $hadTls)) }}
 {{- end }}
 {{- /* The annotation keeps the size as it was written; the API server normalizes the one in the claim template. */}}
 {{- $size := dig "metadata" "annotations" "sluice/volume-size" $core.persistence.size $live }}
