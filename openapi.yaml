@@ -4554,5 +4554,8 @@ components:
               at: {description: When it was parked or its replay was requested., type: string, format: date-time}
               at_ns: {$ref: "#/components/schemas/Nanoseconds"}
               replaying: {description: A replay is pending., type: boolean}
+              retry: {description: "When Sluice retries it: after growing pauses and after an upload, only after an upload, or only on request.", enum: [automatic, after_upload, manual]}
+              retry_at: {description: The end of its present pause., type: string, format: date-time}
+              refused_writes: {description: "Present if the event's run has succeeded: the number of its writes that were refused. A retry sends only those.", type: integer}
         crashed: {description: "How the lambda or its canary crashed a node, after which it was disabled or dropped. Cleared when it is enabled again.", type: string}
         last_error: {description: "The last error: why the lambda is not active, or why a run failed.", type: [string, "null"]}

@@ -56,8 +56,8 @@ static void check_parked(struct findings *out, const json_t *lambda, const char 
                      json_is_true(json_object_get(lambda, "parked_more")) ? "at least " : "", parked, plural(parked),
                      cause_of(lambda, "last_error").text);
         findings_advise(out,
-                        "`sluice lambda parked %s` lists them. Correct the cause and run `sluice lambda replay %s`, or "
-                        "discard them with `sluice lambda skip %s`.",
+                        "`sluice lambda parked %s` lists them, and when Sluice retries each. Correct the cause. "
+                        "`sluice lambda replay %s` retries them now, and `sluice lambda skip %s` discards them.",
                         name, name, name);
     }
 }

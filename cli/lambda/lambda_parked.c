@@ -8,17 +8,24 @@
 static void show_parked(const json_t *events)
 {
     static const char *const members[] = {"key", "version", "shard", "at"};
-    static const char *const heading[] = {"KEY", "VERSION", "SHARD", "PARKED", "ERROR"};
-    struct cli_table table = {.columns = 5};
+    static const char *const heading[] = {"KEY", "VERSION", "SHARD", "PARKED"};
+    const bool has_retry = json_object_get(json_array_get(events, 0), "retry") != NULL;
+    struct cli_table table = {.columns = has_retry ? 6 : 5};
     char scratch[CLI_NUMBER_BYTES];
     size_t i;
     const json_t *event;
-    for (size_t k = 0; k < table.columns; k++)
+    for (size_t k = 0; k < sizeof(heading) / sizeof(heading[0]); k++)
         cli_table_cell(&table, heading[k]);
+    if (has_retry)
+        cli_table_cell(&table, "RETRY");
+    cli_table_cell(&table, "ERROR");
     json_array_foreach(events, i, event)
     {
         for (size_t k = 0; k < sizeof(members) / sizeof(members[0]); k++)
             cli_table_cell(&table, cli_member(event, members[k], scratch));
+        if (has_retry)
+            cli_table_cell(
+                &table, cli_member(event, json_object_get(event, "retry_at") != NULL ? "retry_at" : "retry", scratch));
         cli_table_cell(&table, json_is_true(json_object_get(event, "replaying")) ? "(is being replayed)"
                                                                                  : cli_member(event, "error", scratch));
     }
@@ -32,7 +39,9 @@ int cli_lambda_parked(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "NAME",
         .doc = "Lists a lambda's parked events (its dead-letter queue), with the last error of each. An event is "
-               "parked after five failed attempts or --retry-ms, until you replay or skip it.\v"
+               "parked after five failed attempts or --retry-ms, and so are writes that their target has refused. "
+               "Sluice retries them with growing pauses and after an upload, until they succeed or you skip them. "
+               "RETRY is the time of the next attempt, after_upload or manual.\v"
                "Example:\n"
                "  sluice lambda parked shapes\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
@@ -132,7 +141,8 @@ int cli_lambda_replay(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "NAME [KEY[@VERSION]]",
         .doc = "Runs the current version of the lambda on parked events: all of them, those of a key, or one. Each run "
-               "reads the store as of its event. An event that fails is parked again.\v"
+               "reads the store as of its event. An event that fails is parked again. Refused writes are sent again "
+               "without a run.\v"
                "Examples:\n"
                "  sluice lambda parked shapes\n"
                "  sluice lambda replay shapes farm/cow1@17\n"
@@ -143,11 +153,12 @@ int cli_lambda_replay(int argc, char **argv)
 
 int cli_lambda_skip(int argc, char **argv)
 {
-    static const struct argp argp = {.parser = parse_parked,
-                                     .children = cli_common_child,
-                                     .args_doc = "NAME [KEY[@VERSION]]",
-                                     .doc = "Discards parked events: all of them, those of a key, or one.\v"
-                                            "Example:\n"
-                                            "  sluice lambda skip shapes farm/cow1@17\n" CLI_EXIT_DOC};
+    static const struct argp argp = {
+        .parser = parse_parked,
+        .children = cli_common_child,
+        .args_doc = "NAME [KEY[@VERSION]]",
+        .doc = "Discards parked events and refused writes: all of them, those of a key, or one.\v"
+               "Example:\n"
+               "  sluice lambda skip shapes farm/cow1@17\n" CLI_EXIT_DOC};
     return change_parked(&argp, argc, argv, "skip", "skipped");
 }

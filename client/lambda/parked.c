@@ -11,10 +11,15 @@
 #include "client/lambda/pinning__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/parked.h"
+#include "protocol/lambda/parked_retry.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */
 #define COUNTED_MAX 10000u /* over all lambdas */
 #define WRITES_MAX  16u    /* at a time */
+
+/* A replay or a skip waits for the retries that nodes have begun, in so many further passes. */
+#define PASSES_MAX    50U
+#define PASS_PAUSE_NS (100 * NS_PER_MS)
 
 struct job *parked__list(struct job *job, const char *lambda, uint32_t timeout_ms, const char *cursor, sluice_done done,
                          void *arg)
@@ -32,12 +37,9 @@ struct job *parked__list(struct job *job, const char *lambda, uint32_t timeout_m
     return list__start(job->client, &request, done, arg);
 }
 
-/* Is it to be replayed? What was asked of a former lambda of that name nobody will do any more. */
 static bool replaying(const struct sluice_object *note, const struct map_lambda *lambda)
 {
-    return note->content_type_size == strlen(PARKED_REPLAY_TYPE) &&
-           memcmp(note->content_type, PARKED_REPLAY_TYPE, note->content_type_size) == 0 &&
-           note->time_ns > lambda->registered_ns;
+    return parked_is_replaying(note->content_type, note->content_type_size, note->time_ns, lambda->registered_ns);
 }
 
 /* Notes outlast their lambda, so an older one may be another team's. */
@@ -70,6 +72,14 @@ static json_t *event_json(const struct sluice_object *note, const struct map_lam
     json_object_set_new(event, "at", json_string(when));
     json_object_set_new(event, "at_ns", json_string(ns));
     json_object_set_new(event, "replaying", json_boolean(replaying(note, lambda)));
+    const enum parked_retry retry = parked_retry_of(event, lambda->identity);
+    json_object_set_new(event, "retry", json_string(parked_retry_name(retry)));
+    if (retry == PARKED_RETRY_AUTOMATIC && !replaying(note, lambda)) {
+        clock_format_rfc3339(parked_retry_due(event, note->time_ns), when);
+        json_object_set_new(event, "retry_at", json_string(when));
+    }
+    json_object_del(event, PARKED_SCHEDULE);
+    json_object_del(event, PARKED_AUTOMATIC);
     return event;
 }
 
@@ -144,6 +154,9 @@ struct parked_job {
     json_int_t events;           /* done */
     uint64_t earliest;           /* the lowest event time of their origins; 0: none */
     unsigned busy, unrepeatable; /* left alone: they are being replayed, or can't be */
+    bool contended;              /* this pass has met a node's retry */
+    unsigned passes;             /* that are over */
+    struct timer again;
 };
 
 static void notes_free(struct parked_job *self)
@@ -165,6 +178,7 @@ static void parked_deinit(struct job *job)
     for (size_t i = 0; i < WRITES_MAX; i++)
         if (self->writes[i].write != NULL)
             self->writes[i].write->done = job__nothing;
+    timer__stop(&job->client->timers, &self->again);
     change__deinit(&self->change);
     pinning__deinit(&self->pinning);
     notes_free(self);
@@ -206,8 +220,9 @@ static void written(void *arg, const struct sluice_answer *answer)
     self->in_flight--;
     if (answer->status == SLUICE_OK) {
         self->events++;
-    } else if (answer->status != SLUICE_CONDITION_FAILED && answer->status != SLUICE_NOT_FOUND &&
-               answer->status != SLUICE_DELETED) { /* else somebody was faster */
+    } else if (answer->status == SLUICE_CONDITION_FAILED) { /* somebody was faster */
+        self->contended = true;
+    } else if (answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED) {
         job__fail(&self->job, answer->status, answer->detail);
         return;
     }
@@ -254,7 +269,10 @@ static bool chosen(struct parked_job *self, const struct sluice_object *note, co
     bool meant = self->key == NULL || (json_string_length(key) == self->key_size &&
                                        memcmp(json_string_value(key), self->key, self->key_size) == 0 &&
                                        (self->version == 0 || self->version == version));
-    bool busy = meant && replaying(note, lambda), unrepeatable = meant && !self->skip && version == 0;
+    meant = meant && (self->passes == 0 || parked_is_automatic(event));
+    bool busy = meant && replaying(note, lambda),
+         unrepeatable = meant && !self->skip && version == 0 && json_object_get(event, PARKED_OUTBOX) == NULL;
+    self->contended |= busy && parked_is_automatic(event);
     const uint64_t event_time = origin_event_time(event);
     if (meant && !busy && !unrepeatable && event_time != 0 && (self->earliest == 0 || event_time < self->earliest))
         self->earliest = event_time;
@@ -268,10 +286,10 @@ static bool chosen(struct parked_job *self, const struct sluice_object *note, co
 static bool note_amend(struct note *note, json_t *pins, uint64_t time)
 {
     json_auto_t *event = json_loadb(note->data, note->data_size, 0, NULL);
-    const json_t *since = json_object_get(event, PARKED_SINCE);
-    json_auto_t *change = json_pack("{s:O*, s:I}", LAMBDA_PINS, pins, PARKED_SINCE,
-                                    since != NULL ? json_integer_value(since) : (json_int_t)time);
-    char *text = json_object_update_recursive(event, change) == 0 ? json_dumps(event, JSON_COMPACT) : NULL;
+    json_auto_t *change = json_pack("{s:O*}", LAMBDA_PINS, pins);
+    char *text = json_object_update_recursive(event, change) == 0 && parked_request(event, time, false)
+                     ? json_dumps(event, JSON_COMPACT)
+                     : NULL;
     if (text == NULL)
         return false;
     free(note->data);
@@ -325,6 +343,23 @@ static void read_page(struct parked_job *self)
         job__fail(&self->job, SLUICE_BUSY, "too many calls are in flight; try again");
 }
 
+static void next_pass(struct timer *timer)
+{
+    read_page(LIST__OF(timer, struct parked_job, again));
+}
+
+static void end_pass(struct parked_job *self)
+{
+    const uint64_t next_ns = clock_monotonic_ns() + PASS_PAUSE_NS;
+    if (!self->contended || ++self->passes > PASSES_MAX || next_ns + NS_PER_S > self->job.deadline_ns) {
+        finish(self);
+        return;
+    }
+    self->contended = false;
+    self->again.fire = next_pass;
+    timer__set(&self->job.client->timers, &self->again, next_ns);
+}
+
 static void go_on(struct parked_job *self)
 {
     while (self->in_flight < WRITES_MAX && self->next < self->note_count)
@@ -337,7 +372,7 @@ static void go_on(struct parked_job *self)
     if (self->cursor != NULL)
         read_page(self);
     else
-        finish(self);
+        end_pass(self);
 }
 
 static void parked_go(struct job *job)

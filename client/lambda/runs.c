@@ -8,6 +8,7 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/outbox.h"
+#include "protocol/lambda/parked_retry.h"
 
 /* A larger outbox goes to a disk if it can. In memory it could take the budget that its own writes need. */
 #define VOLATILE_OUTBOX_BYTES_MAX (8u << 20)
@@ -217,7 +218,9 @@ static bool first_commits(const struct run_commit *commit, const struct map *map
 /* The run header with the checks, and with the writes that are left as its outbox. Heap; NULL without memory. */
 static struct wire_run *header_make(const struct run_commit *commit, bool with_first)
 {
-    const size_t first = with_first || commit->first_sent;
+    /* A new leader must meet the refusal too, in case this one has not parked the write. */
+    const size_t first =
+        with_first || (commit->first_sent && !parked_keeps_refusal(commit->first_status, commit->writes[0].remove));
     const uint8_t *evidence = with_first ? commit->writes[0].evidence : NULL;
     const struct lambda_write *writes = commit->writes + first;
     size_t count = commit->feed.generation == 0 ? 0 : commit->write_count - first;

@@ -7,6 +7,7 @@
 #include "core/lambda/open_windows.h"
 #include "core/shard/reread.h"
 #include "node/lambda/lambda_env.h"
+#include "node/lambda/parked_retries.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/waiting.h"
 
@@ -39,6 +40,8 @@ static bool offer(struct node__feed *feed, const struct version *version, const 
     if (version->key[0] == '_' && resume_is_key(version->key, version->key_size) &&
         resume_is_obsolete(version->key, version->key_size, node__map(feed->lambdas->node)->history.restore.until_ns))
         return true;
+    if (version->key[0] == '_')
+        parked_retries_notice(feed, version);
     if (lambda_backfill__skips(feed, version, origin))
         return true;
     lambda_resources__follow(feed, version->time);
@@ -359,6 +362,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
     feed->key = (struct node__feed_key){lambda_name(lambda), group, background};
     DL_PREPEND(self->feeds, feed);
     HASH_ADD(hh, self->feeds_by_key, key, sizeof(feed->key), feed);
+    parked_retries_follow(feed);
     return;
 
 fail_after_sink:
@@ -428,6 +432,8 @@ static void feed_follow(struct node__lambdas *self, struct node__feed *feed, str
         feed->source = NULL;
         lambda_parked__stop(feed);
     }
+    if (others)
+        parked_retries_follow(feed);
     if (others && feed->source != NULL)
         feed->wanted = host_feed_rewatch(feed->source) == SLUICE_OK;
     if ((others || lambda_refused(feed->upcoming)) && feed->source != NULL) {

@@ -10,6 +10,7 @@
 #include "core/lambda/patience.h"
 #include "core/shard/sync_times.h"
 #include "node/lambda/lambda_env.h"
+#include "node/lambda/parked_retries.h"
 #include "node/lambda/replacers.h"
 
 #define LOADING_MAX_NS (600 * NS_PER_S)
@@ -145,6 +146,8 @@ void lambdas__round(struct node *node)
     next_backfills__round(&self->next_backfills, self->inner);
     replacers_round(self->replacers, self->next_backfills.leads_map ? node__map(node) : NULL);
     codecs__round(self->codecs);
+    if (self->sweeps != NULL)
+        parked_retries_round(self);
 }
 
 void lambdas__call(struct node *node)
@@ -224,6 +227,7 @@ void lambdas__stop(struct node *node)
     lambda_wheels__free(self);
     inner_destroy(self->inner);
     self->inner = NULL;
+    parked_retries_free(self);
     large_collector_destroy(self->collector);
     self->collector = NULL;
     sem_destroy(&done);

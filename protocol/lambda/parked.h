@@ -17,5 +17,9 @@
 #define PARKED_SINCE "parked_ns"
 /* An optional member: the shards of the lambda's resources. 0 stands for all that the lambda may read. */
 #define PARKED_SHARDS "resource_shards"
+/* An optional member: an outbox in hexadecimal. A replay sends its writes, and does not call the handler. */
+#define PARKED_OUTBOX "outbox"
+/* An optional member: the number of a run's writes that were refused, and that the record is about. */
+#define PARKED_WRITES "refused_writes"
 
 #endif

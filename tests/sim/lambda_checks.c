@@ -1,10 +1,12 @@
 /* After any number of failovers, each event must have had its effects once, in the order that the lambda asks for.
  * Where retention drops versions, that holds for each that is still there. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "core/versions/readings/backdated.h"
+#include "protocol/lambda/parked.h"
 #include "tests/sim/lambdas.h"
 
 void sim_run_history(const char *key, size_t size, versions_visit visit, void *arg)
@@ -275,6 +277,29 @@ static void check_write_order(const struct seen *first, const struct seen *end)
                          (unsigned long long)first->field[RUN_OPERATION]);
 }
 
+static bool count_version(void *arg, const struct version *version)
+{
+    (void)version;
+    ++*(unsigned *)arg;
+    return true;
+}
+
+/* A run's refused write has exactly one record. False: that is still to come. */
+static bool check_refusal(const uint64_t field[RUN_FIELDS], bool complete)
+{
+    char key[128];
+    unsigned records = 0;
+    const int size = snprintf(key, sizeof(key), PARKED_PREFIX RUN_LAMBDA "/writes.%llx.%llu",
+                              (unsigned long long)sim_run_feed((uint32_t)field[RUN_STREAM]),
+                              (unsigned long long)run_event(field[RUN_REVISION], (uint32_t)field[RUN_OPERATION]));
+    sim_run_history(key, (size_t)size, count_version, &records);
+    if (records > 1 || (records == 0 && complete))
+        sim_fail("the refused write of a lambda's event %llu.%llu in stream %llu has %u records",
+                 (unsigned long long)field[RUN_REVISION], (unsigned long long)field[RUN_OPERATION],
+                 (unsigned long long)field[RUN_STREAM], records);
+    return records == 1;
+}
+
 /* Each event shows the effects of one run only, each at most once; with `complete`, all of them. False: some are still
  * to come. */
 static bool check_runs(bool complete)
@@ -306,6 +331,8 @@ static bool check_runs(bool complete)
             sim_fail("a lambda's event %llu.%llu in stream %llu has only a part of its run's effects",
                      (unsigned long long)field[RUN_REVISION], (unsigned long long)field[RUN_OPERATION],
                      (unsigned long long)field[RUN_STREAM]);
+        if ((field[RUN_ID] & RUN_REFUSED) != 0)
+            whole = check_refusal(field, complete) && whole;
         seen[runs++] = seen[first];
     }
     check_counters(seen, runs, complete && !sim.retains);

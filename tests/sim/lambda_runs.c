@@ -118,7 +118,11 @@ static void add_effect(struct sim_run *run, const char *key, const uint64_t fiel
 static void add_event(struct sim_run *run, uint32_t stream, uint64_t number, const char *event_key, uint32_t count)
 {
     const uint64_t output = random_below(&sim.random, count), revision = run_event_revision(number);
-    const uint64_t id = sim_delivery.deterministic ? 0 : run->parks ? RUN_PARKED : random_below(&sim.random, INT32_MAX);
+    uint64_t id = sim_delivery.deterministic ? 0 : run->parks ? RUN_PARKED : random_below(&sim.random, INT32_MAX);
+    if (sim_delivery.may_refuse && !run->parks && !sim_stream_backfills(stream) && id % 4 < 2) {
+        run->refusal = id % 4 == 0 ? SIM_FIRST_REFUSED : SIM_LAST_REFUSED;
+        id |= RUN_REFUSED;
+    }
     const uint64_t counter = run->count == 0 ? run->counter : 0;
     char key[16], own[16];
     const size_t own_size = sim_run_output(stream, own);
@@ -182,6 +186,23 @@ static struct lambda__effect *effect_of(struct lambda__outbox *outbox, const cha
     return effect;
 }
 
+/* The client refuses so long a content type. */
+static void add_refused(struct lambda__outbox *out, bool first)
+{
+    struct lambda__effect *effect = effect_of(out, "outrefused", "");
+    char type[WIRE_CONTENT_TYPE_BYTES_MAX + 1];
+    memset(type, 'x', sizeof(type));
+    effect->content_type = lambda__arena_text(&out->arena, type, sizeof(type));
+    effect->content_type_size = sizeof(type);
+    if (first) {
+        effect->next = out->first;
+        out->first = effect;
+    } else {
+        out->last->next = effect;
+        out->last = effect;
+    }
+}
+
 void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out)
 {
     char counter[24];
@@ -193,6 +214,8 @@ void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out)
         *(out->last != NULL ? &out->last->next : &out->first) = effect;
         out->last = effect;
     }
+    if (run->refusal != SIM_NO_REFUSAL)
+        add_refused(out, run->refusal == SIM_FIRST_REFUSED);
     if (run->state_key[0] == '\0')
         return;
     (void)snprintf(counter, sizeof(counter), "%llu", (unsigned long long)run->counter);

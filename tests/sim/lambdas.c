@@ -47,6 +47,7 @@ void sim_lambda_draw(void)
     self->chains = !one_in(5);
     self->one_shard = one_in(2);
     self->misled = one_in(4);
+    self->refuses = sim.seed % 3 != 0 && self->chains && !sim.retains && !self->deterministic && self->batch == 0;
     self->reorders = self->upgrades && self->order != LAMBDA__BY_SHARD && !self->latest && one_in(2);
     self->canaries = self->upgrades && !self->reorders && one_in(2);
     self->internal = !self->checkpoints && one_in(2); /* they would overtake the deferred events of their key */
@@ -161,6 +162,9 @@ void sim_lambda_step(struct sim_node *node, struct delivery_input input)
     input.wall_ns = node->up ? host_time(node->host) : 1;
     if (node->up)
         self->engine.level = sim_delivery.chains ? node->host->level : RUN_CHAIN_LEVEL - 1;
+    sim_delivery.may_refuse |= sim_delivery.refuses && self->engine.level >= PARKED_RETRY_LEVEL;
+    if (sim_delivery.may_refuse) /* a node starts its feeds only when it has the map */
+        self->engine.level = MAX(self->engine.level, PARKED_RETRY_LEVEL);
     delivery_step(&self->engine, &input, &actions);
     sim.totals.conflicts += self->slot.statistics.conflicts - conflicts;
     self->owes_round |= actions.needs_watermarks;

@@ -10,7 +10,7 @@
 #define LAMBDA__DISTRUST_LOADS 64U /* after a conflict: another node probably writes the name too */
 
 /* In the sequence of run_own_client. The record of a parked event and the claim that there is none share index 0. */
-enum { LAMBDA__INDEX_SETTLED = 1, LAMBDA__INDEX_PARK_AFTER_ALL };
+enum { LAMBDA__INDEX_SETTLED = 1, LAMBDA__INDEX_PARK_AFTER_ALL, LAMBDA__INDEX_REFUSALS = RUN_OWN_COMMIT_INDEX + 1 };
 
 struct lambda__request {
     struct lambda__item item;      /* first: its response comes through the intake */
@@ -33,6 +33,8 @@ uint64_t lambda__builds_since(const struct lambda__event *event);
 uint32_t lambda__commit_shard(const struct lambda__event *event);
 /* What names its own commit, or a write, as the predecessor of another command. */
 struct run_link lambda__link_to(const struct lambda__event *event, const struct lambda__effect *effect);
+/* The effect as the store gets it. Borrows from the event. */
+void lambda__write_fill(const struct lambda__event *event, struct lambda__effect *effect, struct lambda_write *out);
 /* These three fill in a request in the event's arena. NULL: no memory. */
 struct lambda__request *lambda__commit_request(struct lambda__event *event, struct run_link link,
                                                struct run_earlier_writes earlier);
@@ -54,6 +56,15 @@ void lambda__responded(struct lambda__request *request);
 void lambda__look_back(struct lambda__event *event);
 /* The first effect has its final response, and leaves the outbox. */
 void lambda__effect_report(struct lambda__event *event);
+
+/* refusals.c */
+/* Was the write refused in a way that the event's record has to keep? */
+bool lambda__refusal_kept(const struct lambda__event *event, const struct lambda__effect *effect);
+/* "put", "patch", "remove" or "trigger". */
+const char *lambda__effect_verb(const struct lambda__effect *effect);
+const char *lambda__refusal_reason(const struct lambda__event *event, const struct lambda__effect *effect);
+/* All of the result's writes have their responses: gives it the record as one more. False: no memory. */
+bool lambda__refusals_record(struct lambda__event *event) SLUICE_MUST_CHECK;
 
 /* unsent.c */
 /* Counts the memory of its result, or that it has none any more. */

@@ -207,7 +207,7 @@ static void refer(const struct lambda__event *event, struct lambda_write *write)
                                                    .size = (uint32_t)event->value_size};
 }
 
-static void write_fill(const struct lambda__event *event, struct lambda__effect *effect, struct lambda_write *out)
+void lambda__write_fill(const struct lambda__event *event, struct lambda__effect *effect, struct lambda_write *out)
 {
     const struct lambda__outbox *outbox = &event->outbox;
     *out = (struct lambda_write){
@@ -277,7 +277,7 @@ struct lambda__request *lambda__write_request(struct lambda__event *event, struc
     if (request == NULL)
         return NULL;
     effect->request->effect = effect;
-    write_fill(event, effect, &request->write);
+    lambda__write_fill(event, effect, &request->write);
     request->write.generation = event->item.feed->generation;
     request->write.oldest = is_oldest(event);
     request->write.link = link;
@@ -291,7 +291,7 @@ static void list_writes(struct lambda__event *event, struct lambda_write *writes
     const bool kept = event->outbox.commit_kind == LAMBDA__OWN_COMMIT;
     struct lambda_write *write = writes;
     for (struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next, write++) {
-        write_fill(event, effect, write);
+        lambda__write_fill(event, effect, write);
         if (write == writes && !kept) {
             refer(event, write);
         } else if (hands_on(event, write)) {

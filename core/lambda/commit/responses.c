@@ -173,11 +173,14 @@ static void report_record(struct lambda__event *event, const struct lambda__effe
         event->outbox.kind = LAMBDA__PARKS;
         event->outbox.first = NULL;
     }
+    if (effect->purpose == LAMBDA__REFUSALS && effect->status != SLUICE_OK)
+        lambda__warn(slot, "%s has lost the refused writes of %s, because their record was refused too: %s", slot->name,
+                     lambda__event_label(event).text, sluice_status_text(effect->status));
     if (effect->purpose != LAMBDA__PARK && effect->purpose != LAMBDA__PARK_AFTER_ALL)
         return;
-    event->lambda->trial.parked++;
-    const uint64_t parked = ++slot->statistics.parked;
-    if ((parked & (parked - 1)) == 0)
+    event->lambda->trial.parked += !event->automatic;
+    const uint64_t parked = slot->statistics.parked += !event->automatic;
+    if (!event->automatic && (parked & (parked - 1)) == 0)
         lambda__warn(slot, "%s has parked an event, %llu so far; \"sluice lambda parked\" shows why", slot->name,
                      (unsigned long long)parked);
     uint64_t lowest = atomic_load(&feed->parked);
@@ -186,28 +189,21 @@ static void report_record(struct lambda__event *event, const struct lambda__effe
         continue;
 }
 
-static void report_refusal(const struct lambda__event *event, const struct lambda__effect *effect)
+static void report_refusal(struct lambda__event *event, struct lambda__effect *effect)
 {
     struct lambda__slot *slot = event->item.feed->slot;
-    const char *why = sluice_status_text(effect->status);
-    if (effect->status == SLUICE_CONDITION_FAILED &&
-        (run_origin_marks(&event->outbox.origin) & (RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED)) != 0)
-        why = "the key has a newer event's result, or a condition failed";
-    else if (effect->status == SLUICE_GONE && effect->source != NULL)
-        why = "it is lost, because the value that it forwards has expired or is corrupt";
+    const bool kept = lambda__refusal_kept(event, effect);
+    if (kept && event->outbox.refused == NULL)
+        event->outbox.refused = effect;
     slot->statistics.refused++;
-    lambda__say(slot, "%s %s, an effect of %s, was refused: %s",
-                effect->remove       ? "remove"
-                : effect->trigger    ? "trigger"
-                : effect->codec != 0 ? "patch"
-                                     : "put",
-                effect->key, lambda__event_label(event).text, why);
+    lambda__say(slot, "%s %s, an effect of %s, was refused%s: %s", lambda__effect_verb(effect), effect->key,
+                lambda__event_label(event).text, kept ? " and is parked" : "", lambda__refusal_reason(event, effect));
 }
 
 void lambda__effect_report(struct lambda__event *event)
 {
     struct lambda__slot *slot = event->item.feed->slot;
-    const struct lambda__effect *effect = event->outbox.first;
+    struct lambda__effect *effect = event->outbox.first;
     event->outbox.first = effect->next;
     lambda__call_wrote(event, effect, effect->status);
     if (effect->purpose != LAMBDA__EFFECT) {

@@ -329,6 +329,17 @@ static bool drop_events(struct lambda__line *line)
     return true;
 }
 
+/* The line has passed the event, so it starts again. A feed that stops does so only if nothing is under way. */
+static void record_refusals(struct lambda__line *line, struct lambda__event *event)
+{
+    const bool is_quiet = !line->halted && line->in_flight == 0;
+    line->halted = true;
+    if (!lambda__refusals_record(event))
+        event->outbox.failure = SLUICE_MEMORY;
+    else if (is_quiet)
+        rewind_line(line);
+}
+
 /* False: the line is gone. */
 static bool finish_first(struct lambda__line *line)
 {
@@ -339,6 +350,10 @@ static bool finish_first(struct lambda__line *line)
             lambda__effect_report(event);
         if (event->outbox.first != NULL || event->outbox.commit != LAMBDA__DONE || event->state != LAMBDA__SENDING)
             break;
+        if (event->outbox.refused != NULL) {
+            record_refusals(line, event);
+            break;
+        }
         const bool ends = line->last == event || lambda__event_number(line->last) <= event->batch_end;
         line->walk.outboxes -= event->outbox.counted;
         lambda__event_finish(event);

@@ -72,6 +72,28 @@ json_t *lambda__record_read(const void *value, uint64_t size)
     return NULL;
 }
 
+json_t *lambda__record_of(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    json_t *record = event->replays ? lambda__record_read(event->value, event->value_size) : NULL;
+    return record != NULL
+               ? record
+               : json_pack("{s:s, s:I, s:I, s:I, s:I}", "key", lambda__event_key(event), "version",
+                           (json_int_t)event->version, "shard", (json_int_t)feed->shard, "revision",
+                           (json_int_t)(feed->triggers ? 0 : event->revision), "time_ns", (json_int_t)event->time);
+}
+
+/* As text, because JSON integers have only 63 bits here. */
+bool lambda__record_origin(json_t *record, const struct run_origin *origin, uint32_t level)
+{
+    return level < RUN_LEVEL || (json_object_set_new(record, "origin",
+                                                     json_sprintf("%llu %llu %llu", (unsigned long long)origin->time,
+                                                                  (unsigned long long)origin->object_time,
+                                                                  (unsigned long long)origin->id)) == 0 &&
+                                 (level < RUN_MARKS_LEVEL || run_origin_marks(origin) == 0 ||
+                                  json_object_set_new(record, "marks", json_integer(run_origin_marks(origin))) == 0));
+}
+
 struct lambda__label lambda__event_label(const struct lambda__event *event)
 {
     struct lambda__label label;

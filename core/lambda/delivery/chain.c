@@ -18,7 +18,7 @@ static void park(struct lambda__event *event)
                    "%s comes from a chain of %u lambda runs, and max_hops is %u, so it is parked",
                    lambda__event_label(event).text, lambda__chain_length(event), event->lambda->options.max_hops);
     lambda__say(slot, "%s", slot->last_failure);
-    lambda__condemn(event, slot->last_failure);
+    lambda__condemn(event, slot->last_failure, PARKED_RETRY_MANUAL);
 }
 
 uint64_t lambda__chain_due(struct lambda__event *event)

@@ -103,7 +103,7 @@ void lambda__failed(struct lambda__event *event, const char *error);
 /* The run is repeated, which is no failure. This one also takes an event that is QUEUED again. */
 void lambda__conflicted(struct lambda__event *event);
 /* Makes its next worker park it. */
-void lambda__condemn(struct lambda__event *event, const char *reason);
+void lambda__condemn(struct lambda__event *event, const char *reason, enum parked_retry retry);
 
 /* latest.c */
 /* The event has just become its feed's newest: it supersedes the waiting event of its key. */

@@ -4,6 +4,7 @@
 
 #include "core/lambda/common/arena__.h"
 #include "core/lambda/lambda__.h"
+#include "protocol/lambda/parked_retry.h"
 
 /* --- Results --- */
 
@@ -15,6 +16,7 @@ enum lambda__purpose {
                       identity as the record, so that one of the two counts */
     LAMBDA__PARK_AFTER_ALL, /* a former leader had claimed it, and got no further */
     LAMBDA__SETTLED,        /* what was parked is handled: the record goes */
+    LAMBDA__REFUSALS,       /* the record of its refused writes, see commit/refusals.c */
     LAMBDA__STATE,          /* no effect: a name of the lambda's state that the run has used, see state.c */
 };
 
@@ -106,6 +108,7 @@ struct lambda__outbox {
     uint64_t map_stamp;              /* likewise; see struct run_feed */
     uint64_t backfill_to;            /* as in struct lambda_write */
     uint64_t builds_since;           /* likewise */
+    struct lambda__effect *refused;  /* the first write before `first` that awaits the record of refusals, or NULL */
 };
 
 /* --- Events --- */
@@ -158,6 +161,7 @@ struct lambda__event {
     bool lost;       /* its value is corrupt on all replicas: it has none, and no handler gets it */
     bool superseded; /* by a newer event of its key: it has no value, and does not run */
     bool replays;    /* asks that a parked event be handled again; its value is the record */
+    bool automatic;  /* a node has asked for that, and not a user: it gets one attempt */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool reread;     /* it was deferred */
     bool pooled;     /* its memory goes back to the reactor, see memory.c */
@@ -167,14 +171,15 @@ struct lambda__event {
     enum lambda__wait wait;
     enum { LAMBDA__FRESH, LAMBDA__LOOKED, LAMBDA__THROTTLED } gates; /* the last that it has passed for good */
     struct alarm alarm;
-    struct lambda__name *name; /* that it waits for, or whose turn it has; see commit/names.c */
-    uint64_t entered_ns;       /* when it began to wait for a batch or a join */
-    uint64_t listed_ns;        /* when it became READY */
-    uint64_t claimed_until_ns; /* the branches of its fan-in have agreed on it; 0: they have not */
-    uint64_t offers_due_ns;    /* until then it waits for the other branches to get it; 0: it does not */
-    uint64_t batch_end;        /* the number of the last event of the batch that it runs; 0: it runs alone */
-    char *park_reason;         /* heap; if not NULL, its next worker parks it */
-    char *own_error;           /* heap, or NULL: of its last try that no signal has ended */
+    struct lambda__name *name;    /* that it waits for, or whose turn it has; see commit/names.c */
+    uint64_t entered_ns;          /* when it began to wait for a batch or a join */
+    uint64_t listed_ns;           /* when it became READY */
+    uint64_t claimed_until_ns;    /* the branches of its fan-in have agreed on it; 0: they have not */
+    uint64_t offers_due_ns;       /* until then it waits for the other branches to get it; 0: it does not */
+    uint64_t batch_end;           /* the number of the last event of the batch that it runs; 0: it runs alone */
+    char *park_reason;            /* heap; if not NULL, its next worker parks it */
+    enum parked_retry park_retry; /* with that */
+    char *own_error;              /* heap, or NULL: of its last try that no signal has ended */
     /* See batch.c. */
     struct lambda__event *next_part; /* the first event of the next feed's part of its batch */
     uint16_t member;                 /* its position in its last batch, from 1 */
@@ -253,6 +258,10 @@ struct lambda__label lambda__event_label(const struct lambda__event *event);
 void lambda__lost_error(const struct lambda__event *event, char error[LAMBDA__ERROR_BYTES]);
 /* The record of a parked event; NULL: the value is none. */
 struct json_t *lambda__record_read(const void *value, uint64_t size);
+/* A new reference to the event's own record if it is a replay, or else to one that names it. NULL: no memory. */
+struct json_t *lambda__record_of(const struct lambda__event *event);
+/* Adds the origin that a replay is to have. False: no memory. */
+bool lambda__record_origin(struct json_t *record, const struct run_origin *origin, uint32_t level) SLUICE_MUST_CHECK;
 /* The map_key_place of the key whose event is to be handled again; MAP_SHARE_WHOLE: the record names none. */
 uint32_t lambda__replayed_place(const void *value, uint64_t size);
 /* Does this version watch the key? */

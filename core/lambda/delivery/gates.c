@@ -87,7 +87,7 @@ static void park_orphan(struct lambda__event *event)
             ? "cannot load its model, and the previous version does not watch the key; replay it after the takeover"
             : "was replaced before a selected node ran it, and the new version does not watch the key");
     lambda__say(slot, "%s", slot->last_failure);
-    lambda__condemn(event, slot->last_failure);
+    lambda__condemn(event, slot->last_failure, PARKED_RETRY_AUTOMATIC);
 }
 
 /* For an event whose version has gone out of service. To the next version, the event is new. */
@@ -132,7 +132,7 @@ static void park_lost(struct lambda__event *event)
     lambda__lost_error(event, slot->last_failure);
     lambda__say(slot, "%s", slot->last_failure);
     if (event->lambda->timed == 0)
-        lambda__condemn(event, slot->last_failure);
+        lambda__condemn(event, slot->last_failure, PARKED_RETRY_MANUAL);
 }
 
 void lambda__gates_pass(struct lambda__event *event)

@@ -15,8 +15,9 @@
 #define CONFLICT_DOUBLINGS 7U
 #define RETRY_DOUBLINGS    7U /* up to 12.8 s */
 
-void lambda__condemn(struct lambda__event *event, const char *reason)
+void lambda__condemn(struct lambda__event *event, const char *reason, enum parked_retry retry)
 {
+    event->park_retry = retry;
     free(event->park_reason);
     event->park_reason = strdup(reason); /* without memory, it is tried once more */
 }
@@ -39,9 +40,9 @@ static void note_error(struct lambda__event *event, const char *error, bool park
     char both[LAMBDA__ERROR_BYTES];
     if (parks && signaled && event->own_error != NULL) {
         (void)snprintf(both, sizeof(both), "%.500s; an earlier try failed with: %.1500s", error, event->own_error);
-        lambda__condemn(event, both);
+        lambda__condemn(event, both, PARKED_RETRY_AUTOMATIC);
     } else if (parks) {
-        lambda__condemn(event, error);
+        lambda__condemn(event, error, PARKED_RETRY_AUTOMATIC);
     } else if (!signaled) {
         free(event->own_error);
         event->own_error = strdup(error);
@@ -57,15 +58,16 @@ void lambda__failed(struct lambda__event *event, const char *error)
     event->lambda->trial.failures++;
     (void)snprintf(event->lambda->last_failure, sizeof(event->lambda->last_failure), "%s", error);
     (void)snprintf(slot->last_failure, sizeof(slot->last_failure), "%s", error);
-    if (event->attempts == 1)
+    const uint32_t tries = event->automatic ? 1 : options->tries;
+    if (event->attempts == 1 && !event->automatic)
         event->retry_end_ns = now + event->lambda->options.retry_ms * NS_PER_MS;
-    const bool has_time = now < event->retry_end_ns, exhausted = event->attempts >= options->tries && !has_time;
+    const bool has_time = now < event->retry_end_ns, exhausted = event->attempts >= tries && !has_time;
     if (has_time)
         lambda__say(slot, "run on %s failed, try %u, retrying for another %.1f s: %s", lambda__event_label(event).text,
                     event->attempts, (double)(event->retry_end_ns - now) / (double)NS_PER_S, error);
     else
         lambda__say(slot, "run on %s failed, try %u of %u: %s", lambda__event_label(event).text, event->attempts,
-                    MAX(event->attempts, options->tries), error);
+                    MAX(event->attempts, tries), error);
     /* Where the version went out of service meanwhile, another one tries. */
     if (!lambda__batch_split(event))
         note_error(event, error, exhausted && lambda__event_stays(event));
@@ -253,8 +255,8 @@ static void abandon(struct delivery *self, struct lambda__run *run)
     event->lambda->trial.failures++;
     feed->slot->statistics.failures++;
     const bool parks = !lambda__line_rejects(event) && !lambda__batch_split(event) && lambda__event_stays(event);
-    if (parks)
-        lambda__condemn(event, error);
+    if (parks) /* each further attempt would cost another thread */
+        lambda__condemn(event, error, PARKED_RETRY_AFTER_UPLOAD);
     lambda__event_recall(event);
     lambda__say(feed->slot, "run on %s is %s: %s", lambda__event_label(event).text, parks ? "parked" : "given up",
                 error);

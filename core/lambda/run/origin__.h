@@ -6,7 +6,4 @@
 /* With "cut": "origin", restricts the reads of a run to what the event's origin could see. */
 void lambda__origin_cut(struct lambda_call *call, const struct lambda__event *event);
 
-/* The member "origin" of a parked event's note. NULL: no memory. */
-struct json_t *lambda__origin_json(const struct run_origin *origin);
-
 #endif

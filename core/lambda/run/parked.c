@@ -1,4 +1,4 @@
-/* Events that a lambda failed at too often: noted in the store, and handled again when somebody asks for that.
+/* Events that a lambda failed at too often: noted in the store, and handled again when a node or a user asks.
  *
  * A note is an object, _sluice/parked/NAME/SHARD.EPOCH.REVISION.OPERATION. It goes through the event's outbox like an
  * effect, and the cursor passes the event only when it is there. Whoever wants the event handled again writes the note
@@ -11,7 +11,6 @@
 
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/resources/pinned__.h"
-#include "core/lambda/run/origin__.h"
 #include "core/lambda/run/parked__.h"
 #include "core/lambda/run/resumed__.h"
 #include "core/lambda/run/run__.h"
@@ -20,6 +19,7 @@
 #include "protocol/stored_type.h"
 
 #define NOTE_KEY_BYTES (sizeof(PARKED_PREFIX) + LAMBDA_NAME_BYTES_MAX + 80)
+#define UNREPEATABLE   "; skip it" /* ends the error of a replay that can never succeed */
 
 enum sluice_status lambda__parked_pattern(const char *lambda, struct pattern **out)
 {
@@ -60,6 +60,32 @@ static void note_key(const struct lambda__event *event, char out[NOTE_KEY_BYTES]
                  (unsigned long long)feed->epoch, (unsigned long long)event->revision, event->operation);
 }
 
+/* The error may have come from another node, so only its text tells. */
+static bool is_unrepeatable(const struct lambda__event *event, const char *error)
+{
+    const size_t size = strlen(error), end = strlen(UNREPEATABLE);
+    return event->replays && size >= end && strcmp(error + size - end, UNREPEATABLE) == 0;
+}
+
+static enum parked_retry retry_of(const struct lambda__event *event, const json_t *note, const char *error)
+{
+    const char *key = json_string_value(json_object_get(note, "key"));
+    const bool is_change = json_object_get(note, "timer") == NULL && json_object_get(note, PARKED_OUTBOX) == NULL;
+    if (event->lost || event->item.feed->triggers || key == NULL || is_unrepeatable(event, error))
+        return PARKED_RETRY_MANUAL;
+    if (is_change && !lambda__watched(event->lambda, key, strlen(key)))
+        return PARKED_RETRY_AFTER_UPLOAD;
+    return event->park_retry;
+}
+
+/* A retry that could not even begin must not hide why the handler failed. */
+static bool note_error(const struct lambda__event *event, json_t *note, const char *error)
+{
+    const char *earlier = json_string_value(json_object_get(note, "error"));
+    const bool keeps = event->automatic && earlier != NULL && is_unrepeatable(event, error);
+    return json_object_set_new(note, "error", keeps ? json_sprintf("%s\n%s", earlier, error) : json_string(error)) == 0;
+}
+
 /* `out` has no effects, and keeps its changes of state. */
 bool lambda__park(const struct lambda__event *event, const char *error, struct lambda__outbox *out)
 {
@@ -72,11 +98,7 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     }
     snprintf(words, sizeof(words), "%s", error);
     words[lambda__tidy(words, strlen(words), true)] = '\0';
-    json_t *note = event->replays ? lambda__record_read(event->value, event->value_size) : NULL;
-    if (note == NULL)
-        note = json_pack("{s:s, s:I, s:I, s:I, s:I}", "key", lambda__event_key(event), "version",
-                         (json_int_t)event->version, "shard", (json_int_t)feed->shard, "revision",
-                         (json_int_t)(feed->triggers ? 0 : event->revision), "time_ns", (json_int_t)event->time);
+    json_t *note = lambda__record_of(event);
     const struct sluice_trace *trace = lambda__event_trace(event);
     char traceparent[SLUICE_TRACE_TEXT_BYTES];
     if (trace != NULL) {
@@ -87,12 +109,12 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     const char *labels = stored_type_labels(lambda__event_content_type(event), event->content_type_size);
     if (labels[0] != '\0')
         (void)json_object_set_new(note, "labels", json_string(labels));
-    if (atomic_load(&feed->delivery->level) >= RUN_LEVEL)
-        (void)json_object_set_new(note, "origin", lambda__origin_json(&event->origin));
-    if (atomic_load(&feed->delivery->level) >= RUN_MARKS_LEVEL && run_origin_marks(&event->origin) != 0)
-        (void)json_object_set_new(note, "marks", json_integer(run_origin_marks(&event->origin)));
-    bool noted = lambda__timer_park(event, note, out) && lambda__pins_park(event, note) &&
-                 lambda__resources_park(event, note) && json_object_set_new(note, "error", json_string(words)) == 0;
+    const uint32_t level = atomic_load(&feed->delivery->level);
+    bool noted = lambda__record_origin(note, &event->origin, level) && lambda__timer_park(event, note, out) &&
+                 lambda__pins_park(event, note) && lambda__resources_park(event, note) &&
+                 (level < PARKED_RETRY_LEVEL || parked_retry_set(note, retry_of(event, note, words),
+                                                                 event->lambda->identity, event->lambda->version)) &&
+                 note_error(event, note, words);
     char *text = noted ? json_dumps(note, JSON_COMPACT) : NULL;
     json_decref(note);
     note_key(event, key);
@@ -155,12 +177,28 @@ static bool fetch(struct sluice_context *context, const char *key, uint64_t vers
         return false;
     if (there || result == SLUICE_LAMBDA_NOT_FOUND || result == SLUICE_LAMBDA_GONE)
         snprintf(context->error, sizeof(context->error),
-                 "version %llu of %s is no longer retained, so it cannot be replayed; skip it",
+                 "version %llu of %s is no longer retained, so it cannot be replayed" UNREPEATABLE,
                  (unsigned long long)version, key);
     else
         snprintf(context->error, sizeof(context->error), "version %llu of %s can't be read now; try again later",
                  (unsigned long long)version, key);
     return false;
+}
+
+/* With a label filter, a newer version need not be an event. Events with marks are those of backfills and imports. */
+bool lambda__retry_superseded(struct sluice_context *context, const struct lambda__event *event)
+{
+    if (!event->lambda->latest || event->lambda->options.label[0] != '\0')
+        return false;
+    json_auto_t *note = lambda__record_read(event->value, event->value_size);
+    const char *key = json_string_value(json_object_get(note, "key"));
+    struct sluice_lambda_object newest = {0};
+    if (!parked_is_automatic(note) || key == NULL || json_object_get(note, "marks") != NULL)
+        return false;
+    const int result = lambda__host_interface.get(context, key, &newest);
+    context->error[0] = '\0';
+    return (result == 0 || (result == SLUICE_LAMBDA_NOT_FOUND && newest.deleted)) &&
+           newest.time_ns > (uint64_t)json_integer_value(json_object_get(note, "time_ns"));
 }
 
 bool lambda__replay_open(struct sluice_context *context, const struct lambda__event *event, struct sluice_event *out)
@@ -173,7 +211,7 @@ bool lambda__replay_open(struct sluice_context *context, const struct lambda__ev
     bool good = false;
     out->object.version = 0; /* or a read of a resumed event's version would find the record instead */
     if (key == NULL || version <= 0 || time <= 0)
-        snprintf(context->error, sizeof(context->error), "this parked event names no version; skip it");
+        snprintf(context->error, sizeof(context->error), "this parked event names no version" UNREPEATABLE);
     else if (!lambda__watched(event->lambda, key, strlen(key)))
         snprintf(context->error, sizeof(context->error), "this version of the lambda does not watch %s", key);
     else

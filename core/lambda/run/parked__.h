@@ -15,5 +15,7 @@ bool lambda__replay_open(struct sluice_context *context, const struct lambda__ev
                          struct sluice_event *out) SLUICE_MUST_CHECK;
 /* The trace context that the parked event had. False: none. */
 bool lambda__replay_trace(const struct lambda__event *event, struct sluice_trace *out);
+/* Is it a node's retry of a change that the order "latest" skips by now? */
+bool lambda__retry_superseded(struct sluice_context *context, const struct lambda__event *event);
 
 #endif

@@ -77,7 +77,7 @@ enum sluice_status lambda__resumed_outbox(struct sluice_context *context, const 
         status = SLUICE_MEMORY;
     keep_unsent(&context->outbox, json_integer_value(json_object_get(record, "sent")));
     if (status != SLUICE_OK)
-        (void)snprintf(context->error, sizeof(context->error), "its effects cannot be taken from the backup: %s",
+        (void)snprintf(context->error, sizeof(context->error), "its stored writes cannot be read: %s",
                        sluice_status_text(status));
     return status;
 }

@@ -130,6 +130,10 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     struct lambda__timer fired;
     const struct lambda__timer *timer =
         (event->timer || event->replays) && lambda__timer_open(context, event, &fired, &view) ? &fired : NULL;
+    if (event->replays && timer == NULL && lambda__retry_superseded(context, event)) {
+        run->ended_ns = clock_monotonic_ns();
+        return true;
+    }
     if (event->replays && timer == NULL && !lambda__replay_open(context, event, &view))
         return false;
     lambda__evidence_reset(context); /* a replay has read its event */

@@ -31,6 +31,15 @@ static bool forces_tombstone(const struct wire_command *command, const struct wi
            wire_run_of(command) != NULL && (wire_run_of(command)->flags & WIRE_RUN_TOMBSTONE) != 0;
 }
 
+/* A patch that the leader has resolved against a missing key or its tombstone carries the whole value. */
+static bool patch_creates(const struct wire_operation *operation, const struct version *latest)
+{
+    const struct wire_delta *delta =
+        (const void *)((const uint8_t *)operation +
+                       wire_operation_value_offset(operation->key_size, operation->content_type_size));
+    return operation->kind == WIRE_PATCH && delta->state == WIRE_DELTA_WHOLE && delta->base == latest->version;
+}
+
 /* A condition that fails leaves its reason in the outcome. */
 static bool condition_holds(const struct wire_operation *operation, const struct version *latest, uint64_t current,
                             uint32_t number, struct machine_outcome *outcome)
@@ -46,7 +55,8 @@ static bool condition_holds(const struct wire_operation *operation, const struct
         why = "If-Match: * requires that the object exists, but it does not";
     else if ((operation->flags & WIRE_IF_ABSENT) && live && current != MACHINE_NO_VALUE)
         why = "If-None-Match: * requires that the object does not exist, but it does";
-    else if (operation->kind != WIRE_PUT && !live && (latest->version == 0 || !(operation->flags & WIRE_PURGE))) {
+    else if (operation->kind != WIRE_PUT && !live && !patch_creates(operation, latest) &&
+             (latest->version == 0 || !(operation->flags & WIRE_PURGE))) {
         status = latest->version != 0 ? SLUICE_DELETED : SLUICE_NOT_FOUND;
         why = latest->version != 0 ? "the object is deleted already" : "there is no such object";
     }

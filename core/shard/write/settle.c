@@ -8,6 +8,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/delta.h"
 #include "core/versions/readings/backdated.h"
+#include "protocol/lambda/parked_retry.h"
 #include "protocol/stored_type.h"
 
 #define CHAIN_MAX 64u /* where the pool has no bound of its own */
@@ -134,6 +135,32 @@ static bool settle_begin(const struct wire_operation_view *view, const struct wi
     if (fails || large)
         refuse(out, fails ? SLUICE_UNPROCESSABLE : SLUICE_TOO_LARGE);
     return !fails && !large;
+}
+
+/* A lambda cannot react to a refusal as a client can, so its append creates a missing key. */
+static bool may_create(const struct replica *self, const struct host__patch *patch,
+                       const struct wire_operation_view *view)
+{
+    const struct wire_delta *asked = view->value;
+    return asked->codec == WIRE_CODEC_APPEND && wire_run_of(patch__command(patch->body)) != NULL &&
+           (view->operation->flags & (WIRE_IF_VERSION | WIRE_IF_PRESENT)) == 0 &&
+           self->host->level >= PARKED_RETRY_LEVEL;
+}
+
+/* The state machine knows such an entry by its base, which is no live version. */
+static void settle_creation(const struct wire_operation_view *view, struct settled *out)
+{
+    static const char type[] = "application/octet-stream";
+    const struct wire_delta *asked = view->value;
+    out->carried = (struct slice){asked + 1, asked->bytes};
+    out->delta = (struct wire_delta){.codec = WIRE_CODEC_APPEND,
+                                     .state = WIRE_DELTA_WHOLE,
+                                     .base = out->tip.version.version,
+                                     .bytes = asked->bytes,
+                                     .size = asked->bytes,
+                                     .crc = crc32c(out->carried.data, out->carried.size)};
+    out->type = (struct slice){type, sizeof(type) - 1};
+    out->own = (struct slice){view->content_type, view->operation->content_type_size};
 }
 
 /* AGAIN: this can only be settled with the value at hand. */
@@ -375,7 +402,9 @@ static void move_on(const struct lane *lane, struct buf *body, struct settled *s
     }
     if (at == count)
         return;
-    if (!happens) {
+    if (happens && !settled[at].tip.live) { /* it creates the key, whose first number only the state machine knows */
+        *run = (struct tip){0};
+    } else if (!happens) {
         *run = settled[at].tip;
         settled[at].tip = (struct tip){0};
     } else {
@@ -449,6 +478,8 @@ static enum sluice_status prepare_one(struct replica *self, struct host__patch *
         return SLUICE_OK;
     unsettle(out);
     enum sluice_status status = settle_one(self, patch, view, run, out, revision);
+    if (status == SLUICE_OK && !out->tip.live && may_create(self, patch, view))
+        settle_creation(view, out);
     /* Until then it may be read more than once: an append asks for the value only where it turns out to need it. */
     if (status != SLUICE_AGAIN || lane->asked != NULL)
         versions_await(self->versions, &lane->fetch, true);

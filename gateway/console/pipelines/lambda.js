@@ -71,7 +71,7 @@ function parkedCard(lambda, call) {
         event.timer || version === 0 ? [keyName(key), ` (${event.timer ?? 'trigger'})`] : h('a', { href: toVersion(key, version) }, keyName(key), ` v${version}`),
         formatTime(BigInt(event.at_ns), 0),
         h('span.reason', {}, visible(event.error)),
-        event.replaying ? badge('plain', 'replaying') : h('div.tools', {}, version > 0 && button('Replay', replay(query)),
+        event.replaying ? badge('plain', 'replaying') : h('div.tools', {}, (version > 0 || event.refused_writes > 0) && button('Replay', replay(query)),
           button('Skip', skip(query, version > 0 ? 'this event' : 'the parked events of this key'))),
       ],
     };

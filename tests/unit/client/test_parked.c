@@ -134,7 +134,8 @@ Test(parked, a_lambdas_status_shows_them)
     cr_assert_not_null(strstr(got.json, "\"parked\":5"), "%s", got.json);
     cr_assert_not_null(strstr(got.json,
                               "{\"key\":\"farm/a\",\"version\":1,\"shard\":3,\"revision\":9,\"error\":\"boom\","
-                              "\"at\":\"1970-01-01T00:00:00.000000200Z\",\"at_ns\":\"200\",\"replaying\":false}"),
+                              "\"at\":\"1970-01-01T00:00:00.000000200Z\",\"at_ns\":\"200\",\"replaying\":false,"
+                              "\"retry\":\"manual\"}"),
                        "%s", got.json);
     cr_assert_not_null(strstr(got.json, "\"at_ns\":\"200\",\"replaying\":true"), "%s", got.json);
     cr_assert_not_null(strstr(got.json, "\"at_ns\":\"99\",\"replaying\":false"), "asked of a former lambda: %s",
