@@ -4145,6 +4145,7 @@ components:
         first_name: {description: "For restores, with `identity`: the first name of a renamed lambda.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones, which is the default. If false, a running lambda's new events wait only if their results depend on the order.", type: boolean}
+        skip_backlog: {description: "With `from` and without `to`: discard the events that wait from before `from`, and unfinished backfills. By default those events run first, and such a backfill makes the upload fail with 409.", type: boolean}
         replace: {description: "With `from`: the backfill supersedes the lambda's earlier results for its range, and later stages follow. `from` and `to` are then event times, and `to` is `now` by default. Needs cluster level 7.", type: boolean}
         backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled, and of their pins.", type: object, additionalProperties: true}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}

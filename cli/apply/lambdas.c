@@ -193,6 +193,7 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         json_object_del(entry->fields, "from"); /* an upload with it would repeat the backfill */
         json_object_del(entry->fields, "to");
         json_object_del(entry->fields, "in_order");
+        json_object_del(entry->fields, "skip_backlog");
         json_object_del(entry->fields, "replace");
         json_object_del(entry->fields, "pins");
         entry->written = backfill_of(entry->wanted);

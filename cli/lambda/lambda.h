@@ -28,6 +28,7 @@ enum {
     OPTION_TO,
     OPTION_NO_WAIT,
     OPTION_IN_ORDER,
+    OPTION_SKIP_BACKLOG,
     OPTION_REPLACE,
     OPTION_ENVIRONMENT,
     OPTION_READ,
@@ -60,7 +61,7 @@ struct lambda {
     json_t *pins;        /* --pin, or NULL */
     double canary;       /* --canary, or 0 */
     const char *renamed_from;
-    bool for_graphs, force, no_wait, from_now, in_order, replace;
+    bool for_graphs, force, no_wait, from_now, in_order, skip_backlog, replace;
 };
 
 /* An argp parser for the one argument that `expected` names. */

@@ -55,6 +55,8 @@ static const struct argp_option put_options[] = {
      "With --from: end the backfill at TIME or now, and run it on spare workers while new events continue", 0},
     {"in-order", OPTION_IN_ORDER, NULL, 0,
      "With --from: handle all old events of a shard before its new ones (the default without --to)", 0},
+    {"skip-backlog", OPTION_SKIP_BACKLOG, NULL, 0,
+     "With --from: discard the events that wait from before TIME, and unfinished backfills", 0},
     {"replace", OPTION_REPLACE, NULL, 0,
      "With --from: supersede the lambda's earlier results for the range, and those of later stages. The times are then "
      "event times, and new events continue",
@@ -73,7 +75,7 @@ static const struct argp_option put_options[] = {
 static const struct help_section sections[] = {
     {"Usual options:", "name config order isolation environment reset"},
     {"Which events it gets, and when:", "deletes label batch batch-ms wait-for wait-ahead-ms cut late-calls"},
-    {"Old events (backfill):", "from to replace pin in-order sample no-wait"},
+    {"Old events (backfill):", "from to replace pin in-order skip-backlog sample no-wait"},
     {"Failures:", "deadline-ms retry-ms max-hops"},
     {"Where it runs:", "placement selector processes devices"},
     {"Limits of loading and of the sandbox:",
@@ -211,6 +213,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_IN_ORDER:
         self->in_order = true;
+        return 0;
+    case OPTION_SKIP_BACKLOG:
+        self->skip_backlog = true;
         return 0;
     case OPTION_REPLACE:
         self->replace = true;
@@ -354,6 +359,8 @@ static void add_settings(const struct lambda *self, json_t *manifest)
         json_object_set_new(manifest, "to", json_string(self->to));
     if (self->in_order)
         json_object_set_new(manifest, "in_order", json_true());
+    if (self->skip_backlog)
+        json_object_set_new(manifest, "skip_backlog", json_true());
     if (self->replace)
         json_object_set_new(manifest, "replace", json_true());
     if (self->pins != NULL)

@@ -16,6 +16,7 @@
 #include "client/lambda/outdated.h"
 #include "client/lambda/triggers__.h"
 #include "client/objects/objects__.h"
+#include "protocol/lambda/backfill.h"
 #include "protocol/lambda/batches.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/deletes.h"
@@ -324,6 +325,8 @@ static void kept(void *arg, const struct sluice_answer *answer)
          json_object_set_new(document, "from", json_sprintf("%llu", (unsigned long long)self->from_ns)) != 0) ||
         (self->from_ns != 0 && self->to_ns == 0 && json_is_false(json_object_get(self->manifest, "in_order")) &&
          json_object_set_new(document, "may_split", json_true()) != 0) ||
+        (json_is_true(json_object_get(self->manifest, BACKFILL_SKIPS)) &&
+         json_object_set_new(document, BACKFILL_SKIPS, json_true()) != 0) ||
         (self->to_ns != 0 &&
          json_object_set_new(document, "to", json_sprintf("%llu", (unsigned long long)self->to_ns)) != 0) ||
         (self->replaces && json_object_set_new(document, "replace", json_true()) != 0) ||
@@ -493,7 +496,7 @@ static const char *is_ahead(const struct lambda_job *self)
 
 #define RECENT_NS (2 * NS_PER_S)
 
-/* A backfill from now only skips waiting events. */
+/* A backfill from now repeats nothing. */
 static bool repeats_results(const struct lambda_job *self)
 {
     const struct map_lambda *former = lambda_job__replaced(self);
@@ -519,8 +522,15 @@ static void unfinished_work_known(struct gather *gather)
     struct lambda_job *self = LIST__OF(gather, struct lambda_job, gather);
     const struct map_lambda *former = lambda_job__replaced(self);
     json_auto_t *status = former == NULL ? NULL : lambda__json(gather, former);
+    const bool keeps = self->job.client->map->level >= BACKFILL_KEEPS_LEVEL &&
+                       !json_is_true(json_object_get(self->manifest, BACKFILL_SKIPS));
     if (status != NULL)
-        self->drops = lambda_backfill__drops(status, former, self->from_ns);
+        self->drops = keeps ? lambda_backfill__obstacle(status, self->from_ns)
+                            : lambda_backfill__drops(status, former, self->from_ns);
+    if (self->drops != NULL && !self->dry_run && keeps) {
+        job__fail(&self->job, SLUICE_CONFLICT, json_string_value(self->drops));
+        return;
+    }
     if (self->drops != NULL && !self->dry_run)
         add_warning(self, json_string_value(self->drops));
     validated(self);

@@ -41,6 +41,8 @@ bool lambda_backfill__first_finished(const void *document, const struct map *map
                                      struct json_t *gaps);
 /* By that status: a text that names the work that a backfill without "to" drops. NULL: none. */
 struct json_t *lambda_backfill__drops(const void *document, const struct map_lambda *lambda, uint64_t from_ns);
+/* Likewise, of the work that it cannot keep. */
+struct json_t *lambda_backfill__obstacle(const void *document, uint64_t from_ns);
 bool lambda_backfill__cancellable(const struct map_lambda *lambda);
 /* Reads the "from" of a manifest: RFC 3339, or nanoseconds since 1970 as a string or a number. Never gives 0. */
 bool lambda__read_from(const struct json_t *value, uint64_t *out);

@@ -135,7 +135,7 @@ static void cancel_backfill_go(struct job *job)
         !lambda_backfill__cancellable(lambda))
         self->warning =
             json_string("this has stopped nothing; if the backup had an unfinished backfill, its rest runs as "
-                        "waiting events, and a backfill from now skips all waiting events");
+                        "waiting events, and a backfill from now with skip_backlog skips all waiting events");
     send_change(self, json_pack("{s:s, s:s}", "change", "lambda_cancel_backfill", "name", self->job.name));
 }
 

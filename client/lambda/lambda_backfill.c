@@ -205,6 +205,18 @@ static size_t ranges_before(const json_t *document, const char *time)
     return count;
 }
 
+json_t *lambda_backfill__obstacle(const void *document, uint64_t from_ns)
+{
+    char from[CLOCK_TEXT_BYTES];
+    clock_format_rfc3339(from_ns, from);
+    const size_t count = ranges_before(document, from);
+    return count == 0
+               ? NULL
+               : json_sprintf("a backfill without an end would drop the rest of %zu unfinished backfill%s; wait "
+                              "or cancel first, give it an end, or add --skip-backlog (\"" BACKFILL_SKIPS "\": true)",
+                              count, count > 1 ? "s" : "");
+}
+
 json_t *lambda_backfill__drops(const void *document, const struct map_lambda *lambda, uint64_t from_ns)
 {
     char from[CLOCK_TEXT_BYTES], ranges[64] = "";

@@ -7,6 +7,7 @@
 #include "client/lambda/lambda_job__.h"
 #include "core/base/timestamp.h"
 #include "protocol/bom.h"
+#include "protocol/lambda/backfill.h"
 #include "protocol/lambda/bundle.h"
 #include "protocol/lambda/stages.h"
 #include "protocol/map/rename.h"
@@ -157,6 +158,7 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
         !pinning__take(&self->pinning, &self->job, json_object_get(manifest, LAMBDA_PINS)))
         return false;
     const json_t *to = json_object_get(manifest, "to"), *in_order = json_object_get(manifest, "in_order");
+    const json_t *skips = json_object_get(manifest, BACKFILL_SKIPS);
     if (!lambda_job__take_range(self, manifest))
         return false;
     if (!lambda_options_read(&self->options, manifest, error, sizeof(error)))
@@ -165,6 +167,10 @@ static bool take_options(struct lambda_job *self, const json_t *manifest)
         why = "in_order must be true or false";
     else if (json_is_true(in_order) && (from == NULL || to != NULL || self->replaces))
         why = "in_order applies to a backfill without an end, so it needs from (--from) and excludes to and replace";
+    else if (skips != NULL && !json_is_boolean(skips))
+        why = BACKFILL_SKIPS " must be true or false";
+    else if (json_is_true(skips) && (from == NULL || to != NULL || self->replaces))
+        why = BACKFILL_SKIPS " skips the events before from (--from), so it needs that and excludes to and replace";
     else if (from != NULL && self->options.sample != 0 && strcmp(self->order, "latest") != 0)
         why = "sample needs the order \"latest\"";
     else if (identity != NULL && !is_identity(self->identity))
@@ -213,10 +219,10 @@ static bool take_limits(struct lambda_job *self)
 
 bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_json)
 {
-    static const char *const known[] = {"name",     "config",      "placement", "isolation",   "order",
-                                        "enabled",  "signature",   "canary",    "from",        "to",
-                                        "identity", "permissions", LAMBDA_PINS, "backfilled",  "in_order",
-                                        "replace",  RENAMED_FROM,  FIRST_NAME,  STAGES_LEARNED};
+    static const char *const known[] = {"name",     "config",      "placement", "isolation",    "order",
+                                        "enabled",  "signature",   "canary",    "from",         "to",
+                                        "identity", "permissions", LAMBDA_PINS, "backfilled",   "in_order",
+                                        "replace",  RENAMED_FROM,  FIRST_NAME,  STAGES_LEARNED, BACKFILL_SKIPS};
     json_error_t where = {0};
     const char *name;
     json_t *value;
@@ -253,7 +259,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
                         "isolation, order, enabled, signature, canary, object, from, to, in_order, replace, pins, "
-                        "renamed_from, "
+                        "skip_backlog, renamed_from, "
                         "permissions" LAMBDA_OPTION_NAMES "%s",
                         name,
                         self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)

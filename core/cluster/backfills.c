@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "protocol/lambda/backfill.h"
@@ -40,11 +41,24 @@ static bool needs_order(const struct map_lambda *lambda)
            lambda->options.limits.processes == 1;
 }
 
+/* Only the shards know which events wait, so the map says where to look for them. */
+static void keep_backlog(struct map_lambda *fresh, const struct map_lambda *former)
+{
+    fresh->former.after_ns = MAX(MIN(map_lambda_after(former), fresh->from_ns - 1), 1);
+    if (former->former.after_ns != 0 && !former->from_cancelled) {
+        fresh->former.earlier_from_ns = former->former.from_ns;
+        fresh->former.earlier_registered_ns = former->former.registered_ns;
+    }
+}
+
 void change__backfill_split(const struct edit *edit, struct map_lambda *fresh, const struct map_lambda *former)
 {
     if (edit->next->level >= BACKFILL_FORMER_LEVEL && fresh->from_ns != 0 && former->watch_count > 0 &&
         strcmp(former->placement, "all") != 0)
         fresh->former = (struct map_former){.from_ns = former->from_ns, .registered_ns = former->registered_ns};
+    if (edit->next->level >= BACKFILL_KEEPS_LEVEL && fresh->former.registered_ns != 0 &&
+        !json_is_true(json_object_get(edit->document, BACKFILL_SKIPS)))
+        keep_backlog(fresh, former);
     if (edit->next->level < MAP_LEVEL_BACKGROUND || !json_is_true(json_object_get(edit->document, "may_split")) ||
         fresh->from_ns == 0 || fresh->from_ns > fresh->registered_ns || !former->enabled || needs_order(fresh))
         return;

@@ -422,8 +422,9 @@ const char *lambda_cursor_name(const struct lambda *self);
 struct lambda_backfill {
     uint64_t first, end; /* `end` is not one of them; both 0: there is no backfill */
     const char *gap;     /* why some of that history is missing, as a constant; NULL: none is */
+    uint64_t waiting;    /* the lambda had not handled the revisions from this one on; 0: it skips them, or had none */
 };
-/* For the status. Within lambda_host_each. */
+/* Before the feed is offered events. Within lambda_host_each. */
 void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill *backfill);
 /* Everything up to `revision` that matches was offered: lets the cursor pass revisions without events. */
 void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);

@@ -10,6 +10,8 @@
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/backfill.h"
 
+#define FORMER_WAIT_NS (2 * NS_PER_S)
+
 /* Can the pool hold a key that the lambda watches? A backfill neither reads other pools nor reports their gaps. */
 bool lambda_backfill__watches(const struct map *map, const struct map_pool *pool, const struct lambda *lambda)
 {
@@ -83,23 +85,75 @@ enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct m
     if (status != SLUICE_OK || shard == NULL || feed->triggers ||
         !lambda_backfill__watches(map, &map->pools[shard->pool], feed->lambda))
         return status;
-    status = host_revision_after(node->host, feed->group, feed->after, &out->first);
+    const uint64_t after =
+        feed->background.started_ns == 0 && !entry->from_cancelled ? entry->from_ns - 1 : feed->after;
+    status = host_revision_after(node->host, feed->group, after, &out->first);
     const struct scope_cutoffs cutoffs = watched_cutoffs(versions, feed->lambda);
     if (feed->background.replaces) { /* its events were complete before it withdrew any result */
         feed->background.whole_from = versions_whole_from(versions);
         out->gap = has_gap(feed) ? "retention dropped versions before the backfill reached them" : NULL;
         return status;
     }
-    const bool dropped = feed->after < cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end;
+    const bool dropped = after < cutoffs.whole_after && next < cutoffs.whole_from && next <= out->end;
     if (dropped && status == SLUICE_OK)
         lambda_backfill__record_gap(feed);
     if (dropped || has_gap(feed))
         out->gap = "retention has dropped some of the versions since that time";
-    else if (map->history.cause == MAP_HISTORY_RESTORED && feed->after < map->history.id)
+    else if (map->history.cause == MAP_HISTORY_RESTORED && after < map->history.id)
         out->gap = "the store was restored from a backup after that time, and restored versions are not events";
     else if (shard->epoch > 1 && out->first <= 1)
         out->gap = "this volatile shard has lost its memory, and with it the versions until then";
     return status;
+}
+
+void lambda_backfill__succeed(const struct node__feed *feed)
+{
+    (void)lambda_feed_settled(feed->sink);
+    feed->lambdas->former_due_ns = clock_monotonic_ns() + FORMER_WAIT_NS;
+}
+
+static uint64_t former_cursor(const struct node__feed *feed, uint64_t from_ns, uint64_t registered_ns)
+{
+    char name[sizeof(feed->cursor)];
+    map_cursor_name(lambda_first_name(feed->lambda), from_ns, registered_ns, name);
+    return host_cursor(feed->lambdas->node->host, feed->group, name);
+}
+
+/* The first revision that the lambda had not handled when the backfill began. */
+static enum sluice_status first_waiting(const struct node__feed *feed, const struct map_former *former, uint64_t *out)
+{
+    struct host *host = feed->lambdas->node->host;
+    uint64_t next = former_cursor(feed, former->from_ns, former->registered_ns) + 1, begun = 1;
+    enum sluice_status status = host_revision_after(host, feed->group, former->after_ns, out);
+    if (status == SLUICE_OK && next == 1 && former->earlier_registered_ns != 0) {
+        status = host_revision_after(host, feed->group, former->from_ns - 1, &begun);
+        next = MIN(begun, former_cursor(feed, former->earlier_from_ns, former->earlier_registered_ns) + 1);
+    }
+    *out = MAX(*out, next);
+    return status;
+}
+
+/* The former feed writes its cursor as it stops. A start before that would repeat the events that it handled last. */
+enum sluice_status lambda_backfill__keep_backlog(struct node__feed *feed, const struct map_lambda *entry, uint64_t next)
+{
+    struct lambda_backfill *plan = &feed->backfill;
+    const struct map *map = node__map(feed->lambdas->node);
+    const struct map_shard *shard = map_shard_find(map, feed->group);
+    const bool succeeds = feed->background.started_ns != 0 ? backfill_is_split(&entry->background, entry->registered_ns)
+                                                           : !entry->from_cancelled;
+    if (entry->former.after_ns == 0 || !succeeds || feed->triggers || shard == NULL ||
+        !lambda_backfill__watches(map, &map->pools[shard->pool], feed->lambda))
+        return SLUICE_OK;
+    const enum sluice_status status = first_waiting(feed, &entry->former, &plan->waiting);
+    if (status != SLUICE_OK)
+        return status;
+    if (plan->waiting < plan->first && next == 1 && clock_monotonic_ns() < feed->lambdas->former_due_ns)
+        return SLUICE_AGAIN;
+    plan->first = MIN(plan->first, plan->waiting);
+    feed->after = MIN(feed->after, entry->former.after_ns);
+    if (plan->first > next) /* for backups, calls and retention, which would begin at `after_ns` */
+        host_cursor_propose(feed->lambdas->node->host, feed->group, feed->cursor, plan->first - 1);
+    return SLUICE_OK;
 }
 
 struct host_backfill lambda_backfill__reads(const struct node__feed *feed)
@@ -121,14 +175,13 @@ struct host_backfill lambda_backfill__reads(const struct node__feed *feed)
 enum sluice_status lambda_backfill__narrow(struct node__feed *feed, const struct map_lambda *entry, uint64_t *from)
 {
     struct host *host = feed->lambdas->node->host;
-    char former[sizeof(feed->cursor)];
     uint64_t first = 1;
     feed->narrowed = backfill_is_narrowed(entry, feed->background.started_ns != 0);
     if (!feed->narrowed || feed->triggers)
         return SLUICE_OK;
     const enum sluice_status status = host_revision_after(host, feed->group, entry->former.registered_ns, &first);
-    map_cursor_name(map_lambda_first_name(entry), entry->former.from_ns, entry->former.registered_ns, former);
-    first = MIN(MAX(first, host_cursor(host, feed->group, former) + 1), feed->backfill.end);
+    first = MIN(MAX(first, former_cursor(feed, entry->former.from_ns, entry->former.registered_ns) + 1),
+                feed->backfill.end);
     if (status == SLUICE_OK && first > *from) {
         *from = first;
         host_cursor_propose(host, feed->group, feed->cursor, first - 1); /* for backups, calls and retention */

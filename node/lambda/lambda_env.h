@@ -85,6 +85,11 @@ bool lambda_latest__superseded(struct node__feed *feed, const struct version *ve
 /* lambda_backfill.c. `next` is the revision after the feed's cursor. */
 enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct map_lambda *entry,
                                          uint64_t next) SLUICE_MUST_CHECK;
+/* Next: extends the plan to the events that were waiting from before the backfill's start. AGAIN: ask again. */
+enum sluice_status lambda_backfill__keep_backlog(struct node__feed *feed, const struct map_lambda *entry,
+                                                 uint64_t next) SLUICE_MUST_CHECK;
+/* A feed stops, whose cursor a backfill has replaced. */
+void lambda_backfill__succeed(const struct node__feed *feed);
 /* After that: if the backfill was cancelled, skips the events that the lambda had handled before it began. */
 enum sluice_status lambda_backfill__narrow(struct node__feed *feed, const struct map_lambda *entry,
                                            uint64_t *from) SLUICE_MUST_CHECK;
@@ -189,9 +194,10 @@ struct node__lambdas {
     uint64_t answering;                        /* a mask of the nodes that the host was told of */
     pthread_mutex_t host_lock;                 /* for answers of other nodes, which may come late */
     bool host_open;
-    bool refilling; /* a feed waits for the disk to read deferred events */
-    bool loaded;    /* see lambdas__loading */
-    bool closed;    /* no feeds, checks or tails any more */
+    uint64_t former_due_ns; /* until then, the cursors that a backfill has replaced may still move */
+    bool refilling;         /* a feed waits for the disk to read deferred events */
+    bool loaded;            /* see lambdas__loading */
+    bool closed;            /* no feeds, checks or tails any more */
     atomic_bool room, changed;
     atomic_bool state_pool;     /* RUN_STATE_POOL is known to be live */
     struct json_t *wheel_users; /* lambda_wheels.c */

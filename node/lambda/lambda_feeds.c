@@ -196,7 +196,7 @@ static void feed_free(struct node__lambdas *self, struct node__feed *feed)
 {
     const struct map_lambda *entry = map_lambda_find(node__map(self->node), lambda_name(feed->lambda));
     if (entry != NULL && entry->former.registered_ns != 0 && !lambda_active(feed->lambda))
-        (void)lambda_feed_settled(feed->sink); /* see lambda_backfill__narrow */
+        lambda_backfill__succeed(feed);
     DL_DELETE(self->feeds, feed);
     HASH_DEL(self->feeds_by_key, feed);
     if (feed->waiting_prev != NULL)
@@ -229,6 +229,8 @@ static enum sluice_status first_revision(struct node *node, struct node__feed *f
     const bool backfills = entry->from_ns != 0 || feed->background.started_ns != 0;
     if (backfills) {
         status = lambda_backfill__plan(feed, entry, *from);
+        if (status == SLUICE_OK)
+            status = lambda_backfill__keep_backlog(feed, entry, *from);
         registered = feed->backfill.first;
     }
     /* `registered` is the first entry that is left. If retention has passed it, the feed must count those before it. */

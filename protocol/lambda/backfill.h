@@ -8,6 +8,10 @@
 
 #define BACKFILL_FORMER_LEVEL 7U /* see struct map_former, and map_lambda.pins_until_ns */
 
+/* From this level on, a backfill without "to" keeps the earlier waiting events, unless its upload has this member. */
+#define BACKFILL_KEEPS_LEVEL 8U
+#define BACKFILL_SKIPS       "skip_backlog"
+
 /* In a cursor of a status: the progress of a backfill in order, while "backfill" has that of a background one. */
 #define BACKFILL_BESIDE "backfill_in_order"
 

@@ -156,7 +156,7 @@ static const char *member_error(const char *name, json_t *value)
     static const char *const of_one_upload[] = {
         "object",       "from",       "to",       "in_order",        "pins",
         "canary",       "signature",  "identity", "bundle_defaults", "backfilled",
-        "renamed_from", "first_name", "replace",  STAGES_LEARNED};
+        "renamed_from", "first_name", "replace",  STAGES_LEARNED,    "skip_backlog"};
     const char *text = json_string_value(value);
     if (is_among(name, of_one_upload, COUNT(of_one_upload)))
         return "belongs to one upload; give it on the command line or in the request's manifest";

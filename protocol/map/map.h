@@ -218,6 +218,11 @@ struct map_lambda {
     struct map_former {
         uint64_t from_ns, registered_ns; /* registered_ns 0: it has replaced none */
         bool narrowed;
+        /* From BACKFILL_KEEPS_LEVEL on: the backfill also has those of them that are before its `from_ns`, and after
+         * this time. 0: it skips them. */
+        uint64_t after_ns;
+        /* The cursors before those, for a shard in which the former ones have not begun. registered_ns 0: none. */
+        uint64_t earlier_from_ns, earlier_registered_ns;
     } former;
     /* Of that backfill, resolved; see lambda_pins.h. NULL: none. */
     struct json_t *pins;
@@ -374,7 +379,9 @@ void map_lambda_cursor(const struct map_lambda *self, const struct map_backgroun
 /* Versions after this time are the lambda's events. */
 static inline uint64_t map_lambda_after(const struct map_lambda *self)
 {
-    return self->from_ns != 0 && !self->from_cancelled ? self->from_ns - 1 : self->registered_ns;
+    if (self->from_ns == 0 || self->from_cancelled)
+        return self->registered_ns;
+    return self->former.after_ns != 0 ? self->former.after_ns : self->from_ns - 1;
 }
 /* Frees what it points to. */
 void map_lambda_clear(struct map_lambda *self);

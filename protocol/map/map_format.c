@@ -295,6 +295,11 @@ static json_t *format_lambda(const struct map_lambda *lambda, uint32_t level)
         good = set(item, "former",
                    json_pack("{s:o, s:o, s:b}", "from_ns", number_text(lambda->former.from_ns), "registered_ns",
                              number_text(lambda->former.registered_ns), "narrowed", lambda->former.narrowed));
+    if (good && lambda->former.after_ns != 0)
+        good = set(item, "backlog",
+                   json_pack("{s:o, s:o, s:o}", "after_ns", number_text(lambda->former.after_ns), "from_ns",
+                             number_text(lambda->former.earlier_from_ns), "registered_ns",
+                             number_text(lambda->former.earlier_registered_ns)));
     if (good && lambda->pins != NULL)
         good = set(item, LAMBDA_PINS, json_deep_copy(lambda->pins));
     if (good && lambda->pins_until_ns != 0)

@@ -186,6 +186,17 @@ static enum sluice_status read_backgrounds(const struct map__reading *reading, c
     return status;
 }
 
+static enum sluice_status read_backlog(const struct map__reading *reading, const json_t *item, struct map_former *out)
+{
+    enum sluice_status status = map__number_of(reading, item, "a backlog", "after_ns", 1, UINT64_MAX, &out->after_ns);
+    if (status == SLUICE_OK)
+        status = map__number_of(reading, item, "a backlog", "from_ns", 0, UINT64_MAX, &out->earlier_from_ns);
+    if (status == SLUICE_OK)
+        status =
+            map__number_of(reading, item, "a backlog", "registered_ns", 0, UINT64_MAX, &out->earlier_registered_ns);
+    return status;
+}
+
 static enum sluice_status read_incomplete(const struct map__reading *reading, json_t *list, struct map_lambda *lambda)
 {
     const char *from, *to, *gap;
@@ -289,6 +300,8 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     if (status == SLUICE_OK && former != NULL)
         status = map__number_of(reading, former, "a backfill", "registered_ns", 1, UINT64_MAX,
                                 &lambda->former.registered_ns);
+    if (status == SLUICE_OK && json_object_get(item, "backlog") != NULL)
+        status = read_backlog(reading, json_object_get(item, "backlog"), &lambda->former);
     lambda->former.narrowed = json_is_true(json_object_get(former, "narrowed"));
     lambda->from_cancelled = json_is_true(json_object_get(item, "from_cancelled"));
     lambda->pins = json_incref(json_object_get(item, LAMBDA_PINS));

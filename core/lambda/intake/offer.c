@@ -6,6 +6,7 @@
 #include "core/base/crc.h"
 #include "core/lambda/intake/intake__.h"
 #include "protocol/lambda/backfill.h"
+#include "protocol/lambda/waiting.h"
 
 static void push(struct lambda_feed *feed, struct lambda__item *item)
 {
@@ -162,13 +163,21 @@ enum lambda__offered lambda__feed_refuse(struct lambda_feed *feed)
     return LAMBDA__NO_ROOM;
 }
 
+/* A backfill does not repeat replays. An event that a restore has queued has no other record, so it stays if it waits.
+ */
+static bool is_old_replay(const struct lambda_feed *feed, const struct version *version)
+{
+    return version->time <= feed->backfill_to &&
+           !(feed->backfill.waiting != 0 && version->revision >= feed->backfill.waiting &&
+             resume_is_key(version->key, version->key_size));
+}
+
 enum lambda__offered lambda__feed_offer(struct lambda_feed *feed, const struct lambda__offer *offer)
 {
     const struct version *version = offer->version;
     const bool timer = offer->fired != NULL, replays = !timer && wire_key_internal(version->key, version->key_size);
     ASSERT(!atomic_load(&feed->stopped));
-    /* A backfill does not repeat old replays. */
-    if (replays && (feed->serving->placement == LAMBDA_ALL || version->time <= feed->backfill_to ||
+    if (replays && (feed->serving->placement == LAMBDA_ALL || is_old_replay(feed, version) ||
                     !lambda__asks_replay(feed->serving, version)))
         return LAMBDA__PASSED;
     struct lambda *lambda = timer ? offer->fired : receiver(feed, version, replays);

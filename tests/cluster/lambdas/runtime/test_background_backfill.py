@@ -206,13 +206,15 @@ def test_the_gap_of_a_backfill_outlasts_its_turn(tmp_path):
         assert "incomplete" not in status(cluster, "gaps")["backfill"]
 
 
-def test_a_plain_backfill_tells_every_client_what_it_drops(cluster, tmp_path):
+def test_skipping_a_backlog_tells_every_client_what_it_drops(cluster, tmp_path):
     times = start_stuck_range(cluster, tmp_path, "ends")
     assert start_range(cluster, "ends", times[0], times[0]).status == 200
-    assert "of 2 unfinished backfills" in cluster.cli("lambda", "set", "ends", "--from", "now").stderr
+    assert "--skip-backlog" in cluster.cli("lambda", "set", "ends", "--from", "now", status=1).stderr
+    assert "needs that" in cluster.cli("lambda", "set", "ends", "--skip-backlog", status=1).stderr
+    assert "of 2 unfinished backfills" in cluster.cli("lambda", "set", "ends", "--from", "now", "--skip-backlog").stderr
 
     def start_at(time_ns):
-        response = cluster.http().call("PATCH", "/v1/lambdas/ends", json.dumps({"from": time_ns}), Content_Type="application/json")
+        response = cluster.http().call("PATCH", "/v1/lambdas/ends", json.dumps({"from": time_ns, "skip_backlog": True}), Content_Type="application/json")
         assert response.status == 200
         return response.json.get("warning", "")
     finish(cluster, "ends")
@@ -224,10 +226,10 @@ def test_a_plain_backfill_tells_every_client_what_it_drops(cluster, tmp_path):
     assert start_at(str(time.time_ns())) == ""
     cluster.cli("lambda", "disable", "ends")
     with pytest.warns(Warning, match="of its backlog"):
-        sluice.Client(cluster.url).put_lambda(tmp_path / "ends.py", config={"edition": 1}, start=time.time_ns())
+        sluice.Client(cluster.url).put_lambda(tmp_path / "ends.py", config={"edition": 1}, start=time.time_ns(), skip_backlog=True)
 
 
-def test_a_graph_says_when_the_backfill_of_a_vertex_drops_events(cluster, tmp_path):
+def test_the_backfill_of_a_vertex_keeps_earlier_waiting_events(cluster, tmp_path):
     install(cluster, tmp_path, "staged", 1, "--for-graphs")
 
     def apply(**backfill):
@@ -237,7 +239,37 @@ def test_a_graph_says_when_the_backfill_of_a_vertex_drops_events(cluster, tmp_pa
     assert "warning" not in apply()
     stuck = put(cluster, "staged/a", b"old")["time_ns"]
     wait_status(cluster, "drops.v", lambda now: now["failures"] > 0)
-    assert "warning: vertex v: a backfill without an end" in apply(**{"from": str(int(stuck) + 1)})
+    assert "warning" not in apply(**{"from": str(int(stuck) + 1), "config": {"edition": 2}})
+    assert runs(cluster, 2, "staged/", 1) == [1]
+
+
+@pytest.mark.parametrize("manifest", [{}, pytest.param({"in_order": False}, marks=pytest.mark.deep)])
+def test_a_plain_backfill_keeps_earlier_waiting_events_and_repeats_no_others(cluster, tmp_path, manifest):
+    name = f"keeps{len(manifest)}"
+    install(cluster, tmp_path, name, 1, stuck="old")
+    for value in b"new", b"old", b"new":
+        last = put(cluster, f"{name}/a", value)["time_ns"]
+    wait_status(cluster, name, lambda now: now["failures"] > 0)
+    client = sluice.Client(cluster.url)
+    client.set_lambda(name, start=int(last), config={"edition": 2}, **manifest)
+    assert runs(cluster, 2, name, 2) == [2, 3]
+    put(cluster, f"{name}/a")
+    runs(cluster, 2, name, 3)
+    client.set_lambda(name, start=time.time_ns(), config={"edition": 3})
+    put(cluster, f"{name}/a")
+    assert runs(cluster, 3, name, 1) == [5]
+
+
+def test_a_disabled_lambda_keeps_its_backlog_through_two_backfills(cluster, tmp_path):
+    install(cluster, tmp_path, "twice", 1)
+    put(cluster, "twice/a")
+    runs(cluster, 1, "twice", 1)
+    cluster.cli("lambda", "disable", "twice")
+    put(cluster, "twice/a")
+    for edition in 2, 3:
+        sluice.Client(cluster.url).set_lambda("twice", start=time.time_ns(), config={"edition": edition})
+    cluster.cli("lambda", "enable", "twice")
+    assert runs(cluster, 3, "twice", 1) == [2]
 
 
 def test_a_range_does_not_hide_an_unfinished_backfill_in_order(cluster, tmp_path):
@@ -262,9 +294,21 @@ def test_after_a_restore_a_cancellation_says_how_to_stop_the_rest(tmp_path):
         target.cli("restore", tmp_path / "backup")
         wait_status(target, "rest", lambda now: now["queued"] == 1)
         assert "stopped nothing" in target.cli("lambda", "cancel-backfill", "rest").stderr
-        assert "of its backlog" in target.cli("lambda", "set", "rest", "--from", "now").stderr
+        assert "of its backlog" in target.cli("lambda", "set", "rest", "--from", "now", "--skip-backlog").stderr
         put(target, "rest/a", b"new")
         assert runs(target, 1, "rest", 2) == [5, 7]
+
+
+@pytest.mark.deep
+def test_a_plain_backfill_keeps_the_waiting_events_of_a_restore(tmp_path):
+    with Cluster(nodes=1) as source, Empty(nodes=1) as target:
+        install(source, tmp_path, "rest", 1, stuck="old")
+        put(source, "rest/a", b"old")
+        source.cli("backup", tmp_path / "backup")
+        target.cli("restore", tmp_path / "backup")
+        wait_status(target, "rest", lambda now: now["queued"] == 1)
+        target.cli("lambda", "set", "rest", "--from", "now", "--config", '{"edition": 2}')
+        assert runs(target, 2, "rest", 1) == [1]
 
 
 def test_a_command_does_not_take_an_earlier_cancellation_for_its_own(cluster, tmp_path):
