@@ -1303,7 +1303,7 @@ paths:
       summary: Stores points, as InfluxDB 1 does. It responds with 503 in place of 429.
       description: >-
         A bulk write; see docs/guides/influxdb.md. The body may have `Content-Encoding: gzip` and any content type. In
-        this query, `+` is a space. After a bad line, the response is 400, and the other points are stored.
+        this query, `+` is a space. If some points are refused, the response is 400, and the others are stored.
       security: [{}, {bearer: []}, {influxHeader: []}, {influxBasic: []}, {influxQuery: []}]
       parameters:
         - {name: db, in: query, required: true, description: "The prefix of the keys, without a slash at either end.", schema: {type: string}, example: farm}
@@ -1326,7 +1326,6 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/TriggerPool"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
@@ -1342,10 +1341,10 @@ paths:
       summary: Stores points, as InfluxDB 2 does.
       description: >-
         A bulk write; see docs/guides/influxdb.md. The body may have `Content-Encoding: gzip` and any content type. In
-        this query, `+` is a space. After a bad line, the response is 400, and the other points are stored.
+        this query, `+` is a space. If some points are refused, the response is 400, and the others are stored.
       security: [{}, {bearer: []}, {influxHeader: []}, {influxBasic: []}, {influxQuery: []}]
       parameters:
-        - {name: bucket, in: query, required: true, description: "The prefix of the keys, without a slash at either end.", schema: {type: string}, example: farm}
+        - {name: bucket, in: query, required: true, description: "The prefix of the keys. A final `/` or `/autogen` is ignored.", schema: {type: string}, example: farm}
         - {name: org, in: query, description: Ignored., schema: {type: string}}
         - {name: orgID, in: query, description: Ignored., schema: {type: string}}
         - $ref: "#/components/parameters/PointUser"
@@ -1365,7 +1364,6 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/TriggerPool"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
         "415": {$ref: "#/components/responses/UnsupportedMedia"}
@@ -1381,8 +1379,25 @@ paths:
       operationId: influxPing
       summary: The liveness probe of InfluxDB's clients.
       security: []
+      parameters:
+        - {name: verbose, in: query, description: "Unless it is empty, `0` or `false`, the response is that of `/health`.", schema: {type: string}}
+        - {name: wait_for_leader, in: query, description: Ignored., schema: {type: string}}
+        - $ref: "#/components/parameters/PointUser"
       responses:
+        "200": {$ref: "#/components/responses/InfluxHealth"}
         "204": {description: The gateway is running., headers: {X-Influxdb-Version: {description: The version of Sluice., required: true, schema: {type: string}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+
+  /health:
+    get:
+      tags: [influxdb]
+      operationId: influxHealth
+      summary: The liveness probe of InfluxDB 2's clients.
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/InfluxHealth"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
@@ -3398,6 +3413,7 @@ components:
     Busy: {description: "Backpressure (`busy`), or a quota's request rate is exceeded (`rate_limited`). Nothing was applied; retry later.", headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Unavailable: {description: No quorum is reachable. Nothing was applied., headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}, content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Deadline: {description: "The timeout expired (`deadline_exceeded`), or it is unknown whether the write was applied (`outcome_unknown`).", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
+    InfluxHealth: {description: The gateway is running., content: {application/json: {schema: {type: object, required: [name, status, version], properties: {name: {type: string}, message: {type: string}, status: {enum: [pass]}, checks: {type: array, items: {type: object}}, version: {type: string}}}}}}
     StorageFull: {description: "The disk, or the memory for volatile pools, is full (`storage_full`), or the write would exceed a quota (`quota_exceeded`). Nothing was applied.", content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
 
   # Two spellings serve client generators. Some take an allOf of one reference for an alias and drop the properties beside

@@ -54,9 +54,13 @@ static bool take(bool *due)
 /* False: the bulk write has ended. Current values are restated after an error too. */
 static bool start_round(struct bulk *self)
 {
+    if (take(&self->must_omit))
+        bulk__omit_refused(self);
     const bool pending = needs_round(self);
     self->interrupted = false;
-    if (pending && take(&self->must_compare))
+    if (pending && take(&self->must_find_late))
+        bulk__each_key(self, bulk__find_late);
+    else if (pending && take(&self->must_compare))
         bulk__compare(self);
     else if (pending && take(&self->must_plan))
         bulk__each_key(self, bulk__plan);
@@ -150,7 +154,15 @@ void sluice_put_many(struct sluice_client *client, const struct sluice_put_many 
 void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
                    struct sluice_bulk_losses *losses, sluice_done done, void *arg)
 {
+    sluice__import_each(client, request, flags, losses, NULL, done, arg);
+}
+
+void sluice__import_each(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
+                         struct sluice_bulk_losses *losses, struct bulk_refusals *refusals, sluice_done done, void *arg)
+{
     *request->result = (struct sluice_bulk_result){0};
+    if (refusals != NULL)
+        *refusals = (struct bulk_refusals){0};
     if (losses != NULL)
         losses->left_out = losses->displaced = losses->replaced = losses->conflicts = 0;
     struct bulk *self = task__create(client, sizeof(*self), &request->call, done, arg);
@@ -158,6 +170,7 @@ void sluice_import(struct sluice_client *client, const struct sluice_put_many *r
         return;
     self->task.deinit = deinit;
     self->request = *request;
+    self->refusals = refusals;
     self->evicts = (flags & SLUICE_IMPORT_EVICT) != 0;
     self->replaces = (flags & SLUICE_IMPORT_REPLACE) != 0;
     self->losses = losses != NULL ? losses : &self->unreported;

@@ -2,7 +2,7 @@
 #ifndef CLIENT_BULK___H
 #define CLIENT_BULK___H
 
-#include "api/sluice_bulk.h"
+#include "client/bulk/refusals.h"
 #include "client/objects/write__.h"
 #include "protocol/backdated.h"
 #include "protocol/bulk.h"
@@ -17,7 +17,7 @@
     "986"
 #define BULK_OVERLOADED_TEXT "the client is overloaded or closing; try again"
 
-enum bulk_state { BULK_PENDING, BULK_DONE, BULK_OMITTED /* a duplicate within this call, or left out */ };
+enum bulk_state { BULK_PENDING, BULK_DONE, BULK_OMITTED /* a duplicate within this call, left out, or refused */ };
 
 struct bulk_record {
     const struct sluice_operation *put;
@@ -86,6 +86,12 @@ struct bulk_key {
     uint64_t uncounted;            /* stored records that are backdated or supersede others */
     bool has_planned, has_covered; /* its room and its coverage, once */
     struct bulk_plan plan;
+    /* For refusals.c. */
+    bool is_suspect;                          /* it was in a refused command, so its next record goes alone */
+    const struct bulk_record *refused_from;   /* this record and the later ones are to be left out; NULL: none */
+    uint64_t refused_until;                   /* so are those up to this event time */
+    uint64_t late_until, timely_from, probed; /* the event times of a search for late records; late_until 0: none */
+    const struct bulk_key *late_with;         /* the key whose search covers this one */
 };
 
 /* The records of one shard. */
@@ -94,6 +100,8 @@ struct bulk_lane {
     uint32_t shard;
     uint32_t refusals; /* earlier rounds that ended for lack of space */
     bool refused;      /* so does this one */
+    bool is_volatile;
+    uint32_t late_rounds; /* that ended at a late record */
     struct bulk_record *unsent;
     struct bulk_restatements *restatements; /* not sent yet, or NULL */
     size_t cost_in_flight, bytes_in_flight;
@@ -115,6 +123,7 @@ struct bulk {
     struct sluice_put_many request;
     bool evicts, replaces;
     struct sluice_bulk_losses *losses, unreported;
+    struct bulk_refusals *refusals; /* NULL: a refused record fails the call */
     char *subject;
     struct bytes identity; /* a record's position, then the idempotency key */
     struct bulk_record *records;
@@ -125,6 +134,7 @@ struct bulk {
     uint64_t batches;                                       /* commands built so far */
     uint64_t done_before;                                   /* records that were done when this round began */
     bool interrupted;                                       /* this round sends no more */
+    bool must_omit, must_find_late;                         /* see refusals.c */
     bool must_compare, must_plan, must_restate, must_count; /* rounds that are due, in this order */
     bool must_flush, restates_singly;                       /* see restatements.c */
     bool has_compared, has_count_limit;
@@ -149,6 +159,20 @@ void bulk__call_ended(struct bulk *self);
 
 /* For job__later: fails below the cluster level of corrections. */
 void bulk__check_corrections(struct job *job);
+
+/* refusals.c. Without self->refusals, these three fail the bulk write, and return false. Otherwise they leave out
+ * pending records, none of which may be in flight: one, all of a key, or its backdated records and corrections. */
+bool bulk__refuse(struct bulk *self, struct bulk_record *record, enum sluice_status status, const char *why);
+bool bulk__refuse_key(struct bulk_key *key, enum sluice_status status, const char *why);
+void bulk__refuse_past(struct bulk_key *key, const struct bulk_record *cause, const char *why);
+/* Does the bulk write continue with other keys after this error? */
+bool bulk__can_skip(const struct bulk_key *key, enum sluice_status status);
+/* Notes a refused command. `for_age`: the key's older records would be refused too; otherwise its later ones would. */
+void bulk__note_refused(struct bulk_record *first, bool for_age, const char *why);
+/* Between two rounds. */
+void bulk__omit_refused(struct bulk *self);
+/* For bulk__each_key. */
+bool bulk__find_late(struct bulk_key *key);
 
 /* records.c. Needs the cluster map. */
 void bulk__group(struct bulk *self);

@@ -198,11 +198,14 @@ static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct bulk_reader *reader = arg;
     struct bulk *self = reader->bulk;
+    struct bulk_key *key = self->sorted[reader->at]->key;
     /* Seeing too few versions is safe: the put's condition then fails again. */
     if (answer->status == SLUICE_OK || answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_GONE)
         merge_page(self, reader, answer);
-    else
+    else if (!bulk__can_skip(key, answer->status))
         (void)bulk__fail(self, self->sorted[reader->at], answer->status, answer->detail);
+    else if (bulk__refuse_key(key, answer->status, answer->detail))
+        take_span(self, reader);
     bulk__call_ended(self);
 }
 

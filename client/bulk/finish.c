@@ -45,7 +45,8 @@ bool bulk__put_copy(const struct task *task, const struct sluice_object *source,
     return write__bulk(task->client, &write, done, arg) != 0;
 }
 
-/* NOT_CURRENT: another writer has followed the backdated versions with a current value. */
+/* NOT_CURRENT: another writer has followed the backdated versions with a current value. Reads find the current value
+ * also if its restatement is refused. */
 static void on_restated(void *arg, const struct sluice_answer *answer)
 {
     struct bulk_key *key = arg;
@@ -53,7 +54,7 @@ static void on_restated(void *arg, const struct sluice_answer *answer)
     if (status == SLUICE_BUSY && clock_monotonic_ns() < key->bulk->task.deadline_ns) {
         key->bulk->must_restate = true;
     } else if (status == SLUICE_OK || status == SLUICE_GONE || status == BULK_NOT_CURRENT ||
-               status == SLUICE_NOT_FOUND || status == SLUICE_DELETED) {
+               status == SLUICE_NOT_FOUND || status == SLUICE_DELETED || bulk__can_skip(key, status)) {
         key->backdated = 0;
         task__renew(&key->bulk->task);
     } else {
@@ -99,7 +100,7 @@ static void on_oldest(void *arg, const struct sluice_answer *answer)
 {
     struct bulk_key *key = arg;
     const uint64_t excess = key->written - key->count_limit;
-    if (answer->status != SLUICE_OK && answer->status != SLUICE_NOT_FOUND)
+    if (answer->status != SLUICE_OK && answer->status != SLUICE_NOT_FOUND && !bulk__can_skip(key, answer->status))
         (void)bulk__fail(key->bulk, key->records, answer->status, answer->detail);
     else if (answer->object_count > 0 && answer->objects->version <= excess + 1)
         key->bulk->losses->displaced += MIN(key->stored_past, excess);

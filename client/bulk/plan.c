@@ -77,7 +77,7 @@ static void handle_unmarkable(struct bulk_key *key, const struct bulk_record *ca
     }
     (void)snprintf(detail, sizeof(detail), "%s%s", why,
                    key->bulk->replaces ? "" : "; the option evict stores all records and makes the last one current");
-    (void)bulk__fail(key->bulk, cause, SLUICE_UNPROCESSABLE, detail);
+    bulk__refuse_past(key, cause, detail);
 }
 
 bool bulk__will_replace(const struct bulk_key *key, uint64_t time)
@@ -111,9 +111,10 @@ bool bulk__has_versions(struct bulk_key *key, const struct sluice_answer *answer
     if (answer->status == SLUICE_OK || answer->status == SLUICE_GONE || answer->status == SLUICE_NOT_FOUND)
         key->bulk->must_plan = true;
     else if (answer->status == SLUICE_CORRUPT) /* the shard would refuse the write with this status too */
-        (void)bulk__fail(key->bulk, key->records, SLUICE_UNPROCESSABLE,
-                         "an index record of this key is corrupt; use another key, wait for its repair from another "
-                         "replica, or restore a backup");
+        (void)bulk__refuse_key(
+            key, SLUICE_UNPROCESSABLE,
+            "an index record of this key is corrupt; use another key, wait for its repair from another "
+            "replica, or restore a backup");
     else
         (void)bulk__fail(key->bulk, key->records, answer->status, answer->detail);
     bulk__key_done(key);

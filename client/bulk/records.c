@@ -1,6 +1,7 @@
 /* Groups the records of a bulk write by key, shard and event time. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/bulk/bulk__.h"
 #include "protocol/fnv.h"
@@ -68,7 +69,7 @@ size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored, bool 
         stored = replaces ? 1 : stored + 1;
         replaces = false;
         if (record->ties >= BULK_TIES_MAX)
-            (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, too_many_ties);
+            (void)bulk__refuse(self, record, SLUICE_UNPROCESSABLE, too_many_ties);
     }
     return end;
 }
@@ -104,9 +105,13 @@ static void keep_last_run(struct bulk *self, size_t first, size_t end)
 
 static bool drop_duplicates(struct bulk *self, size_t first)
 {
-    const size_t end = bulk__ties_end(self, first);
-    if (end - first > BULK_TIES_MAX)
-        return bulk__fail(self, self->sorted[first + BULK_TIES_MAX], SLUICE_UNPROCESSABLE, too_many_ties);
+    size_t end = bulk__ties_end(self, first);
+    if (self->sorted[first]->state != BULK_PENDING) /* it is refused, and so are its ties */
+        return true;
+    for (size_t i = first + BULK_TIES_MAX; i < end; i++)
+        if (!bulk__refuse(self, self->sorted[i], SLUICE_UNPROCESSABLE, too_many_ties))
+            return false;
+    end = MIN(end, first + BULK_TIES_MAX);
     if (self->replaces) {
         keep_last_run(self, first, end);
         return true;
@@ -127,12 +132,13 @@ static bool find_lane(struct bulk *self, struct bulk_record *record)
     if (pool == NULL || route == NULL)
         return bulk__fail(self, record, SLUICE_UNAVAILABLE, "no live pool holds the key; try again");
     if (pool->kind == MAP_POOL_TRIGGER)
-        return bulk__fail(self, record, SLUICE_TRIGGER_POOL, "the key is in a trigger pool, which stores nothing");
+        return bulk__refuse_key(record->key, SLUICE_TRIGGER_POOL, "the key is in a trigger pool, which stores nothing");
     size_t i = 0;
     while (i < self->lane_count && self->lanes[i].shard != route->id)
         i++;
     if (i == self->lane_count)
-        self->lanes[self->lane_count++] = (struct bulk_lane){.bulk = self, .shard = route->id};
+        self->lanes[self->lane_count++] =
+            (struct bulk_lane){.bulk = self, .shard = route->id, .is_volatile = pool->kind == MAP_POOL_VOLATILE};
     record->key->lane = &self->lanes[i];
     record->key->count_limit = map_key_limits(pool, record->put->key, record->put->key_size).count;
     self->must_count = self->has_count_limit |= record->key->count_limit != 0;
@@ -230,11 +236,10 @@ void bulk__group(struct bulk *self)
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
         if (record->guarded && !bulk__can_restate(record)) /* a refusal must precede the first write */
             self->must_compare = self->must_plan = true;
-        if (self->replaces && !record->guarded) {
-            (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
-                             "the option replace needs records with event times, and takes no H.264 or H.265 frames");
+        if (self->replaces && !record->guarded &&
+            !bulk__refuse(self, record, SLUICE_UNPROCESSABLE,
+                          "the option replace needs records with event times, and takes no H.264 or H.265 frames"))
             return;
-        }
     }
     if (!assign_keys(self))
         return;

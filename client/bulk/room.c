@@ -50,7 +50,7 @@ static void handle_no_room(struct bulk_key *key, size_t at)
                    "the pool keeps %" PRIu64 " versions of %.*s and has room for %" PRIu64
                    " older records or replacements, so more " BULK_EVICTS_TEXT,
                    key->count_limit, (int)MIN(record->put->key_size, 80), record->put->key, plan->room);
-    (void)bulk__fail(key->bulk, record, SLUICE_UNPROCESSABLE, why);
+    bulk__refuse_past(key, record, why);
 }
 
 /* The ceiling includes the spare room, so that a live writer does not invalidate every plan. */

@@ -45,7 +45,7 @@ static bool joins_batch(const struct bulk *self, const struct bulk_record *first
 {
     return record != NULL && record->key->batch != self->batches && first->sent_cost < BULK_BATCH_MAX &&
            first->sent_bytes + record_bytes(record) <= BATCH_BYTES && !needs_identity(self, first) &&
-           !needs_identity(self, record);
+           !needs_identity(self, record) && !first->key->is_suspect && !record->key->is_suspect;
 }
 
 /* self->labels has space for a whole batch, and so does not move. */
@@ -164,20 +164,36 @@ static void fill_window(struct bulk *self, struct bulk_lane *lane)
 
 /* The next round skips the stored records, and lets the others displace older readings. The one after it also leaves
  * out those that precede their keys' trimmed histories. */
-static void note_no_room(struct bulk *self, const struct bulk_record *record, const char *limit)
+static void note_no_room(struct bulk *self, struct bulk_record *first, const struct bulk_record *record,
+                         const char *limit)
 {
     struct bulk_lane *lane = record->key->lane;
     char why[CLIENT_DETAIL_BYTES];
     lane->refused = true;
     self->must_compare |= !self->has_compared;
-    self->must_plan |= lane->refusals > 0;
+    self->must_plan |= lane->refusals == 1;
     if (lane->refusals < 2)
         return;
     (void)snprintf(why, sizeof(why), "%s, so the record " BULK_EVICTS_TEXT, limit);
-    (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
+    if (self->refusals != NULL)
+        bulk__note_refused(first, true, why);
+    else
+        (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
 }
 
-static void note_refusal(struct bulk *self, const struct bulk_record *first, const struct sluice_answer *answer)
+static void note_late(struct bulk *self, const struct bulk_record *record)
+{
+    if (self->refusals == NULL) {
+        (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
+                         "the event time is older than the pool's lateness allows; the option backfill stores it all "
+                         "the same, and changes results that were final");
+        return;
+    }
+    record->key->late_until = MAX(record->key->late_until, record->time);
+    self->must_find_late = true;
+}
+
+static void note_refusal(struct bulk *self, struct bulk_record *first, const struct sluice_answer *answer)
 {
     const struct bulk_record *record = first;
     for (uint32_t i = 0; answer->object_count > 0 && i < MIN(answer->objects->operation, first->sent_count - 1); i++)
@@ -191,11 +207,11 @@ static void note_refusal(struct bulk *self, const struct bulk_record *first, con
     else if (answer->status == BULK_NOT_CURRENT)
         self->must_plan = true;
     else if (answer->status == BULK_NO_ROOM)
-        note_no_room(self, record, answer->detail);
+        note_no_room(self, first, record, answer->detail);
     else if (answer->status == BULK_LATE)
-        (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
-                         "the event time is older than the pool's lateness allows; the option backfill stores it all "
-                         "the same, and changes results that were final");
+        note_late(self, record);
+    else if (bulk__can_skip(first->key, answer->status))
+        bulk__note_refused(first, false, answer->detail);
     else if (answer->status != BULK_OUT_OF_TURN && answer->status != SLUICE_BUSY)
         (void)bulk__fail(self, record, answer->status, answer->detail);
 }
@@ -208,6 +224,7 @@ static void note_stored(struct bulk *self, struct bulk_record *record, const str
     record->stored = true;
     self->losses->replaced += record->replaces ? record->ties : 0;
     key->stored++;
+    key->is_suspect = false;
     if (record->backdated)
         key->backdated = version != NULL ? MAX(key->backdated, version->version) : UINT64_MAX;
     const bool counts = !record->backdated && !(record->replaces && record->ties > 0);
@@ -250,8 +267,11 @@ static void on_written(void *arg, const struct sluice_answer *answer)
 void bulk__send(struct bulk *self)
 {
     for (size_t i = 0; i < self->lane_count; i++)
-        self->lanes[i] = (struct bulk_lane){
-            .bulk = self, .shard = self->lanes[i].shard, .refusals = self->lanes[i].refusals + self->lanes[i].refused};
+        self->lanes[i] = (struct bulk_lane){.bulk = self,
+                                            .shard = self->lanes[i].shard,
+                                            .is_volatile = self->lanes[i].is_volatile,
+                                            .late_rounds = self->lanes[i].late_rounds,
+                                            .refusals = self->lanes[i].refusals + self->lanes[i].refused};
     for (size_t i = self->request.record_count; i-- > 0;) {
         struct bulk_record *record = &self->records[i];
         if (record->state != BULK_PENDING)

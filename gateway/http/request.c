@@ -477,7 +477,7 @@ static bool admit(struct request *request)
     size_t size = 0;
     const char *authorization = request->headers.authorization, *ticket = find_ticket(&request->target, &size);
     bool admitted = ticket != NULL ? service_admit_ticket(call, ticket, size)
-                    : influx__is_write(request)
+                    : influx__takes_password(request)
                         ? influx__admit(request)
                         : service_admit(call, authorization, authorization != NULL ? strlen(authorization) : 0);
     /* What reads the target from here on sees only separators. */

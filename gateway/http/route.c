@@ -44,6 +44,7 @@ static const struct endpoint special[] = {
     {.name = "influxWrite", .body = BODY_POINTS, .check = influx__check, .run = influx__run},
     {.name = "influxWriteV2", .body = BODY_POINTS, .check = influx__check, .run = influx__run},
     {.name = "influxPing", .run = influx__ping},
+    {.name = "influxHealth", .run = influx__health},
     {.name = "watch", .no_head = true, .check = watch__check, .run = watch__run},
     {.name = "appendToUpload", .body = BODY_CHUNKS, .check = upload__check, .run = upload__append},
     {.name = "backup", .no_head = true, .run = backup__run},

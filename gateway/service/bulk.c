@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/sluice_bulk.h"
 #include "client/admin/mirror.h"
+#include "client/bulk/refusals.h"
 #include "client/objects/lateness.h"
 #include "core/base/clock.h"
 #include "core/base/memory/buf.h"
@@ -42,10 +42,11 @@ struct bulk_stream {
     bool sending, starting, has_sent;
     bool unrepeatable; /* a record has neither an event time nor an idempotency key */
     uint64_t added, stored, skipped, charged, last_time, at_ns;
-    uint64_t left_out, displaced, replaced, conflicts, late;
+    uint64_t left_out, displaced, replaced, conflicts;
     uint64_t line; /* of the next record; 0: errors name records */
     struct sluice_bulk_result result;
     struct sluice_bulk_losses losses;
+    struct bulk_refusals refusals;
     struct bulk_rate rate;
     struct service_timer timer; /* armed while the first chunk waits for the rate */
     uint64_t stalled_ns;        /* since when it has got no token; 0: it does not wait */
@@ -156,6 +157,17 @@ bool bulk_stream_refuse(struct bulk_stream *self, enum sluice_status status, con
 
 static void send_next(struct bulk_stream *self);
 
+static void report_refusals(struct bulk_stream *self)
+{
+    const struct sluice_operation *put = (const struct sluice_operation *)self->first->puts.data + self->refusals.first;
+    self->refusals.why[bulk_cause_size(self->refusals.why)] = '\0';
+    self->options.refused(self->options.arg,
+                          &(struct bulk_refusal){.count = self->refusals.count,
+                                                 .line = number_of(self, self->first->start + self->refusals.first),
+                                                 .key = {put->key, put->key_size},
+                                                 .why = self->refusals.why});
+}
+
 static void on_stored(void *arg, const struct sluice_answer *answer)
 {
     struct bulk_stream *self = arg;
@@ -175,6 +187,8 @@ static void on_stored(void *arg, const struct sluice_answer *answer)
     self->has_sent = self->stored > 0 || sluice_status_http(answer->status) >= 500;
     if (answer->status != SLUICE_OK)
         (void)fail(self, position + self->result.failed, answer->status, answer->detail);
+    else if (self->refusals.count > 0)
+        report_refusals(self);
     drop_first(self);
     self->full--;
     send_next(self);
@@ -244,7 +258,8 @@ static void send_next(struct bulk_stream *self)
         self->sending = self->starting = self->has_sent = true;
         const uint32_t flags =
             (self->options.evict ? SLUICE_IMPORT_EVICT : 0) | (self->options.replace ? SLUICE_IMPORT_REPLACE : 0);
-        sluice_import(self->call->service->client, &request, flags, &self->losses, on_stored, self);
+        sluice__import_each(self->call->service->client, &request, flags, &self->losses,
+                            self->options.refused != NULL ? &self->refusals : NULL, on_stored, self);
         self->starting = false;
     }
 }
@@ -311,7 +326,7 @@ static bool append(struct bulk_stream *self, const struct sluice_operation *put)
 static bool note_readers(struct bulk_stream *self, const struct sluice_operation *put)
 {
     const struct withdrawn_range range = {put->object_time_ns, put->object_time_ns};
-    return !put->has_object_time || self->options.drops_late ||
+    return !put->has_object_time || self->options.refused != NULL ||
            outdated_note(&self->outdated, sluice__map(self->call->service->client), put->key, put->key_size, range) ||
            service_no_memory(self->call);
 }
@@ -321,19 +336,39 @@ void bulk_stream_set_line(struct bulk_stream *self, uint64_t line)
     self->line = line;
 }
 
-static bool must_drop(const struct bulk_stream *self, const struct sluice_operation *put)
+/* This spares the store the records that it would certainly refuse. */
+static bool is_timely(const struct bulk_stream *self, const struct sluice_operation *put)
 {
-    return self->options.drops_late && !self->options.backfill && put->has_object_time &&
-           sluice__is_late(self->call->service->client, put->key, put->key_size, put->object_time_ns);
+    return self->options.refused == NULL || self->options.backfill || !put->has_object_time ||
+           !sluice__is_late(self->call->service->client, put->key, put->key_size, put->object_time_ns) ||
+           service_refuse(self->call, SLUICE_INVALID, BULK_LATE_TEXT);
+}
+
+/* Reports why the call has refused a record. False: the cause must fail the stream. */
+static bool skip(struct bulk_stream *self, const struct sluice_operation *put)
+{
+    struct service_call *call = self->call;
+    const bool forbidden = call->status == SLUICE_FORBIDDEN;
+    if (self->options.refused == NULL ||
+        !(forbidden ? self->options.skips_forbidden
+                    : call->status == SLUICE_INVALID || call->status == SLUICE_TOO_LARGE))
+        return false;
+    self->options.refused(self->options.arg, &(struct bulk_refusal){.count = 1,
+                                                                    .line = self->line,
+                                                                    .key = {put->key, put->key_size},
+                                                                    .forbidden = forbidden,
+                                                                    .why = call->why});
+    call->status = SLUICE_OK;
+    return true;
 }
 
 bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, struct timestamp time)
 {
-    const bool allowed = self->status == SLUICE_OK && allow(self, put, time);
-    if (allowed && must_drop(self, put)) {
-        self->late++;
+    if (self->status != SLUICE_OK)
+        return false;
+    const bool allowed = allow(self, put, time) && is_timely(self, put);
+    if (!allowed && skip(self, put))
         return true;
-    }
     if (allowed && ends_chunk(self, put))
         close_chunk(self);
     if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put) || !note_readers(self, put))
@@ -359,11 +394,6 @@ size_t bulk_stream_backlog(const struct bulk_stream *self)
 bool bulk_stream_failed(const struct bulk_stream *self)
 {
     return self->status != SLUICE_OK;
-}
-
-uint64_t bulk_stream_late(const struct bulk_stream *self)
-{
-    return self->late;
 }
 
 uint64_t bulk_stream_left_out(const struct bulk_stream *self)

@@ -7,13 +7,23 @@
 
 struct bulk_stream;
 
+struct bulk_refusal {
+    uint64_t count; /* of records; the other members describe the first one */
+    uint64_t line;
+    struct slice key;
+    bool forbidden;
+    const char *why;
+};
+
 struct bulk_options {
     bool backfill, evict, replace;
-    bool drops_late;             /* a record that is late already is counted, and does not fail the stream */
     bool deferred;               /* nothing is stored before bulk_stream_end */
     const char *idempotency_key; /* NULL: none */
     /* A chunk has been stored or has failed. Never called from within the functions below. */
     void (*progressed)(void *arg);
+    /* Not NULL: a refusal that concerns only some records is reported here, and does not fail the stream. */
+    void (*refused)(void *arg, const struct bulk_refusal *refusal);
+    bool skips_forbidden; /* that includes a key which the token may not write */
     void *arg;
 };
 
@@ -33,8 +43,7 @@ void bulk_stream_end(struct bulk_stream *self);
 /* The chunks that the store has, or that wait for it. */
 size_t bulk_stream_backlog(const struct bulk_stream *self);
 bool bulk_stream_failed(const struct bulk_stream *self);
-/* The records that were dropped as late, and those that the store has left out of full histories. */
-uint64_t bulk_stream_late(const struct bulk_stream *self);
+/* The records that the store has left out of full histories. */
 uint64_t bulk_stream_left_out(const struct bulk_stream *self);
 /* The error, or the counts as a document. It points into the stream. */
 struct sluice_answer bulk_stream_answer(struct bulk_stream *self);

@@ -139,6 +139,9 @@ const struct operation operation_table[] = {
      .parameters = TAKES({QUERY("bucket", TEXT), .required = true}, {QUERY("org", TEXT)}, {QUERY("orgID", TEXT)},
                          {QUERY("u", TEXT)}, POINTS)},
     {"influxPing", "GET", "/ping", NULL,
+     .scope = SCOPE_PUBLIC,
+     .parameters = TAKES({QUERY("verbose", TEXT)}, {QUERY("wait_for_leader", TEXT)}, {QUERY("u", TEXT)})},
+    {"influxHealth", "GET", "/health", NULL,
      .scope = SCOPE_PUBLIC},
 
     /* Removal. These have paths of their own, so that no DELETE with a mistyped or empty key becomes one. */

@@ -103,19 +103,39 @@ const char *influx__error_members(const struct request *request, const char *det
     return storage->failed ? NULL : (const char *)storage->out.data;
 }
 
-void influx__reply_no_content(struct request *request, uint64_t time_ns)
+/* Takes the document. NULL: the response has no body. */
+static void reply_success(struct request *request, struct emit *json, uint64_t time_ns)
 {
-    struct MHD_Response *response = MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT);
+    struct MHD_Response *response = json != NULL ? reply__json_response(json, "application/json")
+                                                 : MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT);
     if (response != NULL) {
         reply__header(response, "X-Influxdb-Build", "Sluice");
         reply__header(response, "X-Influxdb-Version", SLUICE_RELEASE);
     }
     if (response != NULL && time_ns != 0)
         reply__time(response, time_ns);
-    reply__response(request, 204, response);
+    reply__response(request, json != NULL ? 200 : 204, response);
 }
 
+void influx__reply_no_content(struct request *request, uint64_t time_ns)
+{
+    reply_success(request, NULL, time_ns);
+}
+
+/* Devices send no point until one of these two checks has got the status 200. */
 void influx__ping(struct request *request)
 {
-    influx__reply_no_content(request, 0);
+    const char *verbose = service_text(&request->call, "verbose");
+    if (verbose == NULL || verbose[0] == '\0' || strcmp(verbose, "0") == 0 || strcmp(verbose, "false") == 0)
+        influx__reply_no_content(request, 0);
+    else
+        influx__health(request);
+}
+
+void influx__health(struct request *request)
+{
+    struct emit json = {0};
+    emit_text(&json, "{\"name\":\"sluice\",\"message\":\"the gateway is running\",\"status\":\"pass\",\"checks\":[],"
+                     "\"version\":\"" SLUICE_RELEASE "\"}");
+    reply_success(request, &json, 0);
 }

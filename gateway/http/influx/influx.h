@@ -1,4 +1,4 @@
-/* InfluxDB's write API: POST /write, POST /api/v2/write and GET /ping. For the loop's thread. */
+/* InfluxDB's write API: POST /write, POST /api/v2/write, GET /ping and GET /health. For the loop's thread. */
 #ifndef GATEWAY_HTTP_INFLUX_INFLUX_H
 #define GATEWAY_HTTP_INFLUX_INFLUX_H
 
@@ -28,5 +28,11 @@ unsigned influx__error_status(const struct request *request, unsigned http);
 const char *influx__error_members(const struct request *request, const char *detail, struct emit *storage);
 void influx__reply_no_content(struct request *request, uint64_t time_ns);
 void influx__ping(struct request *request);
+void influx__health(struct request *request);
+
+static inline bool influx__takes_password(const struct request *request)
+{
+    return influx__is_write(request) || request->endpoint->run == influx__ping;
+}
 
 #endif

@@ -4,8 +4,9 @@
  * 2. The text is split into points.
  * 3. Each point becomes a record of the bulk stream.
  *
- * A bad line is counted and left out, and the response names the first one. The others are stored, as in InfluxDB,
- * because its clients never resend a request that was answered with 400. */
+ * A point that the gateway or the store refuses is counted and left out, and the response is 400 and names the first
+ * one. The others are stored, as in InfluxDB: its clients discard a batch after 400, and would repeat it for ever after
+ * 403 or 507. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -46,8 +47,12 @@ struct points {
     size_t longest;       /* point so far, for which the request is charged */
     struct influx_point point;
 
-    uint64_t accepted, refused;
-    char first_refusal[320];
+    struct slice text; /* of that point, while the stream takes it */
+
+    uint64_t count, refused; /* of all points */
+    uint64_t first_refused_line;
+    char first_refusal[480];
+    bool forbidden; /* the token may not write one of them */
 };
 
 static void release(struct request *request)
@@ -64,10 +69,13 @@ static void release(struct request *request)
 
 /* --- Points --- */
 
-static void refuse_line(struct points *self, struct slice text, const char *why)
+static void note_refusal(struct points *self, uint64_t count, uint64_t line, struct slice text, const char *why)
 {
-    if (self->refused++ > 0)
+    const bool is_first = self->refused == 0 || line < self->first_refused_line;
+    self->refused += count;
+    if (!is_first)
         return;
+    self->first_refused_line = line;
     char quoted[QUOTED_BYTES_MAX + 1];
     const uint8_t *bytes = text.data;
     size_t size = text.size < QUOTED_BYTES_MAX ? text.size : QUOTED_BYTES_MAX;
@@ -75,8 +83,17 @@ static void refuse_line(struct points *self, struct slice text, const char *why)
         size--;
     for (size_t i = 0; i < size; i++)
         quoted[i] = (char)(bytes[i] < ' ' ? ' ' : bytes[i]);
-    (void)snprintf(self->first_refusal, sizeof(self->first_refusal), "line %" PRIu64 " ('%.*s%s'): %s", self->line,
-                   (int)size, quoted, size < text.size ? "..." : "", why);
+    (void)snprintf(self->first_refusal, sizeof(self->first_refusal), "line %" PRIu64 " ('%.*s%s'): %s", line, (int)size,
+                   quoted, size < text.size ? "..." : "", why);
+}
+
+/* The store's refusals come when the text of their lines is gone. */
+static void on_refused(void *arg, const struct bulk_refusal *refusal)
+{
+    struct points *self = arg;
+    const bool has_text = self->text.size > 0 && refusal->line == self->line;
+    self->forbidden |= refusal->forbidden;
+    note_refusal(self, refusal->count, refusal->line, has_text ? self->text : refusal->key, refusal->why);
 }
 
 static bool fail(struct points *self, enum sluice_status status, const char *why)
@@ -105,22 +122,10 @@ static bool store_point(struct points *self, struct slice text)
                                    .data = point->value.out.data,
                                    .data_size = point->value.out.size,
                                    .has_object_time = point->time_ns != 0};
-    const uint64_t bytes_max = self->request->call.service->options->value_bytes_max;
-    if (put.data_size > bytes_max) {
-        char why[96];
-        (void)snprintf(why, sizeof(why), "the fields are larger than the limit of %" PRIu64 " bytes as JSON",
-                       bytes_max);
-        refuse_line(self, text, why);
-        return true;
-    }
-    const uint64_t late = bulk_stream_late(self->stream);
-    if (!bulk_stream_add(self->stream, &put, (struct timestamp){point->time_ns, self->time_form}))
-        return false;
-    if (bulk_stream_late(self->stream) > late)
-        refuse_line(self, text, "the timestamp is older than the pool's lateness allows");
-    else
-        self->accepted++;
-    return true;
+    self->text = text;
+    const bool good = bulk_stream_add(self->stream, &put, (struct timestamp){point->time_ns, self->time_form});
+    self->text.size = 0;
+    return good;
 }
 
 static bool take_point(struct points *self, struct slice text)
@@ -136,8 +141,9 @@ static bool take_point(struct points *self, struct slice text)
     }
     if (status == SLUICE_MEMORY)
         return fail(self, status, NULL);
+    self->count += status != SLUICE_NOT_FOUND;
     if (status == SLUICE_INVALID)
-        refuse_line(self, text, why);
+        note_refusal(self, 1, self->line, text, why);
     return status != SLUICE_OK || store_point(self, text);
 }
 
@@ -219,6 +225,11 @@ static void end_text(struct points *self)
     self->ended = true;
     if (self->gzip != NULL && !gzip_is_complete(self->gzip))
         (void)fail(self, SLUICE_INVALID, "the gzip body is cut off");
+    const bool is_one_comment = self->line == 1 && self->splitter.section == INFLUX_COMMENT;
+    if (is_one_comment)
+        (void)fail(self, SLUICE_INVALID,
+                   "the whole body is one comment, because it has no line break; `curl -d @FILE` removes them, so use "
+                   "--data-binary");
     if (!bulk_stream_failed(self->stream) && take_partial(self))
         bulk_stream_end(self->stream);
 }
@@ -233,12 +244,13 @@ static void reply(struct points *self)
     else if (self->refused + left_out == 0)
         influx__reply_no_content(self->request, answer.at_ns);
     else
-        reply__problem(self->request, SLUICE_INVALID,
-                       "partial write: %s. Points refused: %" PRIu64 "; stored: %" PRIu64,
-                       self->refused > 0 ? self->first_refusal
-                                         : "points are older than the readings that fill their key's history, by the "
-                                           "pool's retention",
-                       self->refused + left_out, self->accepted - left_out);
+        reply__problem_as(self->request, self->forbidden ? SLUICE_FORBIDDEN : SLUICE_INVALID, 400,
+                          "partial write: %s. Points refused: %" PRIu64 "; stored: %" PRIu64,
+                          self->refused > 0
+                              ? self->first_refusal
+                              : "points are older than the readings that fill their key's history, by the "
+                                "pool's retention",
+                          self->refused + left_out, self->count - self->refused - left_out);
 }
 
 static void on_progress(void *arg)
@@ -288,6 +300,14 @@ static const char *setting(const struct service_call *call, const char *name)
     return text != NULL && text[0] != '\0' ? text : NULL;
 }
 
+/* The length of a bucket's name without the default retention policy. */
+static size_t bucket_size(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    const bool is_default = slash != NULL && (slash[1] == '\0' || strcmp(slash + 1, "autogen") == 0);
+    return is_default ? (size_t)(slash - name) : strlen(name);
+}
+
 /* InfluxDB's own name for the bucket of a database and a retention policy is DATABASE/POLICY. */
 static bool read_database(struct points *self, struct service_call *call)
 {
@@ -296,8 +316,9 @@ static bool read_database(struct points *self, struct service_call *call)
     if (name == NULL)
         return service_refuse(call, SLUICE_INVALID, "%s is missing: the prefix of the points' keys", parameter);
     const bool nested = policy != NULL && strcmp(policy, "autogen") != 0;
-    const size_t size = (size_t)snprintf(self->database, sizeof(self->database), "%s%s%s", name, nested ? "/" : "",
-                                         nested ? policy : "");
+    const size_t name_size = strcmp(parameter, "bucket") == 0 ? bucket_size(name) : strlen(name);
+    const size_t size = (size_t)snprintf(self->database, sizeof(self->database), "%.*s%s%s", (int)name_size, name,
+                                         nested ? "/" : "", nested ? policy : "");
     const char *why = name[0] == '/' ? "it must not begin with a slash" : text_key_error(self->database, size);
     return why == NULL ||
            service_refuse(call, SLUICE_INVALID, "%s%s must be valid as a key: %s", parameter, nested ? "/rp" : "", why);
@@ -339,16 +360,22 @@ bool influx__check(struct request *request)
     self->line = 1;
     request->state = self;
     request->release = release;
-    const struct bulk_options options = {.backfill = service_flag(call, "backfill"),
+    if (!read_database(self, call) || !read_precision(self, call) || !read_headers(self, request))
+        return request__passed(request, false);
+    const bool backfill = service_flag(call, "backfill");
+    /* With a token for another database, a collector should keep its points until the user has corrected that. */
+    const bool token_fits =
+        auth_reaches_into(call->subject, backfill ? AUTH_ADMIN : AUTH_WRITE, self->database, strlen(self->database));
+    const struct bulk_options options = {.backfill = backfill,
                                          .evict = service_flag(call, "evict"),
                                          .replace = service_flag(call, "replace"),
-                                         .drops_late = true,
                                          .deferred = request->digest != NULL && digest_active(request->digest),
                                          .idempotency_key = request->headers.idempotency_key,
                                          .progressed = on_progress,
+                                         .refused = on_refused,
+                                         .skips_forbidden = token_fits,
                                          .arg = self};
-    if (read_database(self, call) && read_precision(self, call) && read_headers(self, request))
-        self->stream = bulk_stream_create(call, &options);
+    self->stream = bulk_stream_create(call, &options);
     if (self->stream != NULL)
         bulk_stream_set_line(self->stream, self->line);
     return request__passed(request, self->stream != NULL);

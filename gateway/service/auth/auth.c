@@ -414,6 +414,19 @@ enum sluice_status auth_key(const struct auth_subject *subject, enum auth_role r
     return status;
 }
 
+bool auth_reaches_into(const struct auth_subject *subject, enum auth_role role, const char *prefix, size_t size)
+{
+    if (subject->kind == AUTH_KIND_TICKET || auth_internal(prefix, size))
+        return false;
+    const char *unused;
+    bool reaches = below(subject, role, prefix, size, true, &unused) == SLUICE_OK;
+    for (size_t i = 0; !reaches && i < subject->grant_count; i++) {
+        const struct auth_grant *grant = &subject->grants[i];
+        reaches = grant->role >= role && text_prefix_holds(prefix, size, grant->prefix, grant->prefix_size);
+    }
+    return reaches;
+}
+
 enum sluice_status auth_prefix(const struct auth_subject *subject, enum auth_role role, const char *prefix, size_t size,
                                const char **why)
 {

@@ -72,6 +72,8 @@ enum sluice_status auth_key(const struct auth_subject *subject, enum auth_role r
  */
 enum sluice_status auth_prefix(const struct auth_subject *subject, enum auth_role role, const char *prefix, size_t size,
                                const char **why) SLUICE_MUST_CHECK;
+/* Does the subject have the role for any of the users' keys below `prefix`, which has no slash at its end? */
+bool auth_reaches_into(const struct auth_subject *subject, enum auth_role role, const char *prefix, size_t size);
 /* A pool: `prefix` without a slash at its end, empty for the root. */
 enum sluice_status auth_pool(const struct auth_subject *subject, enum auth_role role, const char *prefix, size_t size,
                              const char **why) SLUICE_MUST_CHECK;

@@ -1,5 +1,5 @@
 /* Finds the ends of points in line protocol that arrives in pieces. A line break inside a string field does not end its
- * point. Pure; any thread. */
+ * point. A line ends with LF, CR LF or CR. Pure; any thread. */
 #ifndef GATEWAY_TEXT_INFLUX_SPLIT_H
 #define GATEWAY_TEXT_INFLUX_SPLIT_H
 
@@ -14,13 +14,16 @@ enum influx_section {
     INFLUX_VALUE_START,
     INFLUX_VALUE,
     INFLUX_STRING,
-    INFLUX_REST, /* a timestamp or a comment */
+    INFLUX_TIMESTAMP,
+    INFLUX_COMMENT,
 };
 
 /* Zero-initialize it. */
 struct influx_splitter {
     enum influx_section section;
     bool escaped;         /* the previous byte is a backslash that applies to the next one */
+    bool after_cr;        /* the previous byte is a CR that has ended a line */
+    bool has_bare_cr;     /* a line has ended with CR alone */
     uint64_t line_breaks; /* so far, also those in strings */
 };
 

@@ -308,13 +308,17 @@ def points(port):
     for path in ("/write?db=points", "/api/v2/write?bucket=points"):
         call(port, "POST", path, 204, b"air,room=north celsius=21.5")
         call(port, "POST", path, 400, b"air")
-        call(port, "POST", path, 405, b"bell,door=a rings=1")
+        call(port, "POST", path, 400, b"bell,door=a rings=1")
         call(port, "POST", path, 413, headers=(f"Content-Length: {2**63}",), seconds=3)
         call(port, "POST", path, 415, b"air v=1", ("Content-Encoding: br",))
-        call(port, "POST", path, 422, b"air v=1 1\n" * 1025)
+        call(port, "POST", path, 204, b"air v=1", ("Idempotency-Key: points",))
+        call(port, "POST", path, 422, b"air v=2", ("Idempotency-Key: points",))
     call(port, "GET", "/v1/aggregates?prefix=points/&step=1h", 200, None, ("Accept: text/csv",))
     call(port, "GET", "/ping", 204)
-    call(port, "GET", "/ping?x=1", 400)
+    call(port, "GET", "/ping?verbose=true", 200)
+    call(port, "GET", "/health", 200)
+    for path in ("/ping", "/health"):
+        call(port, "GET", f"{path}?x=1", 400)
 
 
 def blocks(body):

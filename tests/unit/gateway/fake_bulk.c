@@ -2,7 +2,7 @@
  * its outcome, so that a request can cause every response. tests/cluster/objects/bulk has real nodes. */
 #include <stdlib.h>
 
-#include "api/sluice_bulk.h"
+#include "client/bulk/refusals.h"
 #include "client/objects/reads.h"
 #include "core/base/panic.h"
 #include "tests/unit/gateway/fake_sluice.h"
@@ -10,6 +10,7 @@
 struct import {
     struct sluice_put_many request;
     struct sluice_bulk_losses *losses;
+    struct bulk_refusals *refusals;
     sluice_done done;
     void *arg;
 };
@@ -21,7 +22,12 @@ static enum sluice_status take(const struct import *self, const struct sluice_op
     case 'b':
         return SLUICE_BUSY;
     case 'u':
-        return SLUICE_UNPROCESSABLE;
+        if (self->refusals == NULL)
+            return SLUICE_UNPROCESSABLE;
+        if (self->refusals->count++ == 0)
+            self->refusals->first = self->request.result->failed;
+        self->request.result->skipped++;
+        return SLUICE_OK;
     case 'l':
     case 's':
         self->request.result->skipped++;
@@ -62,14 +68,16 @@ void sluice__history_known(struct sluice_client *client, const struct sluice_his
     fake_refuse(client, SLUICE_INVALID, done, arg);
 }
 
-void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
-                   struct sluice_bulk_losses *losses, sluice_done done, void *arg)
+void sluice__import_each(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
+                         struct sluice_bulk_losses *losses, struct bulk_refusals *refusals, sluice_done done, void *arg)
 {
     struct import *self = malloc(sizeof(*self));
     ASSERT(self != NULL && request->record_count <= SLUICE_BULK_RECORDS_MAX);
     (void)flags;
-    *self = (struct import){.request = *request, .losses = losses, .done = done, .arg = arg};
+    *self = (struct import){.request = *request, .losses = losses, .refusals = refusals, .done = done, .arg = arg};
     *losses = (struct sluice_bulk_losses){.size = losses->size};
+    if (refusals != NULL)
+        *refusals = (struct bulk_refusals){.why = "the fake refuses this key"};
     *request->result = (struct sluice_bulk_result){0};
     fake_refuse(client, SLUICE_OK, respond, self);
 }

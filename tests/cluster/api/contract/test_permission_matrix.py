@@ -33,7 +33,7 @@ def test_each_token_may_do_what_the_table_says(store, name):
 
 def test_the_table_keeps_the_rules_of_the_manual():
     """The matrix would pass with a wrong table, so these rules are stated a second time."""
-    assert {name for name, row in TABLE.items() if row["scope"] == "public"} == {"getHealth", "getReadiness", "getInterface", "getConsole", "getConsoleFile", "influxPing"}
+    assert {name for name, row in TABLE.items() if row["scope"] == "public"} == {"getHealth", "getReadiness", "getInterface", "getConsole", "getConsoleFile", "influxPing", "influxHealth"}
     assert {name for name, row in TABLE.items() if row["role"] == "metrics"} == {"getMetrics"}
     for name, row in TABLE.items():
         changes = row["method"] != "GET" and name not in ("snapshot", "createTicket", "callMirrorSource")

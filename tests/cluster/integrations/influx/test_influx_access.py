@@ -41,7 +41,14 @@ def test_every_form_of_a_token_works_and_a_wrong_one_does_not(server, db):
     for header in "Basic", "Basic !", basic(ODD), "Token", "Token " + "x" * 7000:
         assert db.write("m v=1", port=server.port, Authorization=header).status == 401
     assert db.readings() == [("m", T0, {"v": 204})]
-    assert Http(server.port).call("GET", "/ping").status == 204
+
+
+def test_the_connection_checks_of_devices_need_no_token(server):
+    for target in "/ping", "/ping?verbose=false", "/ping?wait_for_leader=5s":
+        assert Http(server.port).call("GET", target).status == 204
+    for target in "/ping?verbose=true", "/ping?verbose=true&u=plug&p=wrong", "/health":
+        answer = Http(server.port).call("GET", target, Authorization="Token wrong")
+        assert (answer.status, answer.json["status"], answer.json["version"]) == (200, "pass", answer.headers["X-Influxdb-Version"])
 
 
 def test_the_other_routes_take_only_bearer_tokens(server):
@@ -54,12 +61,20 @@ def test_each_key_needs_the_write_role_and_a_backfill_the_admin_role(server, db)
     def write(grant, body, query=""):
         return db.write(body, query, port=server.port, Authorization=f"Token {server.root.create(grant).token}")
 
-    answer = write(f"write:{db.name}/air/", "air,room=a v=1\n\nsoil v=1")
-    assert answer.status == 403 and answer.json["error"].startswith("line 3: ")
+    answer = write(f"write:{db.name}x/", "air v=1")
+    assert answer.status == 403 and answer.json["error"].startswith("line 1: ")
     assert write(f"read:{db.name}/", "air v=1").status == write(f"write:{db.name}/", "air v=1", "&backfill=true").status == 403
     assert server.root.call("POST", "/write?db=_sluice/tokens", "m v=1").status == 403
     assert db.readings() == []
     assert write(f"write:{db.name}/air/", "air,room=a v=1").status == write(f"admin:{db.name}/", "air v=1", "&backfill=true").status == 204
+
+
+def test_a_forbidden_series_does_not_cost_the_others(server, db):
+    token = server.root.create(f"write:{db.name}/air/").token
+    for body, stored in (f"soil v=1 {T0}\nair,room=a v=1 {T0}", 1), ("soil v=1", 0):
+        answer = db.write(body, port=server.port, Authorization=f"Token {token}")
+        assert (answer.status, answer.code) == (400, "forbidden") and answer.json["error"].endswith(f"another prefix. Points refused: 1; stored: {stored}")
+    assert db.readings() == [("air/room=a", T0, {"v": 1})]
 
 
 def test_a_rate_limit_makes_both_kinds_of_client_retry(db):

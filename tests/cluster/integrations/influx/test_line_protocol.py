@@ -68,6 +68,20 @@ def test_a_bad_line_is_named_and_the_others_are_stored(db, line, words):
     assert db.readings() == [("a", T0, {"s": "1\n2"}), ("b", T0, {"v": 2})]
 
 
+@pytest.mark.parametrize("end", ["\r", "\r\n", "\n"])
+def test_every_kind_of_line_end_works(db, end):
+    body = end.join(["# a comment", f'a s="1\r2" {T0}', "", "bad", f"b v=2 {T0}", "c v=3"]).encode()
+    for pieces in body, (body[i:i + 1] for i in range(len(body))):
+        assert db.write(pieces, Idempotency_Key=db.name).json["error"].startswith("partial write: line 4 ('bad")
+    assert [(key, value) for key, _, value in db.readings()] == [("a", {"s": "1\r2"}), ("b", {"v": 2}), ("c", {"v": 3})]
+
+
+def test_a_body_that_lost_its_line_breaks_is_not_taken_for_a_comment(db):
+    answer = db.write(f"# airm v=1 {T0}m v=2 {T0 + 1}")
+    assert answer.status == 400 and "--data-binary" in answer.json["error"]
+    assert db.write("# nothing today\n").status == 204
+
+
 def test_a_string_that_never_ends_is_refused(db):
     assert "line 2 ('b v=\"x c v=1'): a string has no closing" in db.write(f'a v=1 {T0}\nb v="x\nc v=1').json["error"]
     assert db.readings() == [("a", T0, {"v": 1})]
@@ -110,6 +124,7 @@ def test_replace_corrects_a_point(db):
 
 def test_databases_buckets_and_policies_are_prefixes(db):
     for target in (f"/write?db={db.name}&rp=autogen&consistency=any", f"/write?db={db.name}&rp=week", f"/api/v2/write?org=o&bucket={db.name}%2Fweek",
+                   f"/api/v2/write?bucket={db.name}/autogen", f"/api/v2/write?bucket={db.name}/",
                    f"/api/v2/write?orgID=1&bucket={db.name}/a+b", f"/write?db={db.name}/a%2Bb&rp=&u=&p="):
         assert db.cluster.http().call("POST", target, f"m v=1 {T0}", Content_Type="application/x-www-form-urlencoded").status == 204
     assert [key for key, _, _ in db.readings()] == ["a b/m", "a+b/m", "m", "week/m"]
@@ -184,5 +199,6 @@ def test_points_that_retention_leaves_out_are_reported(db):
 def test_an_error_of_the_store_names_its_line(db):
     db.cluster.cli("pool", "put", f"{db.name}/bell", "--policy", '{"kind": "trigger"}')
     filler = "".join(f"# comment\nm v=1 {T0 + i}\n" for i in range(20000))  # more than one chunk
-    answer = db.write(f"{filler}bad\nbell,door=a v=1\nm v=2\n")
-    assert answer.code == "trigger_pool" and answer.json["error"].startswith("line 40002: ")
+    answer = db.write(f"{filler}bell,door=a v=1\nbad\nm v=2\n")
+    assert answer.status == 400 and answer.json["error"] == (f"partial write: line 40001 ('{db.name}/bell/door=a'): the key is in a trigger pool, "
+                                                             "which stores nothing. Points refused: 2; stored: 20001")

@@ -1,0 +1,86 @@
+"""Whatever refuses some points of a batch, the others are stored, and the status is 400."""
+
+import json
+import time
+
+import pytest
+from harness import Cluster
+from influx_kit import T0, Database
+from waiting import wait_for
+
+MS = 10**6
+
+
+def write_partly(db, lines, words, query=""):
+    """The numbers of refused and stored points."""
+    answer = db.write(lines if not isinstance(lines, list) else "\n".join(lines), query)
+    error = answer.json["error"] if answer.body else ""
+    assert answer.status == 400 and error.startswith("partial write: line ") and words in error, answer.body
+    refused, stored = error.split("Points refused: ")[1].split("; stored: ")
+    return int(refused), int(stored)
+
+
+def test_points_that_a_source_has_passed_cost_no_others_and_few_commits(db):
+    db.cluster.cli("pool", "put", db.name, "--shards", "1", "--lateness", "10m", "--sources", "analyzer")
+    db.cluster.cli("pool", "put", f"{db.name}/patient", "--lateness", "1h")
+    passed = time.time_ns() - 60_000 * MS
+    db.cluster.cli("input", "progress", "analyzer", "--until", f"{passed}ns")
+    wait_for(lambda: db.write(f"probe w=1 {passed - time.time_ns() % MS - 1}").status == 400)
+    lines = [f"{name},s={s} v=1 {passed + (step * 10 + 1) * MS}" for step in range(-200, 2) for s in range(3) for name in ("m", "patient")]
+    assert write_partly(db, lines, "lateness") == (600, 612)
+    assert db.count("v") == 612
+    first = db.cluster.http().put(f"{db.name}/mark", b"").json["revision"]
+    assert write_partly(db, [f"n v=1 {passed + (step * 10 + 1) * MS}" for step in range(-500, 1)], "lateness") == (500, 1)
+    assert db.cluster.http().put(f"{db.name}/mark", b"").json["revision"] - first < 100
+
+
+def test_a_dense_backlog_that_becomes_late_on_its_way_keeps_its_timely_part(db):
+    db.cluster.cli("pool", "put", db.name, "--lateness", "20s")
+    end = time.time_ns()
+    lines = [f"m v=1 {end - age * MS}\n".encode() for age in range(20_000, 8000, -1)] + [f"m last=1 {end}".encode()]
+
+    def slowly():
+        yield b"".join(lines[:1000])
+        time.sleep(1)
+        yield b"".join(lines[1000:])
+
+    refused, stored = write_partly(db, slowly(), "lateness")
+    assert refused + stored == len(lines) and stored - 1 == db.count("v") > 0 and db.count("last") == 1
+
+
+@pytest.mark.parametrize("limit", ["bytes", "objects"])
+def test_a_full_quota_costs_only_its_own_series(db, limit):
+    db.cluster.cli("pool", "put", db.name, "--shards", "1")
+    assert db.cluster.http().call("PUT", f"/v1/quotas/{db.name}/full", json.dumps({limit: 0})).status == 200
+    wait_for(lambda: db.write(f"full,probe={time.time_ns()} w=1").status == 400)
+    lines = [f"{name},s={s} v=1 {T0 + i}" for i in range(3) for s in range(200) for name in ("full", "free")]
+    for _ in range(2):
+        assert write_partly(db, lines, "quota") == (600, 600)
+    assert db.count("v") == 600
+
+
+def test_too_many_points_at_one_time_cost_only_the_excess(db):
+    assert write_partly(db, [f"m v={i} {T0}" for i in range(1026)] + [f"m v=1 {T0 + 1}", f"n v=1 {T0}"], "line 1025") == (2, 1026)
+    assert db.count("v") == 1026
+
+
+def test_old_points_without_room_cost_no_new_ones(db):
+    db.cluster.cli("pool", "put", db.name, "--policy", '{"retention": {"count": 5}}')
+    assert db.write(f"m v=1 {T0}").status == 204
+    assert write_partly(db, [f"m old=1 {T0 - i * 10**15}" for i in range(1, 20)] + [f"m v=2 {T0 + 1}", f"n v=1 {T0}"], "evict") == (19, 2)
+    assert db.count("v") == 3
+
+
+def test_replace_refuses_only_the_point_without_a_timestamp(db):
+    assert write_partly(db, ["m v=1", f"m v=2 {T0}"], "replace needs", "&replace=true") == (1, 1)
+    assert db.readings() == [("m", T0, {"v": 2})]
+
+
+@pytest.mark.deep
+def test_a_full_volatile_pool_costs_only_its_own_series():
+    with Cluster(nodes=1, sluiced_options=("--volatile-bytes", "4M")) as cluster:
+        cluster.cli("pool", "put", "farm/live", "--policy", '{"kind": "volatile", "shards": 1}')
+        db = Database(cluster, "farm")
+        lines = [line for s in range(12) for line in (f'live,s={s} t="{"x" * 500_000}" {T0}', f"air,s={s} v=1 {T0}")]
+        refused, stored = write_partly(db, lines, "volatile")
+        assert refused + stored == 24 and db.count("v") == 12
