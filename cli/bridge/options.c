@@ -17,7 +17,7 @@
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 #define PORT_PLAIN      1883
 #define PORT_TLS        8883
-#define IN_FLIGHT       20
+#define WINDOW_MAX      UINT16_MAX     /* MQTT's; a broker's queue starts to fill only when the window is full */
 #define DELAY_NS        (2 * NS_PER_S) /* many devices round their times down to seconds */
 #define DELAY_NS_MAX    (UINT64_C(366) * 86400 * NS_PER_S)
 #define DELAY_NOT_GIVEN UINT64_MAX
@@ -56,7 +56,7 @@ const struct argp_option bridge_option_table[] = {
     {NULL, 0, NULL, 0, "From the broker to the store:", 2},
     {"subscribe", OPTION_SUBSCRIBE, "FILTER", 0, "Store the messages of these topics; can be repeated", 2},
     {"in-flight", OPTION_IN_FLIGHT, "N", 0,
-     "Commit up to N messages together (default: 20; with MQTT 3.1.1, the broker's limit)", 2},
+     "Let the broker send up to N unacknowledged messages (default: 65535; with MQTT 3.1.1, the broker's limit)", 2},
     {"time-field", OPTION_TIME_FIELD, "PATH", 0,
      "JSON field with the event time, such as rxInfo.0.time; can be repeated", 2},
     {"time-property", OPTION_TIME_PROPERTY, "NAME", 0, "MQTT 5 user property with the event time", 2},
@@ -66,7 +66,9 @@ const struct argp_option bridge_option_table[] = {
      "bridges/NAME among its sources",
      2},
     {"marker-topic", OPTION_MARKER_TOPIC, "TOPIC", 0,
-     "The bridge then sends markers to itself on this topic (default: $sluice/progress/NAME)", 2},
+     "The bridge then sends markers to itself on this topic (default: $sluice/progress/NAME, or without the $ if the "
+     "broker disconnects for it)",
+     2},
     {NULL, 0, NULL, 0, "From the store to the broker:", 3},
     {"publish", OPTION_PUBLISH, "PREFIX", 0, "Publish the changes of the keys with this prefix, within --prefix", 3},
     {"retain", OPTION_RETAIN, NULL, 0, "Publish them as retained messages", 3},
@@ -200,6 +202,7 @@ static void finish_progress(const struct argp_state *state, struct bridge_option
         struct bytes topic = {0};
         cli_must_status(bytes_printf(&topic, "$sluice/progress/%s", self->name));
         self->marker_topic = cli_text(&topic);
+        self->other_marker_topic = self->marker_topic + 1;
     }
 }
 
@@ -302,7 +305,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
             argp_error(state, "--subscribe '%s': + and # must be whole levels, and # the last one", arg);
         return 0;
     case OPTION_IN_FLIGHT:
-        self->in_flight = (int)cli_number(state, "--in-flight", arg, 1, BRIDGE_IN_FLIGHT_MAX);
+        self->in_flight = (int)cli_number(state, "--in-flight", arg, 1, WINDOW_MAX);
         return 0;
     case OPTION_TIME_FIELD:
         if (*arg == '.' || starts_with(arg, "$.") || strchr(arg, '[') != NULL)
@@ -359,8 +362,7 @@ void bridge_options_parse(int argc, char **argv, struct bridge_options *out)
             "      --subscribe 'tele/#' --publish farm/cmnd/\n\n"
             "Exit status: 0 stopped by a signal; 1 the broker or the store refused the bridge; 2 invalid usage.\n"
             "Environment: SLUICE_MQTT_PASSWORD for the broker; SLUICE_URL, SLUICE_TOKEN and SLUICE_CA for the store."};
-    *out = (struct bridge_options){.mqtt5 = true, .keepalive_s = KEEPALIVE_S, .delay_ns = DELAY_NOT_GIVEN};
+    *out = (struct bridge_options){
+        .mqtt5 = true, .in_flight = WINDOW_MAX, .keepalive_s = KEEPALIVE_S, .delay_ns = DELAY_NOT_GIVEN};
     cli_parse(&argp, argc, argv, out);
-    if (out->in_flight == 0)
-        out->in_flight = out->mqtt5 ? IN_FLIGHT : BRIDGE_IN_FLIGHT_MAX;
 }

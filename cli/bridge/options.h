@@ -4,7 +4,7 @@
 #include "cli/common/cli.h"
 
 #define BRIDGE_LIST_MAX      64
-#define BRIDGE_IN_FLIGHT_MAX 1000
+#define BRIDGE_IN_FLIGHT_MAX 1000 /* puts of one commit */
 
 struct bridge_list {
     const char *items[BRIDGE_LIST_MAX];
@@ -22,6 +22,7 @@ struct bridge_options {
     const char *marker_topic;
     uint64_t delay_ns;
     int in_flight;
+    const char *other_marker_topic; /* to try if the broker refuses marker_topic; NULL: none */
     bool retain;
     const char *metrics_address;
 

@@ -95,9 +95,20 @@ static void receive_messages(struct subscriber *self)
 {
     while (!self->broker.bridge->stopping) {
         const int idle_ms = marker_step(&self->marker);
-        if (!broker_send(&self->broker) || !exchange(self, idle_ms))
-            return;
+        if (broker_send(&self->broker) && exchange(self, idle_ms))
+            continue;
+        if (!self->severed && !self->broker.overloaded)
+            marker_note_disconnect(&self->marker);
+        return;
     }
+}
+
+/* The subscriber publishes only markers. */
+static void on_published(struct mosquitto *client, void *arg, int id)
+{
+    struct subscriber *self = ((struct broker *)arg)->owner;
+    (void)client, (void)id;
+    self->marker.is_accepted = true;
 }
 
 static void on_acknowledged(struct mosquitto *client, void *arg, int id)
@@ -115,6 +126,7 @@ static void on_subscribed(struct mosquitto *client, void *arg, int id, int count
     if (count > 0 && marker_take_suback(&self->marker, id, granted[0]))
         return;
     for (size_t i = 0; i < (size_t)count && i < filters->count; i++) {
+        self->marker.round.is_downgraded |= granted[i] == 0;
         if (broker_is_overload(granted[i]))
             self->throttled = true;
         else if (granted[i] >= MQTT_RC_UNSPECIFIED)
@@ -129,6 +141,7 @@ static void on_subscribed(struct mosquitto *client, void *arg, int id, int count
 static void set_callbacks(struct mosquitto *client)
 {
     mosquitto_message_v5_callback_set(client, on_message);
+    mosquitto_publish_callback_set(client, on_published);
     mosquitto_subscribe_callback_set(client, on_subscribed);
     mosquitto_unsubscribe_callback_set(client, on_acknowledged);
 }

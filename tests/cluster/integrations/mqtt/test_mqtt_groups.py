@@ -130,3 +130,17 @@ def test_groups_are_stored_by_the_previous_release(released_5, old, tmp_path):
         site.flush(device)
         assert_stored(site, messages)
         assert bool(bridge.said("one at a time")) == (old == "gateway_from")
+
+
+@pytest.mark.deep
+def test_a_burst_does_not_overflow_the_default_queue_of_mosquitto(site):
+    site.start_broker("max_queued_messages 1000")
+    bridge = site.bridge("--subscribe", "in/#").up()
+    device, payloads = site.device(), [b"%d" % number for number in range(10_000)]
+    bridge.child.send_signal(signal.SIGSTOP)
+    for payload in payloads[:-1]:
+        device.client.publish("in/burst", payload, 1)
+    device.send("in/burst", payloads[-1])
+    bridge.child.send_signal(signal.SIGCONT)
+    site.flush(device)
+    assert site.values("in/burst") == payloads
