@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "core/base/text.h"
+#include "protocol/json_members.h"
 
 #define REPORTS_MAX 10 /* of rows that are left out */
 
@@ -14,7 +15,8 @@ const char *conversion_name_column(struct conversion *self, const char *name, en
 {
     struct table *table = &self->table;
     if (table->named_count == TABLE_NAMED_MAX || name[0] == '\0')
-        return "options can name at most 64 columns, and no name can be empty";
+        return "options can name at most 64 columns, and no name can be empty; a column without one is column1, "
+               "column2, ... by its position";
     if (role == ROLE_VALUE && self->value != NULL)
         return "--value-column can be given only once";
     if (role == ROLE_VALUE)
@@ -205,6 +207,29 @@ static void append_object(struct conversion *self)
     append_text(out, "}");
 }
 
+/* An export has a value that is no object in the column "value". Such a row keeps that shape in a key that has it. */
+static bool restore_bare_value(struct conversion *self, uint64_t time_ns)
+{
+    struct bytes *out = &self->record;
+    struct json_members members = {
+        .rest = {(const char *)out->data + self->value_start, out->size - self->value_start}};
+    constexpr char start[] = "{\"value\":";
+    if (self->keeps_bare == NULL || members.rest.size < sizeof(start) ||
+        memcmp(members.rest.data, start, sizeof(start) - 1) != 0 || !json_members_next(&members))
+        return true;
+    const struct json_text value = members.value;
+    bool bare = false;
+    if (value.data[0] == '{' || json_members_next(&members))
+        return true;
+    if (!self->keeps_bare(self->arg, time_ns, &bare))
+        return false;
+    if (bare) {
+        memmove(out->data + self->value_start, value.data, value.size);
+        out->size = self->value_start + value.size;
+    }
+    return true;
+}
+
 /* printf would take a sixth of the conversion's time. */
 static void append_digits(struct bytes *out, uint64_t positive)
 {
@@ -239,6 +264,8 @@ static bool emit_record(struct conversion *self, uint64_t time_ns)
         append_object(self);
     else if (!append_cell(self, self->value->column))
         append_text(out, "null");
+    if (self->value == NULL && !restore_bare_value(self, time_ns))
+        return false;
     append_text(out, "}\n");
     self->rises += self->rows > 0 && time_ns > self->previous_ns;
     self->falls += time_ns < self->previous_ns;

@@ -24,6 +24,8 @@ struct conversion {
     bool labels_last_line; /* if it may be cut in its time or key; see cut_row.h */
     /* Takes one line of JSON. */
     bool (*emit)(void *arg, struct json_text record, uint64_t time_ns);
+    /* Tells whether the current row's key has readings that are no objects. NULL: no key has. */
+    bool (*keeps_bare)(void *arg, uint64_t time_ns, bool *out);
     void *arg;
 
     uint64_t rows, ignored;

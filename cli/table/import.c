@@ -144,6 +144,12 @@ static bool on_record(void *arg, struct json_text record, uint64_t time_ns)
                               : spool_add(&self->spool, record, time_ns));
 }
 
+static bool keeps_bare(void *arg, uint64_t time_ns, bool *out)
+{
+    struct import *self = arg;
+    return import_keys_is_bare(&self->keys, cli_text(&self->conversion.key), time_ns, out) == CLI_OK;
+}
+
 static uint64_t count_of(const json_t *counts, const char *name)
 {
     return (uint64_t)json_integer_value(json_object_get(counts, name));
@@ -302,6 +308,7 @@ static int run(struct import *self)
     if (code != CLI_OK)
         return code;
     self->may_overlap = self->keys.asks_store;
+    self->conversion.keeps_bare = self->may_overlap ? keeps_bare : NULL;
     self->overlap = (struct overlap){.conversion = &self->conversion, .spool = &self->spool, .replaces = self->replace};
     self->keys.asks_store &= !self->store_removed && !self->replace;
     self->conversion.labels_last_line = !self->dry_run && last_line_can_move(&self->conversion.table);
@@ -335,7 +342,8 @@ int cli_import(int argc, char **argv)
         .args_doc = "FILE --key KEY --time-column NAME",
         .doc =
             "Stores each row of a CSV or JSON Lines file as a version with an event time.\v"
-            "A row becomes a JSON object of its other columns. FILE may be - for standard input. The whole file is "
+            "A row becomes a JSON object of its other columns, but the lone column value stays bare in a key with bare "
+            "values. FILE may be - for standard input. The whole file is "
             "checked before the first write. Rows that are stored already are skipped, so an import can be repeated.\n"
             "Example:\n"
             "  sluice import barn.csv --key 'barn/{sensor}' --time-column time\n" CLI_EXIT_DOC};

@@ -5,13 +5,14 @@
 #include <uthash.h>
 
 #include "cli/common/http.h"
+#include "cli/table/readings.h"
 #include "protocol/json_members.h"
 
 struct import_key {
     UT_hash_handle hh;
     uint64_t rows, previous_ns;
     uint64_t oldest_ns; /* in the store, if it has removed earlier versions; else 0 */
-    bool asked;
+    bool asked, has_shape, is_bare;
     bool has_oldest; /* the file has a row at that time, so its earlier rows were imported before */
     char name[];
 };
@@ -76,16 +77,42 @@ static struct import_key *find(const struct import_keys *self, const char *name,
     return key;
 }
 
-int import_keys_add_row(struct import_keys *self, const char *name, uint64_t time_ns)
+static struct import_key *find_or_add(struct import_keys *self, const char *name)
 {
     const size_t size = strlen(name);
     struct import_key *key = find(self, name, size);
     if (key == NULL) {
         key = cli_must(calloc(1, sizeof(*key) + size + 1));
         memcpy(key->name, name, size);
+        HASH_ADD_KEYPTR(hh, self->table, key->name, (unsigned)size, key);
+    }
+    return key;
+}
+
+int import_keys_is_bare(struct import_keys *self, const char *name, uint64_t time_ns, bool *out)
+{
+    struct import_key *key = find_or_add(self, name);
+    int code = CLI_OK;
+    if (!key->has_shape) {
+        struct readings found = {0};
+        code = readings_fetch(&found, self->common, name, 0, time_ns, 1);
+        if (code == CLI_OK && found.count == 0)
+            code = readings_fetch(&found, self->common, name, 0, INT64_MAX, 1);
+        key->has_shape = true;
+        key->is_bare =
+            found.count > 0 && found.items->size > 0 && !readings_is_object(readings_value(&found, found.items));
+        readings_deinit(&found);
+    }
+    *out = key->is_bare;
+    return code;
+}
+
+int import_keys_add_row(struct import_keys *self, const char *name, uint64_t time_ns)
+{
+    struct import_key *key = find_or_add(self, name);
+    if (key->rows == 0) {
         key->rows = 1;
         key->previous_ns = time_ns;
-        HASH_ADD_KEYPTR(hh, self->table, key->name, (unsigned)size, key);
         return CLI_OK;
     }
     if (++key->rows > (self->longest != NULL ? self->longest->rows : 0))

@@ -17,6 +17,9 @@ struct import_keys {
 /* Clears `asks_store` if the store has no key below `prefix`. These two return an exit code. */
 int import_keys_begin(struct import_keys *self, const char *prefix);
 int import_keys_add_row(struct import_keys *self, const char *name, uint64_t time_ns);
+/* Is the key's reading as of this time, or else its newest one, something other than an object? The first answer for
+ * a key stays. Returns an exit code. */
+int import_keys_is_bare(struct import_keys *self, const char *name, uint64_t time_ns, bool *out);
 /* After the last row: takes the removed rows out of a body of records, and returns their number. */
 uint64_t import_keys_drop_removed(const struct import_keys *self, struct bytes *body);
 /* After the last write: the key with the most rows, if its pool has removed some of them already; else NULL. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/table/column_type.h"
+#include "cli/table/readings.h"
 #include "protocol/json_members.h"
 
 /* The cell's text and a zero byte follow it. */
@@ -68,18 +69,19 @@ static bool is_member_of(const struct column *column, struct json_text name)
 /* An import writes the members in the order of the cells. */
 enum likeness likeness_of(const struct conversion *conversion, struct json_text saved_cells, struct json_text value)
 {
-    const bool bare = conversion->value != NULL;
     struct json_members members = {.rest = value};
     enum likeness likeness = LIKENESS_CELLS;
     if (value.size == 0 || !json_text_is_valid(value))
         return LIKENESS_NONE;
+    const bool bare = conversion->value != NULL || !readings_is_object(value);
     bool pending = bare ? !json_text_equals(value, json_text_of("null")) : json_members_next(&members);
     for (const char *at = saved_cells.data; at < saved_cells.data + saved_cells.size; at += strlen(at) + 1) {
         struct saved_cell saved;
         memcpy(&saved, at, sizeof(saved));
         at += sizeof(saved);
         struct json_text json = {0};
-        if (pending && (bare || is_member_of(saved.column, members.name))) {
+        if (pending && (bare ? conversion->value != NULL || strcmp(saved.column->name, "value") == 0
+                             : is_member_of(saved.column, members.name))) {
             json = bare ? value : members.value;
             pending = !bare && json_members_next(&members);
         }

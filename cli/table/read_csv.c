@@ -11,8 +11,9 @@
 #include "cli/table/split.h"
 #include "core/base/clock.h"
 
-#define HEADER_LINE_MAX 200
-#define REPEATS_MAX     50 /* of names that are reported */
+#define HEADER_LINE_MAX     200
+#define POSITION_NAME_BYTES 32
+#define REPEATS_MAX         50 /* of names that are reported */
 
 struct search {
     struct table *table;
@@ -40,13 +41,26 @@ static bool scan(struct search *self, char delimiter, bool (*take)(void *arg, co
 
 /* --- Finding the header by its names --- */
 
+/* The name of a column that has none in the file. */
+static const char *name_by_position(size_t index, char out[POSITION_NAME_BYTES])
+{
+    (void)snprintf(out, POSITION_NAME_BYTES, "column%zu", index + 1);
+    return out;
+}
+
+/* A row that ends with an empty cell may be a padded title, so its empty cells do not count as columns. */
 static bool has_name(const struct split_row *row, const char *name)
 {
     const char *cell = split_first_cell(row);
-    for (size_t i = 0; i < row->count; i++, cell = split_next_cell(cell))
+    bool by_position = false, is_padded = false;
+    for (size_t i = 0; i < row->count; i++, cell = split_next_cell(cell)) {
+        char numbered[POSITION_NAME_BYTES];
         if (table__same_name(cell_unguarded(cell), name))
             return true;
-    return false;
+        is_padded = cell[0] == '\0';
+        by_position |= is_padded && table__same_name(name_by_position(i, numbered), name);
+    }
+    return by_position && !is_padded;
 }
 
 /* Such as "Date;2024-03-01" above the table. A column can be named like a serial number or a channel, though, and
@@ -88,6 +102,19 @@ static bool consider_header(void *arg, const struct split_row *row)
 
 static bool add_columns(struct table *table, const struct split_row *first);
 
+static void tell_of_unnamed(const struct table *table, const struct split_row *header)
+{
+    const char *cell = split_first_cell(header);
+    for (size_t i = 0; i + 1 < header->count; i++, cell = split_next_cell(cell)) {
+        char numbered[POSITION_NAME_BYTES];
+        if (cell[0] != '\0')
+            continue;
+        (void)table_complain(table, header->line, "column %zu has no name; call it %s", i + 1,
+                             name_by_position(i, numbered));
+        return;
+    }
+}
+
 static bool complain_of_header(struct search *self)
 {
     static const char advice[] = "give the header's line with --header-line, or the names with --columns";
@@ -108,6 +135,7 @@ static bool complain_of_header(struct search *self)
             (void)table_complain(table, best->line, "there is no column \"%s\"", missing);
         missing = table->named[i].name;
     }
+    tell_of_unnamed(table, best);
     table->header_line = best->line;
     if (self->score > 0) /* or else the row may be no header */
         (void)add_columns(table, best);
@@ -172,13 +200,12 @@ static bool add_columns(struct table *table, const struct split_row *first)
     table->delimiter = first->delimiter;
     table->line = table->header_line;
     for (size_t i = 0; i < count; i++) {
-        char numbered[32];
+        char numbered[POSITION_NAME_BYTES];
         const char *given = i < table->name_count && table->names[i] != NULL ? table->names[i] : "";
         const char *heading = i < headings ? cell_unguarded(cell) : "";
-        (void)snprintf(numbered, sizeof(numbered), "column%zu", i + 1);
         struct column *column = table__column(table, given[0] != '\0'     ? given
                                                      : heading[0] != '\0' ? heading
-                                                                          : numbered);
+                                                                          : name_by_position(i, numbered));
         if (column == NULL)
             return false;
         if (column->heading == NULL)

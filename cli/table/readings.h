@@ -24,6 +24,8 @@ struct readings {
 int readings_fetch(struct readings *self, const struct cli_common *common, const char *key, uint64_t from_ns,
                    uint64_t to_ns, size_t limit);
 struct json_text readings_value(const struct readings *self, const struct reading *reading);
+/* Judges by the first character. */
+bool readings_is_object(struct json_text value);
 void readings_deinit(struct readings *self);
 
 #endif

@@ -233,7 +233,7 @@ def _frame_records(frame: Any, key: str, time_column: str | None, value_column: 
         part = frame.iloc[start:start + FRAME_ROWS]
         values = part.drop(columns=used) if value_column is None else part[[value_column]]
         for names, row, time in zip(_rows(part[named]), _rows(values), times[start:start + FRAME_ROWS].tolist(), strict=True):
-            yield key.format_map(names), next(iter(row.values()), None) if bare or value_column else row, time if time >= _time.COMMIT_MIN else f"{time}ns"
+            yield key.format_map(names), next(iter(row.values()), None) if bare or value_column is not None else row, time if time >= _time.COMMIT_MIN else f"{time}ns"
 
 
 def records_of(source: Any, key: str | None, time_column: str | None, value_column: str | None) -> Iterable[Record]:

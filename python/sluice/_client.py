@@ -17,7 +17,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Se
 from datetime import timedelta
 from typing import IO, TYPE_CHECKING, Any, Literal, TypeAlias, TypeVar, overload
 
-from . import _bulk, _http, _labels, _large, _objects, _query, _tensor, _time, _values
+from . import _bulk, _http, _labels, _large, _objects, _query, _shapes, _tensor, _time, _values
 from ._errors import CallFailed, Error, Forbidden, Gone, TooLarge, Unavailable, Unprocessable, warn
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
@@ -220,13 +220,17 @@ class Client:
 
         A record is `(key, value)`, `(key, value, event_time)` or a `Put`. A DataFrame, a Series or an Arrow stream needs a `key`, which may
         name columns, as in "barn/{sensor}". Its index or `time_column` has the event times, and the other columns of a
-        row become a JSON object, unless `value_column` names the one to store as a bare value.
+        row become a JSON object, unless `value_column` names the one to store as a bare value. A row with only the
+        column `value` stays bare in a key that has bare values.
         `backfill` overrides the pool's lateness, which changes final results.
 
         With `replace`, records supersede their key's other readings of the same event time.
         Old records never replace a key's current value. Only with `evict` may they make retention remove newer readings."""
         options: dict[str, object] = {"backfill": backfill, "evict": evict or None, "replace": replace or None}
-        return _bulk.put_many(self._transport, _bulk.records_of(records, key, time_column, value_column), options, idempotency_key)
+        rows = _bulk.records_of(records, key, time_column, value_column)
+        if key is not None and value_column is None and getattr(records, "ndim", 2) == 2:  # a table, and no Series
+            rows = _shapes.restore(self.get, rows)
+        return _bulk.put_many(self._transport, rows, options, idempotency_key)
 
     def withdraw(self, key: str, start: Time | None = None, end: Time | None = None, *, backfill: bool = False) -> _bulk.Withdrawn:
         """Supersedes the key's readings with event times from start to end inclusive, and returns their number.

@@ -172,7 +172,7 @@ def test_each_slice_has_the_schema_of_its_key_and_writing_it_back_changes_nothin
         frame = polars.DataFrame(whole[start:end])
         assert dict(frame.schema) == dict(polars.DataFrame(whole).schema)
         assert dict(polars.DataFrame(client.history(key, start, end, clock="event")).schema) == dict(polars.DataFrame(client.history(key)).schema)
-        assert client.put_many(frame, key, value_column="value" if bare else None) == sluice.BulkResult(0, frame.height)
+        assert client.put_many(frame, key) == sluice.BulkResult(0, frame.height)
 
 
 def test_a_part_of_a_prefix_has_the_types_of_its_keys(key):

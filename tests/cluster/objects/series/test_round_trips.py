@@ -18,7 +18,7 @@ SEED = int(os.environ.get("SLUICE_SEED", "1"))
 def test_writing_back_what_was_read_changes_nothing(cluster, client, pool, tmp_path, bare):
     def through_a_file(name):
         cluster.cli("export", key, "--from", f"{start}ns", "--to", f"{end - 1}ns", "-o", str(tmp_path / name))
-        cluster.cli("import", str(tmp_path / name), "--key", key, "--time-column", "time", *["--value-column", "value"] * bare)
+        cluster.cli("import", str(tmp_path / name), "--key", key, "--time-column", "time")
 
     def through_rest():
         page = client.request("GET", f"/v1/history/{key}", query={"clock": "object", "from": f"{start}ns", "to": f"{end - 1}ns"})
@@ -41,6 +41,27 @@ def test_writing_back_what_was_read_changes_nothing(cluster, client, pool, tmp_p
         for name, write_back in ways.items():
             write_back()
             assert client.get(key).version == rows, name
+
+
+@pytest.mark.parametrize("way", ["frame", "file"])
+def test_a_correction_keeps_the_shape_of_each_key(cluster, client, pool, way):
+    client.put_many([(f"{pool}/bare", 21.5, T0), (f"{pool}/object", {"value": 21.5}, T0)])
+    frame = pandas.DataFrame({"name": ["bare", "object", "new"], "value": 20.5}, pandas.to_datetime([T0] * 3, utc=True))
+    if way == "frame":
+        client.put_many(frame, pool + "/{name}", replace=True)
+    else:
+        cluster.cli("import", "-", "--key", pool + "/{name}", "--time-column", "column1", "--replace", input=frame.to_csv())
+    assert [client.get(f"{pool}/{name}").decode() for name in frame["name"]] == [20.5, {"value": 20.5}, {"value": 20.5}]
+
+
+def test_a_member_named_time_gets_its_name_back(client, pool):
+    client.put_many(pandas.DataFrame({"value.time": [5], "a": [1]}, pandas.to_datetime([T0], utc=True)), pool)
+    assert client.get(pool).decode() == {"time": 5, "a": 1}
+
+
+def test_a_refusal_tells_how_to_name_a_column_without_a_name(cluster, pool):
+    done = cluster.cli("import", "-", "--key", pool, "--time-column", "time", input=",a\n2024-03-13T06:00Z,1\n", status=1)
+    assert "column 1 has no name; call it column1" in done.stderr
 
 
 def test_a_dry_day_has_the_type_of_its_key_in_pandas(client, pool):
