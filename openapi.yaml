@@ -14,7 +14,7 @@ info:
     **Times** are a date and time with a zone (`2026-11-23T02:40:00.5Z`, `2026-11-23 03:40+0100`), or Unix time: with a
     unit (`1795401600s`; also `ms`, `us`, `ns`), as decimal seconds, or as whole nanoseconds. A commit time that looks
     like seconds, milliseconds or microseconds without a unit is refused. Such an event time is read in the pool's
-    `event_time_unit`; without one it is nanoseconds, and the response has a `Sluice-Warning` header. Responses give
+    `event_time_unit`; without one, it must be a Unix time from 2001 to 2106, whose size tells its unit. Responses give
     RFC 3339 and nanoseconds, as `time` and `time_ns`. Numbers that can exceed 2^53 are strings.
 
     **Two clocks.** Each version has a commit timestamp (*platform time*) and an event time (*object time*). A client
@@ -3689,7 +3689,7 @@ components:
       description: "A date and time with a zone; or Unix time with a unit (s, ms, us, ns), as decimal seconds, or as whole nanoseconds."
       type: string
       examples: ["2026-11-23T02:40:00.5Z", "2026-11-23 03:40+0100", "1795401600500ms", "1795401600500000000"]
-    Warning: {description: "The write was applied, but its event time may have the wrong unit. The same as the Sluice-Warning header.", type: string}
+    Warning: {description: "The write was applied, but it is late. The same as the Sluice-Warning header.", type: string}
     Time: {type: string, format: date-time, pattern: "^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\\.[0-9]{9}Z$"}
     Nanoseconds: {type: string, pattern: "^[0-9]+$"}
     Traceparent: {description: "W3C trace context: version, trace, parent, flags.", type: string, pattern: "^00-[0-9a-f]{32}-[0-9a-f]{16}-0[0-3]$"}

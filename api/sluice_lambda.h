@@ -485,9 +485,16 @@ static inline int sluice_get_by_event_time(const struct sluice_host *host, struc
     return sluice_query_one(host, context, SLUICE_QUERY_AT, key, time_ns, 0, out);
 }
 
+/* Refuses a tolerance below 0.1 ms around a date, unless it is 0: such a number was meant in another unit.
+ * sluice_query_one takes any tolerance. */
 static inline int sluice_get_nearest(const struct sluice_host *host, struct sluice_context *context, const char *key,
                                      uint64_t time_ns, uint64_t tolerance_ns, struct sluice_lambda_object *out)
 {
+    if (tolerance_ns > 0 && tolerance_ns < 100000 && time_ns >= UINT64_C(10000000000000000)) {
+        host->log(context, "nearest: a tolerance of %u ns is refused; give nanoseconds, such as 2000000000 for 2 s",
+                  (unsigned)tolerance_ns);
+        return SLUICE_LAMBDA_INVALID;
+    }
     return sluice_query_one(host, context, SLUICE_QUERY_NEAREST, key, time_ns, tolerance_ns, out);
 }
 

@@ -296,17 +296,29 @@ bool timestamp_needs_unit(struct timestamp time)
     return time.form == TIMESTAMP_DECIMAL || (time.form == TIMESTAMP_BARE && time.ns > 0 && time.ns < TIMESTAMP_SMALL);
 }
 
+/* The unit that puts the number between 2001 and 2106, or 0. */
+static uint64_t unix_unit_ns(uint64_t number)
+{
+    for (uint64_t per_second = 1; per_second < NS_PER_S; per_second *= 1000)
+        if (number / per_second >= 1000000000 && number / per_second <= UINT32_MAX)
+            return NS_PER_S / per_second;
+    return 0;
+}
+
 bool timestamp_event(struct timestamp time, uint64_t unit_ns, uint64_t *out_ns, char message[TIMESTAMP_ERROR_BYTES])
 {
     unsigned long long number = time.ns;
     *out_ns = time.ns;
     message[0] = '\0';
     if (unit_ns == 0 && has_doubtful_unit(time)) {
-        const char *suffix = NULL, *unit = likely_unit(time.ns, &suffix);
-        snprintf(message, TIMESTAMP_ERROR_BYTES,
-                 "%llu was read as nanoseconds, which is in 1970, but it looks like %s; write \"%llu%s\", or set the "
-                 "pool's event_time_unit (to ns for a relative clock)",
-                 number, unit, number, suffix);
+        unit_ns = unix_unit_ns(time.ns);
+        if (unit_ns == 0) {
+            snprintf(message, TIMESTAMP_ERROR_BYTES,
+                     "%llu has no unit, and is no Unix time from 2001 to 2106; add s, ms, us or ns, or set the pool's "
+                     "event_time_unit (to ns for a relative clock)",
+                     number);
+            return false;
+        }
     }
     if (unit_ns == 0 || !timestamp_needs_unit(time) || (time.form == TIMESTAMP_DECIMAL && unit_ns == NS_PER_S))
         return true;

@@ -37,8 +37,8 @@ bool timestamp_parse_commit(const char *text, size_t size, uint64_t *out_ns, cha
 
 /* Whether timestamp_event's result depends on the pool's unit. */
 bool timestamp_needs_unit(struct timestamp time);
-/* Converts an event time to nanoseconds. `unit_ns` is the pool's unit, or 0 if it has none. Returns false with an
- * error in `message`, or true with a warning or an empty string. */
+/* Converts an event time to nanoseconds. `unit_ns` is the pool's unit, or 0 if it has none: a bare number above 10^9
+ * must then be a Unix time from 2001 to 2106 in some unit. Returns false with an error in `message`. */
 bool timestamp_event(struct timestamp time, uint64_t unit_ns, uint64_t *out_ns, char message[TIMESTAMP_ERROR_BYTES]);
 
 #endif

@@ -191,11 +191,7 @@ static bool read_time(struct request *request, const char *name, const struct sl
         why = "it must be later than 1970-01-01T00:00:00Z";
     if (why != NULL)
         return service_refuse(call, SLUICE_INVALID, "%s: %s", name, why);
-    if (!times_convert(call, name, time, series->by_object_time, series->key, series->key_size, out))
-        return false;
-    /* A spreadsheet shows no warning, so a table refuses a bare number that would be an event time in 1970. */
-    const bool doubtful = time.form == TIMESTAMP_BARE && *out < TIMESTAMP_SMALL && wants_csv(request);
-    return !doubtful || times_commit(call, name, time, &(uint64_t){0});
+    return times_convert(call, name, time, series->by_object_time, series->key, series->key_size, out);
 }
 
 /* It travels as the origin, for which detections have no other use. */

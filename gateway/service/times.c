@@ -56,17 +56,11 @@ static bool unit_of(struct service_call *call, const char *key, size_t size, uin
                           "the gateway has not reached a node yet, so the pool's unit of event times is unknown");
 }
 
-/* A call keeps its first warning. */
 static bool convert_event(struct service_call *call, const char *name, struct timestamp time, uint64_t unit_ns,
                           uint64_t *out)
 {
-    char message[TIMESTAMP_ERROR_BYTES];
-    if (!timestamp_event(time, unit_ns, out, message))
-        return refuse(call, name, message);
-    if (message[0] == '\0' || call->warning != NULL || asprintf(&call->warning, "the event time %s", message) >= 0)
-        return true;
-    call->warning = NULL;
-    return service_no_memory(call);
+    char error[TIMESTAMP_ERROR_BYTES];
+    return timestamp_event(time, unit_ns, out, error) || refuse(call, name, error);
 }
 
 bool times_convert(struct service_call *call, const char *name, struct timestamp time, bool is_event_time,

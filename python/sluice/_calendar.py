@@ -55,7 +55,7 @@ class Steps:
             time_zone = str(timezone(time_zone.utcoffset(None))).removeprefix("UTC") or "UTC"
         self._zone = find_zone("UTC" if time_zone is None else str(time_zone))
         self.time_zone = str(self._zone).removeprefix("UTC") or "UTC"
-        self.origin_ns = 0 if origin is None else _time.time_ns(origin, "event")
+        self.origin_ns = 0 if origin is None else _time.definite_ns(origin)
         usual_offset = _time.duration_ns(self._zone.utcoffset(None) or timedelta(), "offset") % OFFSET_UNIT == 0
         self.calendar_step = ""
         """For the gateway. It is empty for fixed steps."""

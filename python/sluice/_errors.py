@@ -21,7 +21,7 @@ class Error(Exception):
 
 
 class InputWarning(UserWarning):
-    """The gateway served a request, but perhaps not as intended: an event time looks like seconds, or a write was late."""
+    """The gateway served a request, but perhaps not as intended: for example, a write was late."""
 
 
 def add_note(error: BaseException, note: str) -> None:

@@ -77,7 +77,7 @@ def create(source: Source, prefix: str = "", kind: Any = None, *, at: _time.Time
     if at is not None and event_time is not None:
         raise TypeError("a query takes either at or event_time")
     if event_time is not None:
-        _time.time_ns(event_time, "event", lambda: 0)
+        _time.definite_ns(event_time, lambda: 0)
 
     def rows(cut: Cut | None) -> Iterator[Row[Any]]:
         assert cut is not None

@@ -129,6 +129,7 @@ class Tensor(Portable):
     def at(self, times: Iterable[_time.Time], *, tolerance: _time.Duration | None = None) -> Tensor:
         """A row for each time, with the frame as of then unless it is older than `tolerance`."""
         given, tolerance_ns, clock = list(times), _time.tolerance_ns(tolerance), self._timeline.clock
+        self._timeline.refuse_positions(*given)
         return self._view(lambda cut: self._as_of([_time.time_ns(each, clock, cut) for each in given], cut).fresh(clock, tolerance_ns))
 
     def resample(self, step: _time.Duration | str, *, origin: _time.Time | None = None, time_zone: str | tzinfo | None = None) -> Resampler:

@@ -211,6 +211,14 @@ def time_ns(value: Time, clock: Clock, now: Callable[[], int] | None = None) -> 
     return int(for_gateway(value, clock, now))
 
 
+def definite_ns(value: Time, now: Callable[[], int] | None = None) -> int:
+    """An event time that the package compares itself. It does not know the pool's unit, so it refuses a number that could have another."""
+    result = for_gateway(value, "event", now)
+    if isinstance(result, Unitless) and result > 10**9:
+        raise ValueError(f'the event time {int(result)} needs a unit here, as in "{int(result)}s", "{int(result)}ms" or "{int(result)}ns"')
+    return int(result)
+
+
 def for_gateway(value: Time, clock: Clock, now: Callable[[], int] | None = None) -> int:
     """Nanoseconds or a Unitless. A duration is relative to now(), and is refused without it."""
     if not is_duration(value):

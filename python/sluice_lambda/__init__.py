@@ -132,8 +132,8 @@ class Context(Protocol):
     def lost_pools(self) -> builtins.list[str]:
         """The pools whose lost past this run's listings and ranges have met."""
 
-    def nearest(self, key: str, event_time: Time, tolerance: int | timedelta) -> Object | None:
-        """The version whose event time is nearest, within the tolerance in nanoseconds."""
+    def nearest(self, key: str, event_time: Time, tolerance: int | str | timedelta) -> Object | None:
+        """The version whose event time is nearest, within the tolerance: a timedelta, text such as "2s", or 0.1 ms or more in nanoseconds."""
 
     def range(self, key: str | None = None, start: Time | None = None, end: Time | None = None, *, prefix: str | None = None,
               clock: Clock = "commit", descending: bool = False, values: bool = True, limit: int | None = None,

@@ -133,16 +133,6 @@ def to_datetime(nanoseconds: int) -> Any:
     return _time.to_datetime(nanoseconds)
 
 
-def _warn(message: str) -> None:
-    """Attributes the warning to the handler, so that the log has it once for each line."""
-    import warnings
-
-    frame, level = sys._getframe(), 1
-    while frame.f_back is not None and frame.f_globals.get("__name__", "").startswith("sluice_lambda"):
-        frame, level = frame.f_back, level + 1
-    warnings.warn(message, stacklevel=level)
-
-
 def _whole(given: Any) -> int | None:
     try:
         return operator.index(given)
@@ -156,14 +146,15 @@ def _unit(context: Any, number: int, key: str, is_prefix: bool) -> int:
     if 0 < happened < WRONG_UNIT.stop:
         return 1
     declared: int = context._time_unit(key)
-    unit = declared or (SECOND if number in UNIX_SECONDS else 1)
+    unit = declared or next((SECOND // per_second for per_second in (1, 1000, 10**6) if number // per_second in UNIX_SECONDS), 1)
     if any(abs(number * unit - time) <= DAY_SECONDS * SECOND for time in (committed, happened)):
         return unit
-    if unit != 1 and not relative and (declared or not context._has_relative_clock(key, is_prefix)):
-        return unit
-    if declared != 1 and number in WRONG_UNIT:
-        _warn('this whole number counts as nanoseconds, so the event time is in 1970; give a datetime, or a unit as in f"{time}ms"')
-    return 1
+    if relative or (not declared and (number < WRONG_UNIT.start or context._has_relative_clock(key, is_prefix))):
+        return 1
+    if unit == 1 and not declared and number > WRONG_UNIT.start:
+        raise ValueError(f'{number} has no unit, and is no Unix time from 2001 to 2106; add one, as in "{number}ns", or set the event_time_unit '
+                         f"of the pool of {key}")
+    return unit
 
 
 def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bool = True, is_prefix: bool = False) -> int:

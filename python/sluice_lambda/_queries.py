@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import operator
 
-from sluice_lambda._conversions import WRONG_UNIT, _warn, time_ns
+from sluice_lambda._conversions import WRONG_UNIT, time_ns
 
 TYPE_CHECKING = False  # the typing module is slow to import
 if TYPE_CHECKING:
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 # As in api/sluice_lambda.h.
 AT, NEAREST, RANGE, LOST_POOLS, SERIES, TIME_UNIT, ALLOW_PARTIAL = 1, 2, 3, 4, 5, 6, 7
 EVENT_TIME, PREFIX, DESCENDING, VALUES, LABELS, KNOWN = 1, 2, 4, 8, 32, 64
-TINY_TOLERANCES = range(1, 100_000)  # as in core/lambda/run/tolerance.c
+TINY_TOLERANCES = range(1, 100_000)  # as in sluice_get_nearest of api/sluice_lambda.h
 
 
 class Objects(list["Any"]):
@@ -93,14 +93,26 @@ def snapshot(context: Any, keys: Iterable[str], *, event_time: Any, **others: ob
     return found
 
 
+def _tolerance(given: Any, time: int) -> int:
+    if hasattr(given, "total_seconds"):
+        return _whole("tolerance", round(given.total_seconds() * 1e6) * 1000, 0)
+    if isinstance(given, str):
+        from sluice import _time
+
+        within, form = _time.parse_form(given)
+        if form != "unit":
+            raise ValueError(f'a tolerance in text needs a unit, as in "2s" or "500ms", not {given!r}')
+        return within
+    within = _whole("tolerance", given, 0)
+    if within in TINY_TOLERANCES and time >= WRONG_UNIT.stop:  # a relative clock can have any scale
+        raise ValueError(f'the tolerance {within} needs a unit: give a timedelta, or text such as "{within}s", "{within}ms" or "{within}ns"')
+    return within
+
+
 def nearest(context: Any, key: str, event_time: Any, tolerance: Any) -> Any:
-    """The version whose event time is nearest to event_time, within tolerance (nanoseconds or a timedelta), or None."""
-    has_unit = hasattr(tolerance, "total_seconds")
-    if has_unit:
-        tolerance = round(tolerance.total_seconds() * 1e6) * 1000
-    time, within = _event_time(context, event_time, key), _whole("tolerance", tolerance, 0)
-    if not has_unit and within in TINY_TOLERANCES and time >= WRONG_UNIT.stop:
-        _warn(f"a tolerance of {within} means {within} nanoseconds; for seconds, give timedelta(seconds={within})")
+    """The version whose event time is nearest to event_time, within tolerance (a timedelta, text such as "2s", or nanoseconds), or None."""
+    time = _event_time(context, event_time, key)
+    within = _tolerance(tolerance, time)
     return next(_objects(context, "nearest", NEAREST, EVENT_TIME | VALUES, key, time, within, 0, 0, 0), None)
 
 

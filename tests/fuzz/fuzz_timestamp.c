@@ -22,7 +22,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         uint64_t ns = 0;
         bool good = timestamp_event(time, units[i], &ns, message);
         ASSERT(strlen(message) + 1 < sizeof(message) && (good || message[0] != '\0'));
-        if (units[i] == 0 || !timestamp_needs_unit(time))
+        if (units[i] == 0 && time.form == TIMESTAMP_BARE && !timestamp_check_commit(time, message))
+            ASSERT(!good || (ns >= TIMESTAMP_SMALL && ns % time.ns == 0));
+        else if (units[i] == 0 || !timestamp_needs_unit(time))
             ASSERT(good && ns == time.ns);
         else if (good)
             ASSERT(ns == time.ns * (time.form == TIMESTAMP_BARE ? units[i] : 1));

@@ -213,7 +213,6 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
                       "nearest and ranges by event time need cluster level %u; finish upgrading the nodes", RUN_LEVEL);
         return SLUICE_LAMBDA_UNAVAILABLE;
     }
-    tolerance__check(context, &query);
     if (env->query == NULL || !lambda__env_enter(context->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
     struct filling filling = {.context = context, .query = &query, .position = position, .page = page};

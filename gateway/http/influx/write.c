@@ -324,7 +324,7 @@ static bool read_database(struct points *self, struct service_call *call)
            service_refuse(call, SLUICE_INVALID, "%s%s must be valid as a key: %s", parameter, nested ? "/rp" : "", why);
 }
 
-/* Without a precision, a timestamp is a bare number, to which the pool's unit or the warning about 1970 applies. */
+/* Without a precision, a timestamp is a bare number, whose unit is the pool's or follows from its size. */
 static bool read_precision(struct points *self, struct service_call *call)
 {
     const char *name = setting(call, "precision");

@@ -121,7 +121,7 @@ def _values(source: Source, frames: list[Object]) -> Iterator[bytes]:
 def write(source: Source, key: str, start: _time.Time | None, end: _time.Time | None, file: IO[bytes]) -> int:
     """Returns the number of frames."""
     av, now = _decoder.library(source), Cut(source, key, None)
-    low, high = (None if each is None else _time.time_ns(each, "event", now) for each in (start, end))
+    low, high = (None if each is None else _time.definite_ns(each, now) for each in (start, end))
     if low is not None and high is not None and high < low:
         raise ValueError(f"the clip ends at {_time.to_text(high)}, before its start at {_time.to_text(low)}")
     frames, visible = _select(source, key, low, high)

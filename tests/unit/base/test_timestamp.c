@@ -71,8 +71,12 @@ Test(timestamp, the_unit_of_a_pool_applies_to_small_numbers_without_one)
         const char *text;
         uint64_t unit_ns, ns; /* 0 ns: refused */
         const char *message;
-    } cases[] = {{"1795401600123", 0, 1795401600123, "looks like milliseconds; write \"1795401600123ms\""},
-                 {"9999999999999999", 0, 9999999999999999, "for a relative clock)"},
+    } cases[] = {{"1795401600", 0, 1795401600 * NS_PER_S, NULL},
+                 {"1795401600123", 0, 1795401600123 * NS_PER_MS, NULL},
+                 {"1795401600123456", 0, 1795401600123456 * NS_PER_US, NULL},
+                 {"1000000000", 0, 1000000000, NULL},
+                 {"4294967296", 0, 0, "has no unit"},
+                 {"9999999999999999", 0, 0, "for a relative clock)"},
                  {"5000", 0, 5000, NULL},
                  {"1795401600123", 1, 1795401600123, NULL},
                  {"1795401600123ns", 0, 1795401600123, NULL},

@@ -96,30 +96,30 @@ def test_small_numbers_and_early_dates_still_mean_the_beginning(cluster):
     assert len(http.call("GET", "/v1/history?prefix=early/&from=1").json["versions"]) == 1
 
 
-def test_an_event_time_in_milliseconds_is_stored_with_a_warning(cluster, stubs):
-    http, cause = cluster.http(), "looks like milliseconds"
-    written = http.put("warned/a", b"x", Sluice_Object_Time=str(MILLISECONDS))
-    assert written.json["object_time_ns"] == str(MILLISECONDS)
-    assert cause in written.json["warning"] == written.headers["Sluice-Warning"]
-    assert cause in send(cluster, "POST", "/v1/batch", {"operations": [{"op": "put", "key": "warned/a", "object_time": MILLISECONDS}]}).json["warning"]
-    assert cause in http.get("warned/none", f"?clock=object&at={MILLISECONDS}").headers["Sluice-Warning"]
-    for clear in f"{MILLISECONDS}ms", f"{MILLISECONDS}ns", "5000":
-        written = http.put("warned/a", b"x", Sluice_Object_Time=clear)
-        assert "warning" not in written.json and "Sluice-Warning" not in written.headers
+@pytest.mark.filterwarnings("error::sluice.InputWarning")
+@pytest.mark.parametrize("per_second", [1, 1000, 10**6])
+def test_the_size_of_a_unix_event_time_tells_its_unit_on_every_interface(cluster, stubs, per_second):
+    http, key, number, exact = cluster.http(), f"sized{per_second}/a", SECONDS * per_second, SECONDS * 10**9
+    written = http.put(key, b"x", Sluice_Object_Time=str(number))
+    assert written.json["object_time_ns"] == str(exact) and "Sluice-Warning" not in written.headers
+    assert [http.get(key, f"?clock=object&at={at}").status for at in (number - 1, number)] == [404, 200]
+    assert stubs.Client(f"127.0.0.1:{cluster.grpc_port}").put(key, b"x", object_time_ns=number).object_time_ns == exact
+    assert json.loads(cluster.cli("put", key, "--event-time", number, "--json", input="x").stdout)["object_time_ns"] == str(exact)
+    with sluice.Client(f"127.0.0.1:{cluster.http_port}") as store:
+        assert store.put(key, b"x", event_time=number).object_time_ns == exact
+        for read in lambda: store.query(key, event_time=number), lambda: store.tensor(key, clock="event").at([number]):
+            with pytest.raises(ValueError, match=f'"{number}(s|ms|us)"'):
+                read()
 
-    pb, client = stubs.pb, stubs.Client(f"127.0.0.1:{cluster.grpc_port}")
-    put = pb.PutRequest(key="warned/a", object_time_ns=MILLISECONDS)
-    result, call = client.store.Put.with_call(put, timeout=20)
-    assert result.object_time_ns == MILLISECONDS and cause in result.warning == dict(call.trailing_metadata())["sluice-warning"]
-    batch = client.store.Batch(pb.BatchRequest(operations=[pb.Operation(put=put)]), timeout=20)
-    assert cause in batch.warning and len(batch.results) == 1
-    assert client.put("warned/a", b"x", object_time_ns=MILLISECONDS * MS).warning == ""
 
-    assert cause in cluster.cli("put", "warned/a", "--object-time", MILLISECONDS, input="x").stderr
-    assert "warning" not in cluster.cli("put", "warned/a", "--object-time", "90s", input="x").stderr
-    with sluice.Client(f"127.0.0.1:{cluster.http_port}") as store, pytest.warns(sluice.InputWarning, match=cause) as caught:
-        store.put("warned/a", b"x", event_time=MILLISECONDS)
-    assert caught[0].filename == __file__
+def test_a_relative_clock_needs_its_unit(cluster):
+    http, uptime = cluster.http(), 60 * 10**9
+    refused = http.put("uptime/a", b"x", Sluice_Object_Time=str(uptime))
+    assert refused.status == 400 and "event_time_unit" in refused.json["detail"]
+    assert http.put("uptime/a", b"x", Sluice_Object_Time=f"{uptime}ns").json["object_time_ns"] == str(uptime)
+    put_pool(cluster, "declared", "ns")
+    for number in uptime, SECONDS:
+        assert http.put("declared/a", b"x", Sluice_Object_Time=str(number)).json["object_time_ns"] == str(number)
 
 
 @pytest.mark.filterwarnings("error::sluice.InputWarning")
@@ -169,7 +169,7 @@ def test_a_token_learns_nothing_about_the_unit_of_a_foreign_pool(cluster, tmp_pa
         Cluster.wait_for(lambda: "serving HTTP" in gateway.log.read_text() and Http(port).call("GET", "/readyz").status == 200, 20, "the gateway is ready")
         batches = (json.dumps({"operations": [{"op": "put", "key": f"{pool}/a", "object_time": MILLISECONDS}]}) for pool in ("private", "absent"))
         private, absent = (Http(port).call("POST", "/v1/batch", batch, Authorization=f"Bearer {token}") for batch in batches)
-        assert private.status == absent.status == 403 and private.headers["Sluice-Warning"] == absent.headers["Sluice-Warning"]
+        assert private.status == absent.status == 403
     finally:
         gateway.kill()
 

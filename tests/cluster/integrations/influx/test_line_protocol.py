@@ -95,11 +95,11 @@ def test_precisions(db):
     assert "check the request's precision" in db.write(f"m v=1 {T0}", "&precision=s").json["error"]
 
 
-def test_seconds_without_a_precision_get_a_warning_or_the_pools_unit(db):
-    assert "looks like seconds" in db.write("m v=1 1700000000").headers["Sluice-Warning"]
-    db.cluster.cli("pool", "put", f"{db.name}/unit", "--event-time-unit", "s")
-    assert "Sluice-Warning" not in db.write("unit,a=b v=1 1700000000").headers
-    assert [at for _, at, _ in db.readings()] == [1700000000, T0]
+def test_without_a_precision_the_size_or_the_pool_tells_the_unit(db):
+    assert "line 2 ('m v=2 60000000000'): " in db.write("m v=1 1700000000\nm v=2 60000000000").json["error"]
+    db.cluster.cli("pool", "put", f"{db.name}/unit", "--event-time-unit", "ns")
+    assert db.write("unit,a=b v=1 1700000000").status == 204
+    assert [at for _, at, _ in db.readings()] == [T0, 1700000000]
 
 
 def test_a_repeated_request_counts_once(db):

@@ -94,7 +94,7 @@ def test_reads_at_a_cut_that_later_writes_have_passed(both, store, key, cut):
         questions += [f"c.get({each})", f"c.get({each}, at={at})", f"c.history({each}, 3)", f"c.range({each}, -timedelta(hours=1), labels=True)",
                       f"c.range({each}, {moment - 9}, {moment + 9}, clock='event', descending=True, limit=4)", f"c.get({each}, event_time={moment})",
                       f"c.list(P + '/data/', event_time={moment})", f"[c.get({each}, version=n) for n in range(1, 18, 2)]",
-                      *(f"c.nearest({each}, {T0 + dice.randrange(30)}, {tolerance})" for tolerance in (0, 3, 1 << 62))]
+                      *(f"c.nearest({each}, {T0 + dice.randrange(30)}, {tolerance!r})" for tolerance in (0, "3ns", 1 << 62))]
     start = store.put(f"{key}/start", {"questions": questions, "writes": [[each, T0 + dice.randrange(30)] for each in keys[1:]]})
     scatter(8, keys)
     both.deploy("""
@@ -109,7 +109,6 @@ def test_reads_at_a_cut_that_later_writes_have_passed(both, store, key, cut):
     assert not [each for each in both.answers() if isinstance(each, str)]
 
 
-@pytest.mark.filterwarnings("ignore:this whole number")
 def test_values_and_times_follow_the_clients_conventions(both, store, key):
     both.deploy("import numpy\nCow = dataclasses.make_dataclass('Cow', ['kg'])\npixels = numpy.full((2, 2), 7, 'u1')")
     now = int(time.time())
@@ -117,18 +116,23 @@ def test_values_and_times_follow_the_clients_conventions(both, store, key):
               "pixels": b"\7" * 4, "pixels, 'image/x-raw'": b"\7" * 4, "pixels.ravel(), 'image/jpeg'": b"\7" * 4, "pixels, 'image/png'": b"\x89PNG",
               "pixels, 'application/x-npy'": b"\x93NUMPY", "pixels, 'application/json'": b"[[7,7],[7,7]]", "pixels[0, 0], 'application/octet-stream'": b"\7"}
     times = {"e.event_time": T0 + 1, "e": T0 + 1, "1700000000.5": T0 + 5 * 10**8, "'2023-11-14T22:13:20Z'": T0, f"{now}": now * 10**9,
-             "1_600_000_001": 1_600_000_001 * 10**9, "'1600000001'": 1_600_000_001 * 10**9, "25": 25, "1_040_000_000": 1_040_000_000}
+             "1_600_000_001": 1_600_000_001 * 10**9, "'1600000001'": 1_600_000_001 * 10**9, "1_600_000_001_000": 1_600_000_001 * 10**9, "25": 25, "1_040_000_000": 1_040_000_000}
     arguments = [*values, *(f"b'', event_time={each}, labels={{'n': 1}}" for each in times)]
     answers = both.ask(*(f"c.put(P + '/out/{i}', {each})" for i, each in enumerate(arguments)), event_time=T0 + 1)
     assert answers == [None] * len(arguments)
-    with pytest.warns(UserWarning, match="in 1970"):
-        writes = both.run().writes[:-1]
+    writes = both.run().writes[:-1]
     for write in writes:
         stored = store.get(write.key)
         assert (stored.version, stored.value, stored.content_type, stored.labels) == (1, write.value, write.content_type, write.labels)
         assert stored.object_time_ns == (write.object_time_ns or stored.time_ns)
     assert [write.value[:len(start)] for write, start in zip(writes, values.values(), strict=False)] == [*values.values()]
     assert [write.object_time_ns for write in writes[len(values):]] == [*times.values()]
+
+
+def test_a_number_whose_unit_is_unknown_is_refused(both):
+    both.deploy()
+    assert both.ask("c.put(P + '/out/a', '', event_time=60 * 10**9)", "c.nearest(P + '/a', e, 2)", "c.nearest(P + '/a', e, '2')",
+                    "c.nearest(P + '/a', e, '2s')") == ["ValueError"] * 3 + [None]
 
 
 def test_a_relative_clock_stays_in_nanoseconds(both, store, key):
@@ -138,7 +142,6 @@ def test_a_relative_clock_stays_in_nanoseconds(both, store, key):
     assert store.get(f"{key}/out/copy").object_time_ns == uptime
 
 
-@pytest.mark.filterwarnings("ignore:this whole number")
 @pytest.mark.parametrize("isolation", ["inprocess", "process"])
 def test_a_pools_unit_applies_except_to_times_of_a_relative_clock(both, store, key, isolation):
     store.request("PUT", f"/v1/pools/{key}/ms", json={"shards": 1, "event_time_unit": "ms"})
@@ -230,7 +233,7 @@ def test_a_join_sees_a_reading_that_came_after_the_event(both, store, key):
     store.put_pool(f"{key}/sensors", shards=1, lateness="1s")
     both.deploy("S = P + '/sensors/a'\nimport numpy", wait_for=[f"{key}/sensors/"])
     reads = ["c.get(S, event_time=e)", "c.get(S)", "c.get(S, version=1)", "c.list(P + '/sensors/', event_time=e)", "c.range(S, clock='event')",
-             "c.range(S, end=e, clock='event')", "c.nearest(S, e, 10)", "c.nearest(S, e.object_time_ns - 5, 10)", "c.nearest(S, e.object_time_ns - 5, 5)",
+             "c.range(S, end=e, clock='event')", "c.nearest(S, e, '10ns')", "c.nearest(S, e.object_time_ns - 5, '10ns')", "c.nearest(S, e.object_time_ns - 5, '5ns')",
              "c.get(S, event_time=e.object_time_ns + 1)", "c.get(S + 'x', event_time=e)", "c.get(e.key, event_time=e)"]
     event = store.put(f"{key}/ask", [*(f"plain({each}), c.last_read_final()" for each in reads), "c.tensor(S, clock='event').numpy().tolist()"])
     late = store.put(f"{key}/sensors/a", 21, event_time=event.object_time_ns - 1).late  # on a slow machine

@@ -189,12 +189,12 @@ def test_the_gateway_selects_versions(store, key):
         return [json.loads(line)["version"] for line in response.body.splitlines()] if response.status == 200 else response.status
 
     assert get("versions=6,2-3,9,7-99") == [6, 2, 3, 7] and get("versions=1-2,4-7&limit=3") == [1, 2, 4]
-    grid = "clock=object&from=2500000000&to=9000000000"
+    grid = "clock=object&from=2.5s&to=9s"
     assert get(grid + "&step=2000000000") == [2, 4, 6, 7] and get(grid + "&step=1") == [2, 3, 4, 5, 6, 7]
     assert get(f"{grid}&step={2**63 - 1}") == [2] and get(grid + "&step=1&limit=2") == [2, 3]
     for query in ("versions=", "versions=0", "versions=3-2", "versions=1,", "versions=,1", "versions=1--2", "versions=1-", "versions=a", f"versions={2**64}",
                   "versions=1&from=1", "versions=1&clock=object", "versions=1&order=desc", "versions=1&step=1", "step=1", "step=1&from=1&to=5",
-                  grid + "&step=0", grid + "&step=1s", grid + "&step=1&cursor=x", "clock=object&step=1&from=3000000000&to=2000000000"):
+                  grid + "&step=0", grid + "&step=1s", grid + "&step=1&cursor=x", "clock=object&step=1&from=3s&to=2s"):
         assert get(query) == 400, query
     assert get("versions=1", "application/json") == 400
 

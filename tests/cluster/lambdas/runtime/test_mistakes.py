@@ -75,7 +75,9 @@ def cluster():
     ("context.range(event.key, end=int(time.time()))", "ValueError: commit timestamps are nanoseconds"),
     ("context.range(event.key, int(time.time() * 1000))", "ValueError: commit timestamps are nanoseconds"),
     ("len(list(context.range(event.key, 1)))", "1"),
-    ("len(list(context.range(event.key, 10**10, clock='event')))", "1"),
+    ("len(list(context.range(event.key, 10**10, clock='event')))", "ValueError: 10000000000 has no unit"),
+    ("len(list(context.range(event.key, int(time.time()) - 3600, clock='event')))", "1"),
+    ("context.nearest(event.key, event.time_ns, 2)", "ValueError: the tolerance 2 needs a unit"),
     ("context.nearest(event.key, event.time_ns + 10**9, timedelta(seconds=1)).version", "1"),
     ("context.nearest(event.key, event.time_ns + 10**9, timedelta(seconds=0.999))", "None"),
     ("context.snapshot('key', event_time=event.time_ns)", "TypeError: snapshot takes a list"),
@@ -90,7 +92,7 @@ def test_a_window_counts_late_versions(cluster):
     make_pool(cluster, "in", lateness=str(60 * 10**9))
     install_lambda(cluster, "window", WINDOW)
     now = time.time_ns()
-    for event_time in now, now - 1, now // 10**9, now - 61 * 10**9, None:
+    for event_time in now, now - 1, 1, now - 61 * 10**9, None:
         put(cluster.http(), "in/a", b"1", event_time)
     assert wait_idle(cluster, "window", 5)["counters"] == {"late_versions": 2}
 

@@ -104,7 +104,7 @@ def read(event, context):
     time = context.get(key).time_ns
     reads = [lambda: context.get(key), lambda: context.get(key, version=1), lambda: context.get(key, at=time),
              lambda: context.get(key, event_time=time), lambda: context.history(key, values=True)[0],
-             lambda: context.snapshot([key])[0], lambda: next(context.range(key)), lambda: context.nearest(key, time, 1)]
+             lambda: context.snapshot([key])[0], lambda: next(context.range(key)), lambda: context.nearest(key, time, 0)]
     held = [draw(each().value) for each in reads]
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         held.append(pool.submit(lambda found: draw(found.value), context.get(key)).result())

@@ -99,6 +99,7 @@ class Model:
         return self.range(key, descending=True, limit=limit, values=values)
 
     def nearest(self, key, time, tolerance):
+        tolerance = int(tolerance.removesuffix("ns"))
         near = [each for each in self.of(key) if each["value"] is not None and abs(each["event"] - time) <= tolerance]
         return shown(min(near, key=lambda each: (abs(each["event"] - time), each["event"], -each["version"]))) if near else None
 
@@ -131,7 +132,7 @@ def questions_about(prefix, keys, times, dice):
                       f"c.range({key!r}, clock='event')", f"c.range({key!r}, {time - 9}, {time + 9}, clock='event', descending=True)",
                       f"c.list({prefix!r}, event_time={time})", f"c.snapshot({keys}, event_time={time + 1})",
                       f"c.get({key!r}, event_time={1 << 62})", *(f"c.get({key!r}, version={version})" for version in range(1, 14)),
-                      *(f"c.nearest({key!r}, {T0 + dice.randrange(40)}, {tolerance})" for tolerance in (0, 1, 3, 8, 1 << 62))]
+                      *(f"c.nearest({key!r}, {T0 + dice.randrange(40)}, '{tolerance}ns')" for tolerance in (0, 1, 3, 8, 1 << 62))]
     return questions
 
 
@@ -297,7 +298,7 @@ def test_c_and_cxx_have_the_same_queries(cluster, compiled, isolation):
     put(client, f"{name}/data/b", "5", T0 + 5)
     put(client, f"{name}/ask", "", T0 + 18)
     assert result(cluster, name, f"{name}/answer") == {
-        "c_at": [10], "c_nearest": [20], "c_range": [30, 10, 20], "c_stopped": [30], "c_results": [0, 0, -1, -2, -2],
+        "c_at": [10], "c_nearest": [20], "c_range": [30, 10, 20], "c_stopped": [30], "c_results": [0, 0, -1, -2, -2, -2],
         "at": [10], "nearest": [20], "list": [10, 5], "range": [20, 30], "descending": [20, 10], "prefix": [30, 10, 20, 5]}
-    log_until(cluster, name, f"warning: nearest in {name}/data/a has a tolerance of only 2 ns; a number counts as nanoseconds")
+    log_until(cluster, name, "nearest: a tolerance of 2 ns is refused")
     assert client.call("DELETE", f"/v1/lambdas/{name}").status < 300

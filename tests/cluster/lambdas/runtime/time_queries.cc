@@ -28,8 +28,9 @@ void in_c(const sluice_host *host, sluice_context *run, const char *key, uint64_
     sluice_lambda_object at{}, near{}, none{};
     numbers &results = out["c_results"];
     results.push_back(sluice_get_by_event_time(host, run, key, time, &at));
-    results.push_back(sluice_get_nearest(host, run, key, time, 2, &near));
-    results.push_back(sluice_get_nearest(host, run, key, time, 1, &none));
+    results.push_back(sluice_query_one(host, run, SLUICE_QUERY_NEAREST, key, time, 2, &near));
+    results.push_back(sluice_get_nearest(host, run, key, time, 0, &none));
+    results.push_back(sluice_get_nearest(host, run, key, time, 2, &none));
     sluice_query query{};
     query.kind = SLUICE_QUERY_RANGE;
     query.flags = SLUICE_QUERY_VALUES;
