@@ -2155,7 +2155,8 @@ paths:
       operationId: uploadLambda
       summary: >-
         Uploads a shared object, Python source, C source, or a bundle as a zip archive. A node validates it in a temporary
-        process before it runs. C source needs nodes with `--allow-compiler`. Bundles need cluster level 4.
+        process before it runs. C source needs nodes with `--allow-compiler`. Bundles need cluster level 4. A new
+        version keeps the settings that its manifest omits; null returns one to its default.
       parameters:
         - {name: name, in: query, description: "The lambda's name. Required if the body is the file alone. Default: the manifest's name, or else that in an uploaded bundle's sluice.json, or else the file name or the last part of the object's key, without .so, .py, .c or .zip.", schema: {$ref: "#/components/schemas/LambdaName"}}
       requestBody:
@@ -4138,6 +4139,7 @@ components:
         permissions: {$ref: "#/components/schemas/Permissions"}
         dry_run: {description: "Validate the upload, but change nothing. `POST /v1/preview` checks the rules of the cluster map.", type: boolean, default: false}
         validate: {description: "If false, a dry run only reports the settings, and no node loads the code.", type: boolean, default: true}
+        inherit: {description: "Keep the settings of the version in service that neither this manifest nor the bundle names. A setting that is null returns to its default.", type: boolean, default: true}
         bundle_defaults: {description: "Take the fields that this manifest lacks from the bundle's sluice.json.", type: boolean, default: true}
         object:
           description: "Take the code from this object instead of from a file. The lambda keeps a copy, so later changes to the object do not affect it. An object that is missing or has another hash is refused with 422."
@@ -4458,7 +4460,7 @@ components:
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
         outdated: {$ref: "#/components/schemas/Outdated", description: "In the response to a request with `replace`, and in the status of a join or window that may have run without an earlier stage's result."}
         outputs: {description: "Each key that it has written begins with one of these, from cluster level 7 on.", type: array, items: {type: string}}
-        reset: {description: "Only in the response to an upload: the former values of the options that it has changed without naming them. That of `config` is null.", type: object, additionalProperties: true}
+        reset: {description: "Only in the response to an upload: the former `conventions`, if another file has changed them without naming them.", type: object, additionalProperties: true}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}

@@ -54,7 +54,7 @@ static int read_lambda(struct site *site, struct site_entry *entry)
 {
     char error[LAMBDA_OPTION_ERROR_BYTES];
     int code = site_forbid(entry->fields, "name, object, canary, identity, first_name, backfilled, outputs, "
-                                          "output_times, missed_ns, dry_run, validate");
+                                          "output_times, missed_ns, dry_run, validate, inherit");
     code |= site_expect_texts(entry->fields, "file, environment, sign, " RENAMED_FROM);
     code |= site_convert_units(entry->fields);
     const char *why = map_lambda_name_error(entry->name);
@@ -84,7 +84,9 @@ static int inspect_lambda(struct site *site, struct site_entry *entry)
     entry->renamed_from = status != NULL ? former : NULL;
     if (status == NULL && map_lambda_name_error(former) == NULL)
         json_object_del(entry->fields, RENAMED_FROM);
-    return code;
+    entry->status = json_incref(status);
+    return code == CLI_OK && status == NULL ? site_request(site, "GET", "lambdas", entry->name, NULL, &entry->status)
+                                            : code;
 }
 
 /* Reads or packs the code, and signs it. */
@@ -118,6 +120,8 @@ static int upload(struct site *site, struct site_entry *entry, json_t *fields, b
 {
     json_auto_t *manifest = cli_must(json_pack("{s:s, s:b}", "name", entry->name, "dry_run", dry_run));
     json_object_update(manifest, fields);
+    if (entry->status != NULL) /* the file is a complete description */
+        json_object_set(manifest, "inherit", json_false());
     if (entry->lacks_wheels)
         json_object_set(manifest, "validate", json_false());
     json_object_del(manifest, "file");
@@ -139,14 +143,11 @@ int site_check_lambda(struct site *self, const char *name, json_t *settings, jso
 }
 
 /* It stays so, since an operator or a crash has stopped it. */
-static int warn_if_stopped(struct site *site, const struct site_entry *entry)
+static void warn_if_stopped(const struct site_entry *entry)
 {
-    json_auto_t *status = NULL;
-    const int code = site_request(site, "GET", "lambdas", entry->name, NULL, &status);
-    const char *state = site_text(status, "state");
+    const char *state = site_text(entry->status, "state");
     if (state != NULL && (strcmp(state, "disabled") == 0 || strcmp(state, "failed") == 0))
         (void)site_error(NULL, NULL, "warning: its state is %s; see `sluice lambda get %s`", state, entry->name);
-    return code;
 }
 
 static json_t *backfill_of(json_t *settings)
@@ -204,9 +205,9 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
         entry->preview = cli_must(json_copy(entry->wanted));
         json_object_set(entry->preview, RENAMED_FROM, json_object_get(entry->fields, RENAMED_FROM));
     } else if (json_is_true(json_object_get(entry->wanted, "enabled"))) {
-        code = warn_if_stopped(site, entry);
+        warn_if_stopped(entry);
     }
-    return code == CLI_OK ? site_check_pins(site, entry->fields, json_object_get(entry->wanted, "permissions")) : code;
+    return site_check_pins(site, entry->fields, json_object_get(entry->wanted, "permissions"));
 }
 
 static bool has_state(const json_t *status, const char *state)

@@ -240,6 +240,7 @@ static void free_entries(struct site_entry *entries, size_t count)
         free(entry->name);
         json_decref(entry->fields);
         json_decref(entry->current);
+        json_decref(entry->status);
         json_decref(entry->wanted);
         json_decref(entry->changes);
         json_decref(entry->preview);

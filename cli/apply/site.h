@@ -14,6 +14,7 @@ struct site_entry {
     size_t line;              /* 0: it is a leftover */
     json_t *fields;           /* from the file */
     json_t *current;          /* in the store; NULL: it is new */
+    json_t *status;           /* of a lambda, or of the one that it replaces; NULL: it is new */
     json_t *wanted;           /* in the same form, with the defaults */
     json_t *changes;          /* a list of texts for people */
     json_t *preview;          /* its value in POST /v1/preview; NULL: it has none */

@@ -186,6 +186,8 @@ static bool upload(struct installer *self, const json_t *lambda, const char *nam
     if (!store_wheels(self, lambda))
         return false;
     json_t *manifest = manifest_of(lambda, name, for_graphs);
+    if (json_object_get(manifest, "canary") != NULL || named(json_object_get(self->here, "lambdas"), name) != NULL)
+        json_object_set_new(manifest, "inherit", json_false());
     if (bundle_is(json_string_value(file), json_string_length(file)))
         json_object_set_new(manifest, "bundle_defaults", json_false());
     char *text = cli_must(json_dumps(manifest, JSON_COMPACT));

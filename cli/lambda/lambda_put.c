@@ -18,6 +18,7 @@
 static const struct argp_option put_options[] = {
     {"name", OPTION_NAME, "NAME", 0,
      "Name of the lambda (default: that in a bundle's sluice.json, or the name of the file or folder)", 0},
+    {"reset", OPTION_RESET, "OPTION", 0, "Return an option, such as network or config, to its default; repeatable", 0},
     {"renamed-from", OPTION_RENAMED_FROM, "NAME", 0,
      "If a lambda has this name, replace it, and keep its position in the events, its state and its timers", 0},
     {"environment", OPTION_ENVIRONMENT, "NAME", 0,
@@ -42,8 +43,7 @@ static const struct argp_option put_options[] = {
      0},
     {"placement", OPTION_PLACEMENT, "auto|leader|spread|all", 0,
      "Run on the shard's leader and on other nodes when it is busy, only on the leader, on one of the replicas, or on "
-     "every replica; with all, the lambda cannot put or remove (default: auto, but leader if the lambda exists with "
-     "another placement)",
+     "every replica; with all, the lambda cannot put or remove (default: auto)",
      0},
     {"order", OPTION_ORDER, "key|shard|free|latest", 0,
      "Handle events in order per key, in order per shard, in any order, or skip to the newest version of each key "
@@ -177,8 +177,7 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
     if (!lambda_options_read(&self->options, object, error, sizeof(error)))
         argp_error(state, "%s%s; got: %s", flag, error + strlen(option->name), arg);
-    if (self->given != NULL)
-        json_object_update_missing(object, self->given);
+    json_object_update_missing(object, self->given);
     json_decref(self->given);
     self->given = object;
 }
@@ -198,6 +197,24 @@ static void read_permission(const struct argp_state *state, struct lambda *self,
         json_array_append_new(json_object_get(self->permissions, member), prefix);
 }
 
+/* A null removes a setting. --read, --write and --owner are members of one setting. */
+static void read_reset(const struct argp_state *state, struct lambda *self, const char *arg)
+{
+    const char *name = arg + strspn(arg, "-");
+    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++)
+        if (strcmp(name, lambda_option_table[i].flag) == 0)
+            name = lambda_option_table[i].name;
+    const bool is_list = strcmp(name, "read") == 0 || strcmp(name, "write") == 0;
+    if (is_list || strcmp(name, "owner") == 0) {
+        self->permissions = self->permissions ?: cli_must(json_object());
+        json_object_set_new(self->permissions, name, is_list ? cli_must(json_array()) : json_null());
+    } else if (strcmp(name, "all") == 0) {
+        self->resets_all = true;
+    } else if (json_object_set(self->given, strcmp(name, "for-graphs") == 0 ? "enabled" : name, json_null()) != 0) {
+        argp_error(state, "--reset: expected the name of an option, such as network");
+    }
+}
+
 static error_t parse_put(int key, char *arg, struct argp_state *state)
 {
     struct lambda *self = state->input;
@@ -210,6 +227,9 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     case OPTION_WRITE:
     case OPTION_OWNER:
         read_permission(state, self, key == OPTION_READ ? "read" : key == OPTION_WRITE ? "write" : "owner", arg);
+        return 0;
+    case OPTION_RESET:
+        read_reset(state, self, arg);
         return 0;
     case OPTION_IN_ORDER:
         self->in_order = true;
@@ -284,27 +304,12 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     }
 }
 
-/* An option that was given with its default value is not in the manifest, but is no surprise either. */
-static void tell_resets(const struct lambda *self, json_t *reset)
+static void tell_conventions(const struct lambda *self, const json_t *reset)
 {
-    struct bytes list = {0};
-    const char *name;
-    json_t *old;
-    json_object_foreach(reset, name, old)
-    {
-        if (json_object_get(self->given, name) != NULL)
-            continue;
-        char *text = cli_must(json_dumps(old, JSON_ENCODE_ANY | JSON_COMPACT));
-        cli_must_status(bytes_printf(&list, "%s%s", list.size > 0 ? ", " : "", name));
-        if (!json_is_null(old))
-            cli_must_status(bytes_printf(&list, " (was %s)", json_is_string(old) ? json_string_value(old) : text));
-        free(text);
-    }
-    if (list.size > 0)
-        cli_complain(&self->common,
-                     "warning: this reset %s; an upload keeps no options, so repeat them or use `sluice lambda set`",
-                     cli_text(&list));
-    bytes_free(&list);
+    const char *former = json_string_value(json_object_get(reset, "conventions"));
+    if (former != NULL && json_object_get(self->given, "conventions") == NULL)
+        cli_complain(&self->common, "warning: this reset conventions (was %s); --conventions %s keeps them", former,
+                     former);
 }
 
 /* What came of an upload; NULL: nothing that can be read. Returns an exit code. */
@@ -316,7 +321,7 @@ static int show_upload(const struct lambda *self, const char *name, const json_t
     else if (json != NULL)
         printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
     cli_lambda_warn(self, json);
-    tell_resets(self, json_object_get(json, "reset"));
+    tell_conventions(self, json_object_get(json, "reset"));
     cli_lambda_show_pins(self, name, json);
     if (json != NULL && !self->common.json && self->object != NULL)
         printf("from version %s of the object, SHA-256 %s\n",
@@ -403,12 +408,10 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     if (self->sign != NULL)
         json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
     bytes_free(&signature);
+    json_object_update(manifest, self->given);
     add_settings(self, manifest);
-    if (!lambda_options_write(&self->options, false, manifest))
-        cli_must(NULL);
-    json_object_set(manifest, "conventions", json_object_get(self->given, "conventions")); /* the default too */
-    if (bundle_is(file->data, file->size) && self->given != NULL)
-        json_object_update(manifest, self->given); /* a default value replaces the bundle's too */
+    if (self->resets_all)
+        json_object_set_new(manifest, "inherit", json_false());
     if (self->canary > 0)
         json_object_set_new(manifest, "canary", json_real(self->canary));
     if (self->renamed_from != NULL)
@@ -416,11 +419,6 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     if (self->for_graphs)
         json_object_set_new(manifest, "enabled", json_false());
     struct http_request request = {.what = name};
-    /* A bundle can have a load timeout that this manifest does not show. */
-    if (self->object == NULL && !bundle_is(file->data, file->size))
-        request.silence_s =
-            (self->common.timeout_ms + (long)(lambda_options_upload_ns(&self->options) / 1000000) + TRIAL_TIMEOUT_MS) /
-            1000;
     json_auto_t *json = NULL;
     int code = cli_lambda_upload(&self->common, &request, manifest, self->object == NULL ? file : NULL, &json);
     if (code == CLI_OK)
@@ -498,7 +496,8 @@ int cli_lambda_put(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "FILE\nFOLDER\n--object=KEY",
         .doc = "Uploads a shared object, or Python or C source, as a new lambda or as the next version of an existing "
-               "one. A folder or a zip archive is a bundle of modules, libraries and data; pip resolves a folder's "
+               "one, which keeps the options that you omit; --reset removes one, or all of them. A folder or a zip "
+               "archive is a bundle of modules, libraries and data; pip resolves a folder's "
                "requirements.txt or pyproject.toml. A node validates it in a temporary process first; if that fails, "
                "the previous version keeps "
                "running. The default timeout is 15 seconds, or 60 for a bundle, plus the time that --load-timeout-ms "
@@ -512,6 +511,7 @@ int cli_lambda_put(int argc, char **argv)
                "  sluice lambda put --object releases/shapes.so --version 3\n"
                "  sluice lambda put shapes.so --name cows --config '{\"watch\":\"farm/*/photo\"}'\n"
                "  sluice lambda put trusted.so --isolation inprocess\n"
+               "  sluice lambda put shapes.so --reset config\n"
                "  sluice lambda put alarm.py --placement all\n"
                "  sluice lambda put thumbnail.so --order free\n"
                "  sluice lambda put model.py --order latest --batch 8 --batch-ms 20\n"
@@ -521,7 +521,7 @@ int cli_lambda_put(int argc, char **argv)
                "  sluice lambda put shapes.so --sign release.key\n"
                "  sluice lambda put shapes.so --canary 0.05\n"
                "  sluice lambda put shapes.so --for-graphs\n" CLI_EXIT_DOC};
-    struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE"};
+    struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE", .given = cli_must(json_object())};
     struct bytes file = {0};
     help_parse(&argp, sections, argc, argv, &self);
     int code = read_source(&self, &file);
@@ -565,16 +565,10 @@ static int send_update(const struct lambda *self, const char *method, const char
 
 static error_t parse_set(int key, char *arg, struct argp_state *state)
 {
-    struct lambda *self = state->input;
-    if (key != OPTION_RESET)
-        return key == ARGP_KEY_END ? cli_lambda_parse(key, arg, state) : parse_put(key, arg, state);
-    const char *name = arg + strspn(arg, "-");
-    for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++)
-        if (strcmp(name, lambda_option_table[i].flag) == 0)
-            name = lambda_option_table[i].name;
-    if (json_object_set(self->given, name, json_null()) != 0)
-        argp_error(state, "--reset: expected the name of an option, such as network");
-    return 0;
+    const struct lambda *self = state->input;
+    if (key == ARGP_KEY_END && self->resets_all)
+        argp_error(state, "--reset all needs an upload; name each option instead");
+    return key == ARGP_KEY_END ? cli_lambda_parse(key, arg, state) : parse_put(key, arg, state);
 }
 
 static bool needs_upload(int key)
@@ -586,10 +580,9 @@ static bool needs_upload(int key)
 
 int cli_lambda_set(int argc, char **argv)
 {
-    struct argp_option options[1 + LAMBDA_OPTION_COUNT + PUT_OPTIONS] = {
-        {"reset", OPTION_RESET, "OPTION", 0, "Return an option, such as network, to its default; repeatable", 0}};
-    add_table_options(options + 1);
-    for (size_t i = 0, count = 1 + LAMBDA_OPTION_COUNT; i < PUT_OPTIONS; i++)
+    struct argp_option options[LAMBDA_OPTION_COUNT + PUT_OPTIONS] = {0};
+    add_table_options(options);
+    for (size_t i = 0, count = LAMBDA_OPTION_COUNT; i < PUT_OPTIONS; i++)
         if (!needs_upload(put_options[i].key))
             options[count++] = put_options[i];
     const struct argp argp = {.options = options,

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "client/grants__.h"
+#include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_job__.h"
 #include "client/lambda/lambda_object__.h"
 #include "client/lambda/lambda_settings__.h"
@@ -49,12 +50,14 @@ static void lambda_deinit(struct job *job)
     json_decref(self->overrides);
     json_decref(self->patch);
     json_decref(self->manifest);
+    json_decref(self->inherited);
     json_decref(self->reset);
     json_decref(self->permissions);
     json_decref(self->warning);
     json_decref(self->drops);
     sluice_value_unref(self->file);
     sluice_value_unref(self->former);
+    free(self->manifest_json);
     free(self->check_body);
     free(self->made_of);
     free(self->crashed);
@@ -688,10 +691,7 @@ void lambda_job__validate(struct lambda_job *self)
     }
     keep_conventions(self);
     keep_deletes(self);
-    /* The file is stored under the name before the map judges the change. */
-    if (((self->job.grants != NULL || self->dry_run || self->job.client->map->lambda_count > 0) &&
-         change__renew(&self->change, &self->job, upload_go)) ||
-        !lambda_job__name_permitted(self))
+    if (!lambda_job__name_permitted(self)) /* the file is stored under the name before the map judges the change */
         return;
     if (self->dry_run && lambda_settings__unchanged(self)) {
         lambda_settings__respond(self);
@@ -743,6 +743,18 @@ static void upload_go(struct job *job)
     lambda_job__validate((struct lambda_job *)job);
 }
 
+/* An older map could lack a setting that another client has just made, and the upload would drop it. */
+static void upload_begin(struct job *job)
+{
+    struct lambda_job *self = (struct lambda_job *)job;
+    if (change__renew(&self->change, job, upload_begin))
+        return;
+    if (lambda_job__take_manifest(self, self->manifest_json))
+        lambda_job__validate(self);
+    else
+        lambda_inherit__explain(self);
+}
+
 void sluice_lambda_upload(struct sluice_client *client, const struct sluice_lambda_upload *request, sluice_done done,
                           void *arg)
 {
@@ -759,11 +771,10 @@ void sluice_lambda_upload(struct sluice_client *client, const struct sluice_lamb
     }
     self->file = sluice_value_ref(request->file);
     self->file_size = request->file_size;
-    if (!lambda_job__take_manifest(self, request->manifest_json))
-        return;
-    if (!lambda_job__hash_file(self)) {
+    self->manifest_json = strdup(request->manifest_json != NULL ? request->manifest_json : "{}");
+    if (self->manifest_json == NULL || !lambda_job__hash_file(self)) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
-    job__later(&self->job, upload_go);
+    job__later(&self->job, upload_begin);
 }

@@ -26,10 +26,12 @@ struct lambda_job {
     json_t *overrides;   /* of the manifest of `made_of`; NULL: none */
     json_t *patch;       /* of the settings in service; NULL: none */
     json_t *manifest;    /* with a bundle's defaults */
+    json_t *inherited;   /* see lambda_inherit__.h */
     json_t *reset;       /* see lambda_settings__reset */
     json_t *permissions; /* NULL: unrestricted */
     bool replaces;       /* its backfill does; `from_ns` and `to_ns` are then event times */
     bool implies_model;  /* its profile is "model" if the cluster's level allows that */
+    char *manifest_json; /* of an upload, until the newest map is known */
     struct lambda_options options;
     struct pinning pinning;
     uint64_t from_ns;                                 /* 0: no backfill */

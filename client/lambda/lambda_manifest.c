@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/lambda/lambda_bundle__.h"
+#include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_job__.h"
 #include "core/base/timestamp.h"
 #include "protocol/bom.h"
@@ -248,8 +249,10 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
     json_object_del(manifest, "dry_run");
     json_object_del(manifest, "validate");
     if (good && self->file != NULL)
-        good = lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest,
-                                       &self->implies_model);
+        good = lambda_inherit__begin(self, manifest) &&
+               lambda_bundle__complete(&self->job, sluice_value_data(self->file), self->file_size, manifest,
+                                       &self->implies_model) &&
+               lambda_inherit__complete(self, manifest);
     json_object_foreach(manifest, name, value)
     {
         size_t i = 0;
@@ -259,7 +262,7 @@ bool lambda_job__take_manifest(struct lambda_job *self, const char *manifest_jso
             job__refuse(&self->job, SLUICE_UNPROCESSABLE,
                         "the manifest has the unknown field \"%.32s\"; the fields are name, config, placement, "
                         "isolation, order, enabled, signature, canary, object, from, to, in_order, replace, pins, "
-                        "skip_backlog, renamed_from, "
+                        "skip_backlog, renamed_from, inherit, "
                         "permissions" LAMBDA_OPTION_NAMES "%s",
                         name,
                         self->file != NULL && bundle_is(sluice_value_data(self->file), self->file_size)

@@ -1,5 +1,6 @@
 #include <string.h>
 
+#include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_settings__.h"
 #include "protocol/lambda/backfill.h"
 #include "protocol/lambda/placement.h"
@@ -75,24 +76,12 @@ bool lambda_settings__unchanged(const struct lambda_job *self)
 
 json_t *lambda_settings__reset(const struct lambda_job *self)
 {
-    if (self->made_of != NULL || lambda_job__replaced(self) == NULL)
+    const struct map_lambda *former = lambda_job__replaced(self);
+    if (self->made_of != NULL || former == NULL || former->options.conventions == self->options.conventions ||
+        json_object_get(self->manifest, "conventions") != NULL)
         return NULL;
-    json_auto_t *current = current_settings(self), *settings = new_settings(self, current), *reset = json_object();
-    const char *name;
-    json_t *value;
-    json_object_del(current, "sha256");
-    json_object_del(current, "signature");
-    if (json_is_true(json_object_get(self->manifest, "replace"))) /* it drops no earlier backfill */
-        json_object_del(current, "to");
-    if (strcmp(self->isolation, "process") == 0) /* the nodes or another option have asked for it */
-        json_object_del(current, "isolation");
-    json_object_foreach(current, name, value)
-    {
-        if (settings != NULL && json_object_get(self->manifest, name) == NULL &&
-            !json_equal(value, json_object_get(settings, name)))
-            json_object_set(reset, name, strcmp(name, "config") == 0 ? json_null() : value);
-    }
-    return json_object_size(reset) > 0 ? json_incref(reset) : NULL;
+    json_auto_t *reset = json_object();
+    return lambda_options_write_conventions(&former->options, reset) ? json_incref(reset) : NULL;
 }
 
 static json_t *all_watches(const struct map_lambda *lambda)
@@ -125,8 +114,8 @@ bool lambda_settings__patch(json_t *manifest, const struct map *map, const struc
     bool good = json_object_set(manifest, "enabled", json_boolean(runs_alone(lambda))) == 0;
     json_object_foreach(patch, name, value)
     {
-        if (strcmp(name, "permissions") == 0 && json_is_object(value) && lambda->permissions != NULL)
-            good = good && json_object_update_missing(value, lambda->permissions) == 0;
+        if (strcmp(name, "permissions") == 0)
+            good = good && lambda_inherit__permissions(value, lambda->permissions);
         /* A null with an unknown name stays, so that the manifest is refused. */
         if (json_is_null(value) && json_object_get(manifest, name) != NULL)
             json_object_del(manifest, name);

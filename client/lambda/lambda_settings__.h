@@ -6,7 +6,7 @@
 
 /* Does the upload have the same file and settings? One without an isolation matches either kind. */
 bool lambda_settings__unchanged(const struct lambda_job *self);
-/* The former values of the settings that change although the manifest does not name them. NULL: there are none. */
+/* The former conventions, if another file changes them although the manifest does not name them. Otherwise NULL. */
 json_t *lambda_settings__reset(const struct lambda_job *self);
 /* Ends a dry run. */
 void lambda_settings__respond(struct lambda_job *self);

@@ -501,7 +501,9 @@ class Client:
 
     def put_lambda(self, path: str | os.PathLike[str] | None = None, *, source: str | bytes | None = None,
                    progress: Progress | None = None, **manifest: Any) -> dict[str, Any]:
-        """Uploads a file, or `source` with a `name`, and returns its status. `start` and `end` stand for the manifest's `from` and `to`."""
+        """Uploads a file, or `source` with a `name`, and returns its status. `start` and `end` stand for the manifest's `from` and `to`.
+
+        A new version keeps the settings that you omit. None returns one to its default, and `inherit=False` all of them."""
         if [path, source, manifest.get("object")].count(None) != 2:
             raise TypeError("put_lambda takes exactly one of path, source and object")
         self._resolve_range(manifest)

@@ -8,7 +8,7 @@ import { route } from '../base/route.js';
 // biome-ignore lint/correctness/noUnresolvedImports: embed.mk provides lib/.
 import lambdaOptions from '../lib/lambda-options.js';
 
-// The members of a lambda's status that are manifest fields. An upload without one of them resets it.
+// The members of a lambda's status that are manifest fields.
 const OPTIONS = ['placement', 'isolation', 'order', 'permissions', ...lambdaOptions];
 const UNSET = ['0', 'false', 'null', '""', '[]'];
 const GRAPH_FIELDS = ['description', 'cut', 'vertices', 'edges'];
@@ -22,9 +22,11 @@ export function shareOf(text) {
   return share;
 }
 
+// The form of a new version shows all options, so one that the user has deleted there must not be kept.
 async function uploadLambda(fields, name) {
   const manifest = members(requireObject(fields.options.value.trim() || '{}', 'The options'));
   const share = fields.canary?.value.trim() ? shareOf(fields.canary.value) : null;
+  if (name !== null) manifest.set('inherit', 'false');
   name ??= fields.lambda.value.trim();
   if (name) manifest.set('name', JSON.stringify(name));
   if (fields.config.value.trim()) manifest.set('config', requireObject(fields.config.value, 'The configuration'));
@@ -49,7 +51,7 @@ export async function openLambdaUpload(name = null) {
     title: name === null ? 'Upload a lambda' : `New version of ${name}`, action: 'Upload', submit: (fields) => uploadLambda(fields, name),
     body: [
       field('File', h('input', { name: 'file', type: 'file', required: true }), 'Python or C source, a shared object, or a bundle as a zip archive.'),
-      name === null && field('Name', h('input', { name: 'lambda', spellcheck: 'false', autocomplete: 'off' }), "By default the file's name. A lambda of the same name is replaced."),
+      name === null && field('Name', h('input', { name: 'lambda', spellcheck: 'false', autocomplete: 'off' }), "By default the file's name. A lambda of the same name gets a new version, and keeps the options that you omit."),
       field('Configuration', code('config', (status.get('config') ?? '{}') === '{}' ? '' : indent(status.get('config')), 3), 'A JSON object for the lambda. Optional.'),
       field('Options', code('options', options.length > 0 ? indent(objectText(options)) : '', name === null ? 2 : 5), 'Manifest fields as JSON, such as {"order": "latest"}. Optional.'),
       name === null && h('label.inline', {}, h('input', { name: 'graphs', type: 'checkbox' }), 'Run it only where a graph uses it'),

@@ -160,7 +160,7 @@ def test_the_order_goes_with_the_version():
         assert client.call("POST", "/v1/lambdas/hello/promote").status == 200
         assert status(cluster)["order"] == "shard"
 
-        assert upload_lambda(cluster, "hello", module("hello")).status == 201
+        assert upload_lambda(cluster, "hello", module("hello"), order=None).status == 201
         assert status(cluster)["order"] == "key"
         assert client.call("POST", "/v1/lambdas/hello/rollback").status == 200
         assert status(cluster)["order"] == "shard"

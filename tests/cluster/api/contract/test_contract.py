@@ -205,12 +205,13 @@ def test_lambdas_and_graphs(store, client):
     assert ok(client.call("configureLambda", name="relay", config=config | {"to": "contract/elsewhere/"}))["version"] == first + 1
     assert ok(client.call("rollbackLambda", name="relay"))["version"] == first + 2
     assert ok(client.call("patchLambda", name="relay", manifest={"max_hops": 9}))["version"] == first + 3
-    checked = upload(dry_run=True)
+    checked = upload(dry_run=True, max_hops=0)
     assert (checked["current"]["max_hops"], checked["settings"]["max_hops"]) == (9, 0)
     entries = [{"kind": "lambda", "name": "relay", "value": checked["settings"]}, {"kind": "pool", "name": "previewed", "value": {"shards": 2}}]
     assert ok(client.call("preview", preview={"entries": entries}))["pools"][0]["shards"] == 2
     assert ok(store.client("rest", store.tokens["admin", "team"]).call("preview", preview={"entries": entries}))["refused"] == 1
-    assert upload()["reset"] == {"max_hops": 9}
+    upload()
+    assert ok(client.call("getLambda", name="relay"))["max_hops"] == 9
     ok(client.call("disableLambda", name="relay"))
     Cluster.wait_for(lambda: ok(client.call("getLambda", name="relay"))["state"] == "disabled", 20, "it is not disabled")
     ok(client.call("enableLambda", name="relay"))

@@ -160,7 +160,7 @@ on_key("{key}")(lambda event, context: context.put("{key}/out", word))
 """
     assert upload(source, config={"word": "one"})["version"] == 1
     with pytest.raises(sluice.Unprocessable, match="KeyError"):
-        upload(source)
+        upload(source, config=None)
     store.configure_lambda(key, {"word": "two"})
     wait_until_active(store, key)
     store.put(key, "")

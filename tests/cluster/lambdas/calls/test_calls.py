@@ -483,7 +483,7 @@ def test_a_retry_without_reports_gets_only_a_reason_that_is_proven():
             wait_for_cursor(name)
 
         upload("narrowed", **filtered)
-        upload("widened")
+        upload("widened", label=None)
         upload("canary", canary=0.99, **filtered)
         upload("stuck", deadline_ms=50_000, **filtered)
         client.control_lambda("disabled", "disable")

@@ -288,7 +288,7 @@ def test_a_waiting_event_that_the_next_version_does_not_watch_is_parked():
         cluster.nodes[2].kill()
         put(cluster.http(), "old/a", b"x")
         wait_status(cluster, "turns", lambda now: now["queued"] == 1)
-        install_lambda(cluster, "turns", echo("new"), isolation="process")
+        install_lambda(cluster, "turns", echo("new"), isolation="process", selector=None)
         assert "does not watch the key" in wait_status(cluster, "turns", lambda now: now.get("parked_events"))["parked_events"][0]["error"]
         put(cluster.http(), "new/a", b"x")
         assert json.loads(value(cluster, "out/new/a")) == [1]

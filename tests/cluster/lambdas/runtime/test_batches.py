@@ -146,7 +146,7 @@ def test_under_kills_and_upgrades_each_event_is_in_exactly_one_batch(tmp_path, s
                 count = len(objects(cluster, "out/"))
                 cluster.wait_for(lambda old=count: len(objects(cluster, "out/")) > old + 30, PATIENCE_S, "no progress")
                 kill_leader(cluster, "in/a")
-                upload(cluster, tmp_path, "model.py", source, *options)
+                upload(cluster, tmp_path, "model.py", source, "--reset", "all", *options)
         events = sorted([each["key"][3:], str(version)] for each in objects(cluster, "in/") for version in range(1, each["version"] + 1))
         cluster.wait_for(lambda: len(objects(cluster, "out/")) >= len(events), PATIENCE_S, "events are left")
         wait_idle(cluster, "model", 0)

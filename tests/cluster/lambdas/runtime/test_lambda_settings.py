@@ -4,6 +4,7 @@ import json
 
 import pytest
 from harness import BUILD, Cluster
+from lambda_upload import install_lambda, lambda_status, upload_lambda
 
 CONFIG = {"from": "in/", "to": "out/"}
 
@@ -72,13 +73,54 @@ def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback(way, request,
         store.wait_for(lambda: all(store.http().get(key, f"?version={n}").status != 200 for key in files for n in (1, 2, 3)), 60, "copies remain")
 
 
-def test_an_upload_names_the_options_that_it_resets(store):
-    put(store, "reset", "--placement", "spread", "--order", "latest", "--retry-ms", "1m", "--max-hops", 5, "--deadline-ms", 9000)
-    warning = put(store, "reset", "--max-hops", 0, "--deadline-ms", 8000).stderr
-    assert "this reset placement (was spread), order (was latest), retry_ms (was 60000);" in warning
-    assert put(store, "reset", "--deadline-ms", 8000).stderr == ""
-    store.cli("lambda", "set", "reset", "--reset", "placement")
-    assert settings(store, "reset", "placement") == ["auto"]
+KEPT = "config", "placement", "order", "retry_ms", "deadline_ms", "isolation", "permissions"
+
+
+def test_an_upload_keeps_the_options_that_it_omits(store):
+    def again(*options, **expected):
+        return store.cli("lambda", "put", BUILD / "lambdas/relay.so", "--name", "kept", *options, **expected)
+
+    put(store, "kept", "--placement", "spread", "--order", "latest", "--retry-ms", "1m", "--max-hops", 5, "--deadline-ms", 9000,
+        "--read", "in/", "--write", "out/")
+    first = settings(store, "kept", *KEPT)
+    assert again("--max-hops", 0).stderr == ""
+    assert settings(store, "kept", *KEPT, "max_hops") == [*first, 0]
+    again("--canary", 0.5)
+    assert store.http().call("POST", "/v1/lambdas/kept/promote").status == 200
+    assert settings(store, "kept", *KEPT) == first
+    assert "--reset permissions" in again("--isolation", "inprocess", status=1).stderr
+    again("--write", "other/", "--reset", "retry-ms", "--reset", "placement")
+    assert settings(store, "kept", "permissions", "retry_ms", "placement", "order") == [
+        {"read": ["in/"], "write": ["other/"]}, 0, "auto", "latest"]
+    again("--reset", "write")
+    assert settings(store, "kept", "permissions") == [{"read": ["in/"], "write": []}]
+    assert "nonsense" in again("--reset", "nonsense", status=1).stderr
+    again("--reset", "all", "--config", json.dumps(CONFIG))
+    assert settings(store, "kept", "order", "deadline_ms") == ["key", 0]
+    assert "permissions" not in lambda_status(store, "kept")
+
+
+def test_a_manifest_keeps_options_through_a_rename_and_null_removes_one(store):
+    code = (BUILD / "lambdas/hello.so").read_bytes()
+    install_lambda(store, "former", code, config={"limit": 30}, max_hops=5, order="latest", deletes=True)
+    install_lambda(store, "latter", code, renamed_from="former", order=None, deletes=None)
+    assert settings(store, "latter", "config", "max_hops", "order", "deletes") == [{"limit": 30}, 5, "key", False]
+    assert upload_lambda(store, "latter", code, inherit="no").status == 400
+
+
+def test_a_lambda_for_graphs_does_not_start_with_its_next_version(store):
+    put(store, "stage", "--for-graphs")
+    put(store, "stage")
+    assert settings(store, "stage", "enabled") == [False]
+    put(store, "stage", "--reset", "for-graphs")
+    assert settings(store, "stage", "enabled") == [True]
+
+
+def test_a_site_file_describes_a_lambda_completely(store, tmp_path):
+    store.cli("lambda", "put", BUILD / "lambdas/hello.so", "--name", "declared", "--max-hops", 5)
+    (tmp_path / "site.yaml").write_text(f"lambdas: {{declared: {{file: {BUILD}/lambdas/hello.so}}}}")
+    store.cli("apply", tmp_path / "site.yaml")
+    assert settings(store, "declared", "max_hops") == [0]
 
 
 def test_set_changes_only_what_it_names(store):

@@ -62,10 +62,10 @@ def test_options_follow_versions_and_the_identity_follows_the_name(cluster, sour
     assert int(identity) != 0
     for arguments, wanted in [
         (("config", "copy", '{"watch": "other/"}'), CHOSEN),
-        (("put", source), DEFAULTS),
+        (("put", source, "--reset", "all"), DEFAULTS),
         (("rollback", "copy"), CHOSEN),
         (("put", source, "--canary", 0.5, "--max-hops", 7, "--cut", "origin"), CHOSEN),
-        (("canary", "copy", "promote"), {**DEFAULTS, "order": "latest", "max_hops": 7, "cut": "origin"}),
+        (("canary", "copy", "promote"), {**CHOSEN, "max_hops": 7, "cut": "origin"}),
         (("rollback", "copy"), CHOSEN),
     ]:
         works(cluster, "lambda", *arguments)

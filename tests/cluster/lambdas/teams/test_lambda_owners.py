@@ -148,7 +148,7 @@ def test_an_owner_can_do_everything_and_permissions_follow_the_version(teams, tm
     assert a.show("mine")["permissions"] == narrow
     assert a.call("PUT", "/v1/lambdas/mine/config", {**A, "watch": "shared/*"}).status == 403
 
-    assert a.upload("mine", config=A, canary=0.5).status == 201
+    assert a.upload("mine", config=A, canary=0.5, permissions=None).status == 201
     assert a.show("mine")["canary"]["permissions"] == OF_A and "mine" not in teams["a-only"].names()
     assert a.call("POST", "/v1/lambdas/mine/canary", {"share": 0.7}).status == 200
     assert a.call("POST", "/v1/lambdas/mine/promote").status == 200
