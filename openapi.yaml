@@ -1576,7 +1576,7 @@ paths:
     put:
       tags: [pools]
       operationId: putPool
-      summary: Creates a pool, or replaces an existing pool's retention, lateness, sources and deltas.
+      summary: Creates a pool. In an existing pool, it replaces each member that it has, and keeps the others. Null resets `retention`, `backlog`, `lateness`, `sources` or `deltas`.
       requestBody:
         required: true
         content:
@@ -1685,7 +1685,7 @@ paths:
     put:
       tags: [pools]
       operationId: putQuota
-      summary: Creates a quota or replaces all of its limits. Needs the admin role for a prefix above it.
+      summary: Creates a quota, or changes the limits that it names. Needs the admin role for a prefix above it.
       description: Waits up to two seconds for the nodes to count existing data. 409 means that the cluster has 256 quotas, or is below level 4.
       requestBody:
         required: true
@@ -1866,7 +1866,7 @@ paths:
     put:
       tags: [inputs]
       operationId: putExpectation
-      summary: Creates an expectation or replaces both of its options.
+      summary: Creates an expectation, or changes the options that it names.
       description: 409 means that the cluster has 256 expectations. It needs cluster level 4.
       requestBody:
         required: true
@@ -1879,6 +1879,7 @@ paths:
               properties:
                 every: {description: "Each key at or below the prefix is written at least this often, from 1s to 366d. Not for the root.", type: string}
                 notify: {description: "A prefix of up to 128 bytes that the token may write. It gets a notice when an input falls silent or returns.", type: string}
+                reset: {description: The options to remove., type: array, items: {enum: [every, notify]}}
             example: {every: 5m, notify: notices/}
       responses:
         "200": {description: The expectation., content: {application/json: {schema: {$ref: "#/components/schemas/Expectation"}}}}
@@ -1943,10 +1944,10 @@ paths:
     put:
       tags: [mirrors]
       operationId: putMirror
-      summary: Adds a mirror that this cluster runs, or replaces its URL, token and options. Needs the admin role for all keys.
+      summary: Adds a mirror that this cluster runs, or changes the members that it names. Needs the admin role for all keys.
       description: >-
         The gateway calls the other cluster, so allow for the link with a timeout such as `30s`. A mirror's direction and
-        prefixes cannot change. The target prefix must have no other mirror and, without `resume`, no objects. Both
+        prefixes cannot change. Null resets an option, and another URL keeps neither `token` nor `ca`. The target prefix must have no other mirror and, without `resume`, no objects. Both
         clusters need level 4. 422 means that the other gateway refused the request or is not trusted, and 503 can mean
         that it is unreachable.
       requestBody:
@@ -3443,7 +3444,7 @@ components:
         offset: {description: The number of bytes stored., type: integer, format: int64, minimum: 0}
         chunk_size: {type: integer}
     QuotaLimits:
-      description: A limit that is omitted or null is unlimited.
+      description: Null removes a limit. An omitted one stays as it is, and is unlimited in a new quota.
       type: object
       additionalProperties: false
       properties:
@@ -3493,10 +3494,9 @@ components:
         every_ms: {type: integer}
         notify: {type: string}
     MirrorDefinition:
-      description: Durations have a unit, as in `10s`. Sizes are bytes, or have a unit, as in `500kB`.
+      description: A new mirror needs `prefix`, and either `to` or `from`. Durations have a unit, as in `10s`. Sizes are bytes, or have a unit, as in `500kB`.
       type: object
       additionalProperties: false
-      oneOf: [{required: [prefix, to]}, {required: [prefix, from]}, {required: [resume], maxProperties: 1, properties: {resume: {type: boolean, const: true}}}]
       properties:
         prefix: {description: The folder at the source; not the root., type: string, minLength: 1, maxLength: 256}
         into: {description: The folder at the target. The default is `prefix`., type: string, minLength: 1, maxLength: 256}

@@ -398,7 +398,7 @@ void sluice_watch_resume(struct sluice_watch *watch);
  * or no answer has come yet. */
 uint32_t sluice_pool_after(const struct sluice_client *client, uint32_t pool);
 
-/* Control calls: JSON in, JSON out, as in the REST contract. */
+/* Control calls: JSON in, JSON out, as in the REST contract. A put keeps the members that it omits. */
 void sluice_pool_put(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
                      const char *policy_json, sluice_done done, void *arg);
 /* Changes only the members that the policy names; null resets one. Needs cluster level 5. */

@@ -19,6 +19,7 @@ enum {
     OPTION_LABEL,
     OPTION_ONE_IN,
     OPTION_FORCE,
+    OPTION_RESET,
     /* The remaining options are sent as text, under their names with underscores. */
     OPTION_PREFIX,
     OPTION_INTO,
@@ -39,7 +40,7 @@ struct mirror_command {
     struct cli_common common;
     const char *name, *token_file, *ca_file;
     bool wants_name, force;
-    json_t *definition; /* only for add */
+    json_t *definition, *resets; /* only for add */
 };
 
 /* --- Arguments --------------------------------------------------------------------------------------------------- */
@@ -53,6 +54,7 @@ static const struct argp_option add_options[] = {
     {"remote-token-file", OPTION_TOKEN_FILE, "FILE", 0, "A token of the other cluster; - is standard input", 1},
     {"remote-ca", OPTION_CA, "FILE", 0, "CA certificates to trust for URL, in PEM (default: the system's)", 1},
     {"resume", OPTION_RESUME, NULL, 0, "Accept a target that has objects of the same source, as after a restore", 1},
+    {"reset", OPTION_RESET, "OPTION", 0, "Return an option, such as glob or bandwidth, to its default; repeatable", 1},
     {NULL, 0, NULL, 0, "Sending less:", 2},
     {"glob", OPTION_GLOB, "PATTERN", 0, "Only source keys that match, such as 'farm/*/temp'", 2},
     {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 2},
@@ -88,15 +90,22 @@ static json_t *option_text(const struct argp_state *state, const char *option, c
     return cli_must(json_string(text));
 }
 
+/* The caller frees it. */
+static char *member_of(const char *option)
+{
+    char *member = cli_must(strdup(option)), *dash = strchr(member, '-');
+    if (dash != NULL)
+        *dash = '_';
+    return member;
+}
+
 /* A second --prefix or --glob is refused, because replacing the first would silently mirror less than intended. */
 static void define_text(struct mirror_command *self, const struct argp_state *state, int key, const char *text)
 {
     const struct argp_option *option = add_options;
     while (option->key != key)
         option++;
-    char *member = cli_must(strdup(option->name)), *dash = strchr(member, '-');
-    if (dash != NULL)
-        *dash = '_';
+    char *member = member_of(option->name);
     if (has(self->definition, member))
         argp_error(state, "a mirror takes only one --%s", option->name);
     char duration[DURATION_TEXT_BYTES];
@@ -114,11 +123,34 @@ static void define_label(struct mirror_command *self, const struct argp_state *s
         cli_must(NULL);
 }
 
+static void define_reset(struct mirror_command *self, const struct argp_state *state, const char *name)
+{
+    const struct argp_option *option = add_options;
+    name += strspn(name, "-");
+    while (option->doc != NULL && (option->name == NULL || strcmp(option->name, name) != 0))
+        option++;
+    const int key = option->key;
+    if (key == 0 || key == OPTION_RESUME || key == OPTION_RESET || (key >= OPTION_PREFIX && key <= OPTION_FROM))
+        argp_error(state, "--reset: expected an option such as glob or bandwidth; got: %s", name);
+    char *member = member_of(key == OPTION_TOKEN_FILE   ? "token"
+                             : key == OPTION_CA         ? "ca"
+                             : key == OPTION_NO_HISTORY ? "history"
+                                                        : name);
+    json_object_update_missing_new(self->resets, cli_must(json_pack("{s:n}", member)));
+    free(member);
+}
+
 static void check_complete(const struct mirror_command *self, const struct argp_state *state)
 {
     if (self->wants_name && (self->name == NULL || self->name[0] == '\0'))
         argp_error(state, "the NAME of a mirror is missing");
     if (self->definition == NULL)
+        return;
+    const bool has_route =
+        has(self->definition, "prefix") || has(self->definition, "to") || has(self->definition, "from");
+    const bool has_option = json_object_size(self->definition) + json_object_size(self->resets) > 0 ||
+                            self->token_file != NULL || self->ca_file != NULL;
+    if (!has_route && has_option) /* it changes a mirror */
         return;
     if (!has(self->definition, "prefix"))
         argp_error(state, "--prefix is missing; give the folder at the source");
@@ -150,6 +182,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_ONE_IN:
         define(self, "one_in", json_integer((json_int_t)cli_number(state, "--one-in", arg, 1, UINT32_MAX)));
+        return 0;
+    case OPTION_RESET:
+        define_reset(self, state, arg);
         return 0;
     case OPTION_FORCE:
         self->force = true;
@@ -328,8 +363,9 @@ static int run_add(int argc, char **argv)
         .options = add_options,
         .parser = parse,
         .children = cli_common_child,
-        .args_doc = "NAME --prefix PREFIX --to URL\nNAME --prefix PREFIX --from URL",
-        .doc = "Adds a mirror that this cluster runs, or replaces its URL, token and options.\v"
+        .args_doc = "NAME --prefix PREFIX --to URL\nNAME --prefix PREFIX --from URL\nNAME OPTION...",
+        .doc = "Adds a mirror that this cluster runs, or changes the options that you name. Another URL needs its "
+               "token and CA again.\v"
                "The target folder must be empty, and then refuses other writes. You need the admin role for all keys. "
                "The other cluster must be reachable; --timeout defaults to 30 here.\n"
                "A DURATION is like 500ms, 10s or 7d, and a SIZE like 500kB or 10GiB.\n"
@@ -338,16 +374,20 @@ static int run_add(int argc, char **argv)
                "      --to https://centre.example:8080 --remote-token-file centre.token\n"
                "  sluice mirror add models --prefix models/ --no-history \\\n"
                "      --from https://centre.example:8080 --remote-token-file centre.token\n" CLI_EXIT_DOC};
-    struct mirror_command self = {
-        .common.timeout_ms = REMOTE_TIMEOUT_MS, .wants_name = true, .definition = cli_must(json_object())};
+    struct mirror_command self = {.common.timeout_ms = REMOTE_TIMEOUT_MS,
+                                  .wants_name = true,
+                                  .definition = cli_must(json_object()),
+                                  .resets = cli_must(json_object())};
     int code = CLI_ERROR;
     cli_parse(&argp, argc, argv, &self);
     if (define_file(&self, "token", "--remote-token-file", self.token_file) &&
         define_file(&self, "ca", "--remote-ca", self.ca_file)) {
+        json_object_update_missing(self.definition, self.resets);
         char *body = cli_must(json_dumps(self.definition, JSON_COMPACT));
         code = call(&self, "PUT", body);
         free(body);
     }
+    json_decref(self.resets);
     json_decref(self.definition);
     return code;
 }

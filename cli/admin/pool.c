@@ -289,7 +289,7 @@ static const struct argp_option put_options[] = {
     {"backlog-bytes", OPTION_BACKLOG_BYTES, "SIZE", 0,
      "How much history it keeps for them (default: 1GiB for each shard)", 0},
     {"event-time-unit", OPTION_EVENT_TIME_UNIT, "s|ms|us|ns", 0,
-     "Unit of event times that are whole numbers without one. It stays until you change it; '' removes it", 0},
+     "Unit of event times that are whole numbers without one. '' removes it", 0},
     {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
     {0},
 };
@@ -434,40 +434,15 @@ static int get_if_present(const struct pool *self, const char *path, json_t **ou
     return code;
 }
 
-static const json_t *setting_of(const json_t *policy, const char *parent, const char *name)
+/* A put replaces each member that it has, but an option such as --ttl names only one part of a member. */
+static void keep_other_limits(const struct pool *self, const json_t *before)
 {
-    return json_object_get(parent != NULL ? json_object_get(policy, parent) : policy, name);
-}
-
-/* Names the settings that the put changed without naming them, with their former values. */
-static void tell_resets(const struct pool *self, const json_t *before, const json_t *after)
-{
-    static const struct {
-        const char *parent, *name;
-        bool is_duration;
-    } settings[] = {{"retention", "count", false}, {"retention", "age", true},        {"retention", "bytes", false},
-                    {"retention", "ttl", true},    {"retention", "max_bytes", false}, {NULL, "lateness", true},
-                    {"deltas", "codecs", false},   {"deltas", "lambda", false},       {"deltas", "chain", false},
-                    {"backlog", "age", true},      {"backlog", "bytes", false},       {NULL, "sources", false}};
-    struct bytes list = {0};
-    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
-        const char *parent = settings[i].parent, *name = settings[i].name;
-        const json_t *old = setting_of(before, parent, name);
-        if (old == NULL || setting_of(self->policy, parent, name) != NULL ||
-            json_equal(old, setting_of(after, parent, name)))
-            continue;
-        char duration[DURATION_TEXT_BYTES];
-        char *text = cli_must(json_is_string(old) ? strdup(json_string_value(old)) : json_dumps(old, JSON_ENCODE_ANY));
-        duration_format(strtoull(text, NULL, 10), duration);
-        cli_must_status(bytes_printf(&list, "%s%s%s%s (was %s)", list.size > 0 ? ", " : "",
-                                     parent != NULL ? parent : "", parent != NULL ? "." : "", name,
-                                     settings[i].is_duration ? duration : text));
-        free(text);
+    static const char *const members[] = {"retention", "backlog"};
+    for (size_t i = 0; !self->partial && i < sizeof(members) / sizeof(members[0]); i++) {
+        json_t *limits = json_object_get(self->policy, members[i]);
+        if (json_object_size(limits) > 0)
+            json_object_update_missing(limits, json_object_get(before, members[i]));
     }
-    if (list.size > 0)
-        cli_complain(&self->common, "warning: this reset %s; `sluice pool set` changes only what you name",
-                     cli_text(&list));
-    bytes_free(&list);
 }
 
 /* `*out` is the changed pool. Returns an exit code. */
@@ -511,11 +486,12 @@ static bool is_live(const json_t *pool)
 static int change_pool(const struct pool *self, const char *path)
 {
     json_auto_t *before = NULL, *json = NULL;
-    const bool compares = !self->partial || json_object_get(self->policy, "retention") != NULL ||
-                          json_object_get(self->policy, "backlog") != NULL;
+    const bool compares =
+        json_object_get(self->policy, "retention") != NULL || json_object_get(self->policy, "backlog") != NULL;
     int code = compares ? get_if_present(self, path, &before) : CLI_OK;
     if (code != CLI_OK)
         return code;
+    keep_other_limits(self, is_live(before) ? before : NULL);
     char *prefix = bare_prefix(self->prefix);
     struct pool_warning warning = {.common = &self->common, .prefix = prefix, .pool = is_live(before) ? before : NULL};
     pool_warning_survey(&warning, self->policy);
@@ -527,7 +503,6 @@ static int change_pool(const struct pool *self, const char *path)
         else
             show_pools(pool != NULL ? pool : json);
         (void)pool_warning_show(&warning, json);
-        tell_resets(self, self->partial ? NULL : before, json);
     }
     pool_warning_deinit(&warning);
     free(prefix);
@@ -555,11 +530,11 @@ static int pool_put(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "PREFIX",
         .doc =
-            "Creates a pool for the keys under PREFIX, or replaces an existing pool's retention, backlog, lateness, "
-            "sources and deltas.\v"
-            "It resets those that you omit, and says so; `sluice pool set` keeps them.\n"
-            "A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes its replicas. "
-            "A selector stays until you give another one, which moves the replicas.\n"
+            "Creates a pool for the keys under PREFIX. In an existing pool, it changes the settings that you name, and "
+            "keeps all others.\v"
+            "0 removes a limit. A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes "
+            "its replicas. "
+            "Another selector moves the replicas.\n"
             "A PREFIX that already has versions can get only a retention, a lateness and sources. It becomes a shared "
             "pool, whose keys stay in "
             "the shards of the enclosing pool. Its limits delete existing data too, so on a terminal the command asks "
@@ -635,7 +610,7 @@ int cli_pool(int argc, char **argv)
     static const struct cli_command commands[] = {
         {"ls", "list the pools", pool_ls},
         {"get", "show a pool", pool_get},
-        {"put", "create a pool or replace its policy", pool_put},
+        {"put", "create a pool, or change its settings", pool_put},
         {"set", "change some settings of a pool", pool_set},
         {"rm", "remove a pool", pool_rm},
         {0},

@@ -28,6 +28,14 @@ bool pool_limits_govern(const json_t *pools, const char *prefix, const char *key
     return strlen(text_of(pool_limits_around(pools, key), "prefix")) <= strlen(prefix);
 }
 
+void pool_limits_reset_omitted(json_t *policy, const json_t *current)
+{
+    static const char *const members[] = {"retention", "backlog", "lateness", "sources", "deltas"};
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++)
+        if (json_object_get(policy, members[i]) == NULL && json_object_get(current, members[i]) != NULL)
+            json_object_set_new(policy, members[i], json_null());
+}
+
 /* --- Limits --- */
 
 static bool is_duration(const char *name)

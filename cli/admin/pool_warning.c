@@ -30,8 +30,7 @@ static bool has_more(const json_t *page)
 void pool_warning_survey(struct pool_warning *self, const json_t *policy)
 {
     if (json_object_get(policy, "retention") == NULL &&
-        (self->pool == NULL ||
-         (json_object_get(policy, "backlog") == NULL && json_object_get(self->pool, "backlog") == NULL)))
+        (self->pool == NULL || json_object_get(policy, "backlog") == NULL))
         return;
     struct bytes path = {0}, folder = {0};
     cli_must_status(bytes_printf(&folder, "%s/", self->prefix));

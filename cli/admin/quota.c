@@ -9,6 +9,7 @@
 #include "protocol/size.h"
 
 #define OPTION_LIMIT 256 /* plus an enum quota_limit */
+#define OPTION_RESET (OPTION_LIMIT + QUOTA_LIMITS)
 #define CELL_BYTES   (2 * CLI_NUMBER_BYTES + 4)
 
 struct quota {
@@ -16,6 +17,7 @@ struct quota {
     char *prefix;
     bool wants_prefix;
     uint64_t limits[QUOTA_LIMITS];
+    json_t *body; /* of a put */
 };
 
 static const struct argp_option put_options[] = {
@@ -23,6 +25,7 @@ static const struct argp_option put_options[] = {
     {"objects", OPTION_LIMIT + QUOTA_OBJECTS, "N", 0, "Objects that are not deleted", 0},
     {"shards", OPTION_LIMIT + QUOTA_SHARDS, "N", 0, "Shards of the pools at and below the prefix", 0},
     {"rate", OPTION_LIMIT + QUOTA_RATE, "N", 0, "Requests per second at each gateway", 0},
+    {"reset", OPTION_RESET, "LIMIT", 0, "Remove a limit, such as rate; repeatable", 0},
     {0},
 };
 
@@ -37,6 +40,16 @@ static void take_prefix(struct quota *self, const struct argp_state *state, char
     const char *why = quota_prefix_error(self->prefix, size);
     if (why != NULL)
         argp_error(state, "%s", why);
+}
+
+static void reset_limit(const struct quota *self, const struct argp_state *state, const char *name)
+{
+    size_t i = 0;
+    while (i < QUOTA_LIMITS && strcmp(quota_limit_names[i], name) != 0)
+        i++;
+    if (i == QUOTA_LIMITS)
+        argp_error(state, "--reset: expected bytes, objects, shards or rate; got: %s", name);
+    json_object_set_new(self->body, name, json_null());
 }
 
 static error_t parse(int key, char *arg, struct argp_state *state)
@@ -59,6 +72,9 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_LIMIT + QUOTA_RATE:
         self->limits[QUOTA_RATE] = cli_number(state, "--rate", arg, 1, QUOTA_RATE_MAX);
+        return 0;
+    case OPTION_RESET:
+        reset_limit(self, state, arg);
         return 0;
     case ARGP_KEY_ARG:
         take_prefix(self, state, arg);
@@ -169,17 +185,16 @@ static int quota_put(int argc, char **argv)
         .parser = parse,
         .children = cli_common_child,
         .args_doc = "PREFIX",
-        .doc = "Creates a quota, or replaces all of its limits. A limit that you omit is unlimited.\v"
+        .doc = "Creates a quota, or changes the limits that you name and keeps the others.\v"
                "You need the admin role for a prefix above PREFIX.\n"
                "Example:\n"
                "  sluice quota put farm --bytes 10G --objects 1000000 --shards 16 --rate 500\n" CLI_EXIT_DOC};
-    struct quota self = {.wants_prefix = true};
+    struct quota self = {.wants_prefix = true, .body = cli_must(json_object())};
     cli_parse(&argp, argc, argv, &self);
-    json_t *limits = json_object();
-    char *body = cli_must(quota_limits_write(self.limits, limits) ? json_dumps(limits, JSON_COMPACT) : NULL);
+    char *body = cli_must(quota_limits_write(self.limits, self.body) ? json_dumps(self.body, JSON_COMPACT) : NULL);
     int code = call(&self, "PUT", body);
     free(body);
-    json_decref(limits);
+    json_decref(self.body);
     return code;
 }
 
@@ -207,7 +222,7 @@ int cli_quota(int argc, char **argv)
     static const struct cli_command commands[] = {
         {"ls", "list the quotas with their usage", quota_ls},
         {"get", "show a quota with its usage", quota_get},
-        {"put", "create or replace a quota", quota_put},
+        {"put", "create or change a quota", quota_put},
         {"rm", "remove a quota", quota_rm},
         {0},
     };

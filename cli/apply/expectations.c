@@ -67,6 +67,9 @@ static int inspect_expectation(struct site *site, struct site_entry *entry)
         set_every(current, (uint64_t)json_integer_value(every_ms));
     json_object_set(current, "notify", json_object_get(entry->current, "notify"));
     site_compare(entry, "", current, entry->wanted);
+    const char *omitted = json_object_get(entry->wanted, "every") == NULL ? "every" : "notify";
+    if (json_object_get(entry->wanted, omitted) == NULL && json_object_get(current, omitted) != NULL)
+        json_object_set_new(entry->wanted, "reset", cli_must(json_pack("[s]", omitted)));
     return code;
 }
 

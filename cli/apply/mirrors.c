@@ -27,13 +27,25 @@ static int read_mirror(struct site *site, struct site_entry *entry)
     return code == CLI_OK && site_text(entry->fields, "from") != NULL ? check_target(site, entry) : code;
 }
 
+/* A put keeps what it omits, but the file is a complete description. */
+static void reset_omitted(const struct site_entry *entry)
+{
+    json_auto_t *nulls = cli_must(json_pack("{s:n, s:n, s:n}", "into", "token", "ca"));
+    json_t *options = json_object_get(entry->current, "options");
+    for (void *at = json_object_iter(options); at != NULL; at = json_object_iter_next(options, at))
+        json_object_set_new(nulls, json_object_iter_key(at), json_null());
+    json_object_update_missing(entry->fields, nulls);
+}
+
 static int inspect_mirror(struct site *site, struct site_entry *entry)
 {
     json_auto_t *definition = cli_must(json_pack("{s:b}", "dry_run", true)), *response = NULL;
+    int code = site_request(site, "GET", "mirrors", entry->name, NULL, &entry->current);
+    if (entry->current != NULL)
+        reset_omitted(entry);
     json_object_update(definition, entry->fields);
-    int code = site_request(site, "PUT", "mirrors", entry->name, definition, &response);
     if (code == CLI_OK)
-        code = site_request(site, "GET", "mirrors", entry->name, NULL, &entry->current);
+        code = site_request(site, "PUT", "mirrors", entry->name, definition, &response);
     if (entry->current == NULL) {
         site_compare(entry, "", NULL, entry->fields);
         return code;

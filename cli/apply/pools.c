@@ -122,6 +122,8 @@ static int apply_pool(struct site *site, struct site_entry *entry)
         json_t *backlog = json_object_get(entry->current, "backlog");
         json_object_set(policy, "backlog", backlog != NULL ? backlog : json_null());
     }
+    /* The later put must also lift what this one has kept, or has taken from the enclosing pool. */
+    pool_limits_reset_omitted(entry->fields, policy);
     /* Versions that the plan has not seen must not come under the new limits without a confirmation. */
     if (entry->current == NULL && !is_shared(entry->wanted) && !site->yes)
         json_object_set(policy, "shared", json_false());
@@ -129,6 +131,7 @@ static int apply_pool(struct site *site, struct site_entry *entry)
         entry->current != NULL && !is_shared(entry->current) &&
         !json_equal(json_object_get(entry->current, "replicas"), json_object_get(entry->wanted, "replicas"));
     const int code = resizes ? site_request(site, "PATCH", "pools", entry->name, policy, NULL) : CLI_OK;
+    pool_limits_reset_omitted(policy, entry->current);
     return code == CLI_OK ? site_request(site, "PUT", "pools", entry->name, policy, NULL) : code;
 }
 

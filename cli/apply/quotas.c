@@ -28,8 +28,11 @@ static int inspect_quota(struct site *site, struct site_entry *entry)
 {
     json_auto_t *limits = cli_must(json_object());
     const int code = site_request(site, "GET", "quotas", entry->name, NULL, &entry->current);
-    for (size_t i = 0; i < QUOTA_LIMITS; i++)
+    for (size_t i = 0; i < QUOTA_LIMITS; i++) {
         json_object_set(limits, quota_limit_names[i], json_object_get(entry->current, quota_limit_names[i]));
+        if (json_object_get(entry->fields, quota_limit_names[i]) == NULL) /* a put would keep it */
+            json_object_set_new(entry->fields, quota_limit_names[i], json_null());
+    }
     site_compare(entry, "", limits, entry->wanted);
     entry->preview = site_changes(entry) ? json_incref(entry->wanted) : NULL;
     return code;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/pool_limits.h"
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 
@@ -13,7 +14,9 @@ static const char *const policy_members[] = {"retention", "backlog",         "la
 static const char *const all_members[] = {"kind",   "shards",          "replicas",  "affinity", "selector", "lateness",
                                           "deltas", "event_time_unit", "retention", "backlog",  "sources",  NULL};
 
-static int put_pool(const struct cli_common *common, const json_t *pool, const char *const *members)
+/* `existing` is the pool whose policy this replaces, or NULL. */
+static int replace_pool(const struct cli_common *common, const json_t *pool, const char *const *members,
+                        const json_t *existing)
 {
     const char *prefix = backup_text(pool, "prefix");
     struct http_answer answer = {0};
@@ -24,6 +27,7 @@ static int put_pool(const struct cli_common *common, const json_t *pool, const c
         if (value != NULL && !json_is_null(value))
             json_object_set(policy, *members, value);
     }
+    pool_limits_reset_omitted(policy, existing);
     char *text = cli_must(json_dumps(policy, JSON_COMPACT));
     cli_must_status(bytes_printf(&path, "/v1/pools/"));
     cli_encode(&path, prefix[0] != '\0' ? prefix : "/", false);
@@ -37,6 +41,11 @@ static int put_pool(const struct cli_common *common, const json_t *pool, const c
     json_decref(policy);
     bytes_free(&path);
     return code;
+}
+
+static int put_pool(const struct cli_common *common, const json_t *pool, const char *const *members)
+{
+    return replace_pool(common, pool, members, NULL);
 }
 
 int restore_pools_get(const struct cli_common *common, json_t **out)
@@ -213,7 +222,7 @@ int restore_pools_finish(const struct backup_chain *chain, const json_t *begins,
             json_object_del(wanted, "retention");
             *deferred = true;
         }
-        code = put_pool(chain->common, wanted, existing == NULL ? created_with : policy_members);
+        code = replace_pool(chain->common, wanted, existing == NULL ? created_with : policy_members, existing);
     }
     json_decref(here);
     return code == CLI_OK ? restore_shared_timings(chain, begins) : code;

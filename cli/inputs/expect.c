@@ -8,12 +8,12 @@
 
 #define ROUTE "/v1/expectations/"
 
-enum { OPTION_EVERY = 256, OPTION_NOTIFY };
+enum { OPTION_EVERY = 256, OPTION_NOTIFY, OPTION_RESET };
 
 struct expect {
     struct cli_common common;
     bool wants_prefix, wants_option;
-    const char *prefix, *every, *notify;
+    const char *prefix, *every, *notify, *reset;
     char every_text[DURATION_TEXT_BYTES];
 };
 
@@ -29,6 +29,11 @@ static error_t parse(int key, char *arg, struct argp_state *state)
             argp_error(state, "--notify must be UTF-8");
         self->notify = arg;
         return 0;
+    case OPTION_RESET:
+        if (self->reset != NULL || (strcmp(arg, "every") != 0 && strcmp(arg, "notify") != 0))
+            argp_error(state, "--reset takes either every or notify; `sluice expect rm` removes both");
+        self->reset = arg;
+        return 0;
     case ARGP_KEY_ARG:
         if (!self->wants_prefix || self->prefix != NULL)
             argp_error(state, "unexpected argument: %s", arg);
@@ -37,7 +42,7 @@ static error_t parse(int key, char *arg, struct argp_state *state)
     case ARGP_KEY_END:
         if (self->wants_prefix && self->prefix == NULL)
             argp_error(state, "the PREFIX is missing; / covers all inputs");
-        if (self->wants_option && self->every == NULL && self->notify == NULL)
+        if (self->wants_option && self->every == NULL && self->notify == NULL && self->reset == NULL)
             argp_error(state, "give --every, --notify or both");
         return 0;
     default:
@@ -87,13 +92,14 @@ static int expect_put(int argc, char **argv)
         {"every", OPTION_EVERY, "DURATION", 0, "Each key at or below PREFIX is written at least this often", 0},
         {"notify", OPTION_NOTIFY, "PREFIX", 0, "Write a notice below this prefix when an input falls silent or returns",
          0},
+        {"reset", OPTION_RESET, "every|notify", 0, "Remove this option", 0},
         {0},
     };
     static const struct argp argp = {.options = options,
                                      .parser = parse,
                                      .children = cli_common_child,
                                      .args_doc = "PREFIX",
-                                     .doc = "Creates an expectation, or replaces both of its options.\v"
+                                     .doc = "Creates an expectation, or changes the options that you name.\v"
                                             "You need the admin role for PREFIX.\n"
                                             "Examples:\n"
                                             "  sluice expect put farm/scales --every 5m\n"
@@ -101,7 +107,9 @@ static int expect_put(int argc, char **argv)
     struct expect self = {.wants_prefix = true, .wants_option = true};
     cli_parse(&argp, argc, argv, &self);
     return inputs_put(&self.common, ROUTE, self.prefix,
-                      json_pack("{s:s*, s:s*}", "every", self.every, "notify", self.notify), "expectation set");
+                      json_pack("{s:s*, s:s*, s:o*}", "every", self.every, "notify", self.notify, "reset",
+                                self.reset != NULL ? json_pack("[s]", self.reset) : NULL),
+                      "expectation set");
 }
 
 static int expect_rm(int argc, char **argv)
@@ -121,7 +129,7 @@ int cli_expect(int argc, char **argv)
 {
     static const struct cli_command commands[] = {
         {"ls", "list the expectations", expect_ls},
-        {"put", "create or replace an expectation", expect_put},
+        {"put", "create or change an expectation", expect_put},
         {"rm", "remove an expectation", expect_rm},
         {0},
     };

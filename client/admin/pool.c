@@ -392,6 +392,36 @@ static void put_go(struct job *job)
         job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
+/* The members that the map resets in an existing pool unless a put has them. */
+static const char *const kept_members[] = {"retention", "backlog", "lateness", "sources", "deltas"};
+
+/* A put keeps what it omits, and resets what is null. */
+static void put_begin(struct job *job)
+{
+    struct pool_job *self = (struct pool_job *)job;
+    const bool keeps = !run_is_internal_pool(self->prefix);
+    if (keeps && change__renew(&self->change, job, put_begin))
+        return;
+    const struct map_pool *pool = keeps ? pool_of(self) : NULL;
+    const bool exists = pool != NULL ? pool->state == MAP_POOL_LIVE : shared_of(self) != NULL;
+    json_auto_t *current = !exists        ? json_object()
+                           : pool != NULL ? pool_json(job->client->map, pool)
+                                          : map_shared_json(shared_of(self));
+    bool good = current != NULL;
+    for (size_t i = 0; good && i < sizeof(kept_members) / sizeof(kept_members[0]); i++) {
+        const json_t *given = json_object_get(self->policy, kept_members[i]);
+        json_t *former = json_object_get(current, kept_members[i]);
+        if (json_is_null(given))
+            json_object_del(self->policy, kept_members[i]);
+        else if (given == NULL && former != NULL)
+            good = json_object_set(self->policy, kept_members[i], former) == 0;
+    }
+    if (good)
+        put_go(job);
+    else
+        no_memory(self);
+}
+
 static void send_patch(struct job *job, json_t *health)
 {
     struct pool_job *self = (struct pool_job *)job;
@@ -601,7 +631,7 @@ void sluice_pool_put(struct sluice_client *client, const struct sluice_call *cal
                      const char *policy_json, sluice_done done, void *arg)
 {
     start_with_policy(job__create(client, sizeof(struct pool_job), call, done, arg, pool_deinit), prefix, policy_json,
-                      put_go);
+                      put_begin);
 }
 
 void sluice_pool_patch(struct sluice_client *client, const struct sluice_call *call, const char *prefix,

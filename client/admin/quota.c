@@ -19,7 +19,8 @@ struct quota_job {
     struct gather gather;
     struct timer poll;
     uint64_t limits[QUOTA_LIMITS];
-    uint64_t wait_until_ns; /* for every node to enforce the quota; 0: the job does not wait */
+    bool omitted[QUOTA_LIMITS]; /* a put keeps these */
+    uint64_t wait_until_ns;     /* for every node to enforce the quota; 0: the job does not wait */
 };
 
 static void quota_deinit(struct job *job)
@@ -248,11 +249,17 @@ static const char *owner_of(const struct job *job)
 static void put_go(struct job *job)
 {
     struct quota_job *self = (struct quota_job *)job;
+    if (change__renew(&self->change, job, put_go))
+        return;
     if (job->client->map->level < QUOTA_LEVEL) {
-        if (!change__renew(&self->change, job, put_go) && !change__await_nodes(job, put_go))
+        if (!change__await_nodes(job, put_go))
             job__fail(job, SLUICE_CONFLICT, "quotas need cluster level 4; finish upgrading the nodes");
         return;
     }
+    const struct map_quota *former = named(self);
+    for (size_t i = 0; former != NULL && i < QUOTA_LIMITS; i++)
+        if (self->omitted[i])
+            self->limits[i] = former->limits[i];
     json_t *document = json_pack("{s:s, s:s, s:s*, s:{}}", "change", "quota_put", "prefix", job->name, "owner",
                                  owner_of(job), "limits");
     if (!quota_limits_write(self->limits, json_object_get(document, "limits"))) {
@@ -271,6 +278,8 @@ void sluice_quota_put(struct sluice_client *client, const struct sluice_call *ca
     if (self == NULL)
         return;
     json_t *json = limits == NULL ? NULL : json_loads(limits, JSON_REJECT_DUPLICATES, NULL);
+    for (size_t i = 0; i < QUOTA_LIMITS; i++)
+        self->omitted[i] = json_object_get(json, quota_limit_names[i]) == NULL;
     if (quota_limits_read(json, self->limits, error, sizeof(error)))
         job__later(&self->job, put_go);
     else

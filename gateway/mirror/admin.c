@@ -240,24 +240,38 @@ static void drop_nulls(json_t *object)
     }
 }
 
-/* A definition that has only "resume" stands for the stored one. */
-static bool complete(struct local_store *store, const char *name, json_t *definition)
+/* Adds the stored members that the definition omits. The credentials are only for the URL that they were given with. */
+static bool keep_omitted(struct local_store *store, const struct map_mirror *end, json_t *definition)
 {
+    json_auto_t *document = json_deep_copy(end->document), *remote = json_deep_copy(mirror_remote(end));
+    const char *direction = end->target ? "from" : "to";
+    const json_t *url = json_object_get(definition, direction);
+    const bool same_url = url == NULL || json_equal(url, json_object_get(remote, "url"));
+    if (json_object_get(definition, end->target ? "to" : "from") != NULL) /* it is refused later */
+        return true;
+    json_t *route = json_pack("{s:s, s:s, s:s, s:O*, s:O*}", end->target ? "into" : "prefix", end->prefix,
+                              end->target ? "prefix" : "into", member_text(document, "peer_prefix"), direction,
+                              member_text(remote, "url"), "token", same_url ? json_object_get(remote, "token") : NULL,
+                              "ca", same_url ? json_object_get(remote, "ca") : NULL);
+    return (json_object_update_missing_new(definition, route) == 0 && remote != NULL &&
+            json_object_update_missing(definition, json_object_get(document, "options")) == 0) ||
+           local__no_memory(store);
+}
+
+/* `stored`: the definition has only "resume", so the mirror must exist. A paused one, from a restore, is complete. */
+static bool complete(struct local_store *store, const char *name, json_t *definition, bool stored)
+{
+    const struct map_mirror *known = mirror_find(sluice__map(store->client), name);
+    if (known != NULL && mirror_remote(known) != NULL)
+        return member_flag(definition, "paused") || keep_omitted(store, known, definition);
+    if (!stored)
+        return true;
     struct map_mirror end = {0};
     if (!local__find_end(store, name, &end))
         return false;
-    json_auto_t *document = json_deep_copy(end.document), *remote = json_deep_copy(mirror_remote(&end));
     json_decref(end.document);
-    if (remote == NULL)
-        return local__fail(store, SLUICE_CONFLICT,
-                           "this cluster does not run the mirror %s; resume it where it was added", name);
-    json_t *route = json_pack("{s:s, s:s, s:s, s:O*, s:O*}", end.target ? "into" : "prefix", end.prefix,
-                              end.target ? "prefix" : "into", member_text(document, "peer_prefix"),
-                              end.target ? "from" : "to", member_text(remote, "url"), "token",
-                              json_object_get(remote, "token"), "ca", json_object_get(remote, "ca"));
-    return (json_object_update_new(definition, route) == 0 &&
-            json_object_update(definition, json_object_get(document, "options")) == 0) ||
-           local__no_memory(store);
+    return local__fail(store, SLUICE_CONFLICT, "this cluster does not run the mirror %s; resume it where it was added",
+                       name);
 }
 
 static bool check_pause(struct local_store *store, const json_t *paused, const json_t *replaces)
@@ -315,6 +329,7 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
     if (definition == NULL)
         return local__fail(store, SLUICE_INVALID, "the definition is not valid JSON at line %d, column %d", error.line,
                            error.column);
+    json_auto_t *given = json_copy(definition); /* with its nulls, which reset options */
     drop_nulls(definition);
     const json_t *dry = json_object_get(definition, "dry_run");
     if (dry != NULL && !json_is_boolean(dry))
@@ -325,11 +340,13 @@ bool admin__put(struct local_store *store, struct mirror_task *task)
     json_auto_t *paused = json_incref(json_object_get(definition, "paused"));
     json_auto_t *replaces = json_incref(json_object_get(definition, "replaces"));
     const bool stored = json_object_size(definition) == 1 && member_flag(definition, "resume");
-    bool good = check_pause(store, paused, replaces) && (!stored || complete(store, name, definition)) &&
-                read_definition(store, name, definition, &end) &&
-                (is_dry                 ? dry_run(store, task, &end)
-                 : json_is_true(paused) ? add_paused(store, &end, replaces)
-                                        : add(store, &end, stored));
+    json_object_del(given, "dry_run");
+    bool good = check_pause(store, paused, replaces) && complete(store, name, given, stored);
+    drop_nulls(given);
+    good = good && read_definition(store, name, given, &end) &&
+           (is_dry                 ? dry_run(store, task, &end)
+            : json_is_true(paused) ? add_paused(store, &end, replaces)
+                                   : add(store, &end, stored));
     json_decref(end.document);
     return good && (is_dry || status__get(store, task));
 }

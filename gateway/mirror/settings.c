@@ -94,7 +94,7 @@ static bool read_option(struct local_store *store, const char *name, const json_
     }
     if (strcmp(name, "events") == 0) {
         out->filter.no_deletes = true;
-        return strcmp(text, "put") == 0 || local__fail(store, SLUICE_INVALID, "events must be put; omit it for all");
+        return strcmp(text, "put") == 0 || local__fail(store, SLUICE_INVALID, "events must be put, or null for all");
     }
     if (strcmp(name, "one_in") == 0) {
         out->one_in = (uint64_t)json_integer_value(value);

@@ -258,7 +258,7 @@ const struct operation operation_table[] = {
      .role = AUTH_READ, .scope = SCOPE_TARGET, .run = expectations__get, .parameters = TAKES(POOL)},
     {"putExpectation", "PUT", "/v1/expectations/{prefix}", "/sluice.v1.Expectations/Put",
      .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = expectations__put, .many_commits = true,
-     .parameters = TAKES(POOL, {MEMBER("every", TEXT)}, {MEMBER("notify", POOL)})},
+     .parameters = TAKES(POOL, {MEMBER("every", TEXT)}, {MEMBER("notify", POOL)}, {MEMBER("reset", TEXTS)})},
     {"deleteExpectation", "DELETE", "/v1/expectations/{prefix}", "/sluice.v1.Expectations/Delete",
      .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = expectations__delete, .parameters = TAKES(POOL)},
     {"listExpectations", "GET", "/v1/expectations", "/sluice.v1.Expectations/List",

@@ -41,9 +41,9 @@ static bool read_limit(enum quota_limit limit, const json_t *value, uint64_t *ou
     if (read && *out >= low && *out <= high)
         return true;
     if (limit == QUOTA_BYTES)
-        (void)snprintf(error, error_size, "\"bytes\" must be " SIZE_EXPECTED ", up to 8PiB; omit it for no limit");
+        (void)snprintf(error, error_size, "\"bytes\" must be " SIZE_EXPECTED ", up to 8PiB, or null for no limit");
     else
-        (void)snprintf(error, error_size, "\"%s\" must be a whole number from %llu to %llu; omit it for no limit",
+        (void)snprintf(error, error_size, "\"%s\" must be a whole number from %llu to %llu, or null for no limit",
                        quota_limit_names[limit], (unsigned long long)low, (unsigned long long)high);
     return false;
 }

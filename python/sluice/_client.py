@@ -433,7 +433,7 @@ class Client:
         return self._transport.call(request, _http.read_json)
 
     def put_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:
-        """Creates a pool or replaces its retention, lateness, sources and deltas. `lateness` and a retention's `age` and `ttl` can be timedeltas."""
+        """Creates a pool, or replaces the members that you name; None resets one. `lateness` and a retention's `age` and `ttl` can be timedeltas."""
         return dict(self.request("PUT", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
 
     def set_pool(self, prefix: str, **policy: Any) -> dict[str, Any]:
@@ -441,7 +441,7 @@ class Client:
         return dict(self.request("PATCH", _http.path("pools", prefix.rstrip("/") or "/"), json=_nanoseconds(policy)))
 
     def put_quota(self, prefix: str, **limits: int | str | None) -> dict[str, Any]:
-        """Creates a quota or replaces all its limits: `bytes` (a number, or a size such as "10G"), `objects`, `shards`, `rate`."""
+        """Sets the limits that you name: `bytes` (a number, or a size such as "10G"), `objects`, `shards`, `rate`. None removes one."""
         return dict(self.request("PUT", _http.path("quotas", prefix.strip("/") or "/"), json=limits))
 
     def get_quota(self, prefix: str) -> dict[str, Any]:
@@ -454,9 +454,10 @@ class Client:
     def delete_quota(self, prefix: str) -> None:
         self.request("DELETE", _http.path("quotas", prefix.strip("/") or "/"))
 
-    def put_expectation(self, prefix: str, *, every: str | timedelta | None = None, notify: str | None = None) -> dict[str, Any]:
-        """Says how often each key at or below the prefix is written, and where notices of silence go. It replaces both."""
-        members = {"every": None if every is None else _duration_text(every, "every"), "notify": notify}
+    def put_expectation(self, prefix: str, *, every: str | timedelta | None = None, notify: str | None = None,
+                        reset: Literal["every", "notify"] | None = None) -> dict[str, Any]:
+        """Says how often each key at or below the prefix is written, and where notices of silence go. `reset` removes one of them."""
+        members = {"every": None if every is None else _duration_text(every, "every"), "notify": notify, "reset": reset and [reset]}
         return dict(self.request("PUT", _expectation_path(prefix), json={name: value for name, value in members.items() if value is not None}))
 
     def get_expectation(self, prefix: str) -> dict[str, Any]:

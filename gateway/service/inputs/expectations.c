@@ -45,11 +45,23 @@ void expectations__get(struct service_call *call)
         inputs_get(&self->caller, key_of(self, key), false, on_read);
 }
 
-/* NULL: no memory. */
-static json_t *wanted(const struct inputs_request *self)
+static size_t count_resets(const struct inputs_request *self, const char *member)
+{
+    const json_t *list = json_object_get(self->call->arguments, "reset");
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(list); i++)
+        count += strcmp(json_string_value(json_array_get(list, i)), member) == 0;
+    return count;
+}
+
+/* It keeps the options of `former` that the request does not name. NULL: no memory. */
+static json_t *wanted(const struct inputs_request *self, const json_t *former)
 {
     const char *notify = service_text(self->call, "notify");
-    json_auto_t *out = json_pack("{s:s}", "prefix", service_text(self->call, "prefix"));
+    json_auto_t *out =
+        json_pack("{s:s, s:O*, s:O*}", "prefix", service_text(self->call, "prefix"), "every_ms",
+                  count_resets(self, "every") == 0 ? json_object_get(former, "every_ms") : NULL, "notify",
+                  count_resets(self, "notify") == 0 ? json_object_get(former, "notify") : NULL);
     if (self->every_ms != 0 && json_object_set_new(out, "every_ms", json_integer((json_int_t)self->every_ms)) != 0)
         return NULL;
     if (notify != NULL && json_object_set_new(out, "notify", json_sprintf("%s/", notify)) != 0)
@@ -62,19 +74,22 @@ static void on_current(void *arg, const struct sluice_answer *answer)
     struct inputs_request *self = arg;
     char key[INPUTS_KEY_BYTES];
     pthread_mutex_lock(&self->table->lock);
-    const bool fits = json_object_size(self->table->expectations) < EXPECTATIONS_MAX ||
-                      json_object_get(self->table->expectations, service_text(self->call, "prefix")) != NULL;
+    json_auto_t *former =
+        json_deep_copy(json_object_get(self->table->expectations, service_text(self->call, "prefix")));
+    const bool fits = json_object_size(self->table->expectations) < EXPECTATIONS_MAX || former != NULL;
     pthread_mutex_unlock(&self->table->lock);
+    json_auto_t *expectation = wanted(self, former);
     if (answer->status != SLUICE_OK) {
         inputs_request__respond(self, answer);
     } else if (!fits) {
         inputs_request__refuse(self, SLUICE_CONFLICT, "the cluster has its limit of %u expectations; remove one",
                                EXPECTATIONS_MAX);
+    } else if (json_object_size(expectation) == 1) {
+        inputs_request__refuse(self, SLUICE_INVALID, "an expectation needs every, notify or both; remove it instead");
     } else {
-        json_t *expectation = wanted(self);
         if (expectation != NULL)
             expectation_emit(&self->response, expectation);
-        inputs_put_json(&self->caller, (struct sluice_operation){.key = key_of(self, key)}, expectation,
+        inputs_put_json(&self->caller, (struct sluice_operation){.key = key_of(self, key)}, json_incref(expectation),
                         inputs_request__signal);
     }
 }
@@ -95,7 +110,10 @@ void expectations__put(struct service_call *call)
     if (self == NULL || !inputs_request__check_name(self, "prefix", true) || !inputs_request__read_interval(self) ||
         (notify != NULL && !inputs_request__check_name(self, "notify", false)))
         return;
-    if (self->every_ms == 0 && notify == NULL)
+    const size_t resets = json_array_size(json_object_get(call->arguments, "reset"));
+    if (count_resets(self, "every") + count_resets(self, "notify") != resets)
+        inputs_request__refuse(self, SLUICE_INVALID, "reset can name only every and notify");
+    else if (self->every_ms == 0 && notify == NULL && resets == 0)
         inputs_request__refuse(self, SLUICE_INVALID, "an expectation needs every, notify or both");
     else if (self->every_ms != 0 && service_text(call, "prefix")[0] == '\0')
         inputs_request__refuse(self, SLUICE_INVALID,

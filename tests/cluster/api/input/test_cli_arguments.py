@@ -68,11 +68,14 @@ def test_set_is_refused_below_level_5(released_4):
         assert "level 5" in old.cli("pool", "set", "/", "--lateness", "2s", status=1).stderr
 
 
-def test_put_says_what_it_resets(cluster):
-    assert cluster.cli("pool", "put", "reset", "--policy", json.dumps(POLICY)).stderr == ""
-    warning = cluster.cli("pool", "put", "reset", "--lateness", 5, "--ttl", "1d").stderr
-    assert all(text in warning for text in ("retention.age (was 7d)", "retention.count (was 5)", "deltas.chain (was 8)", "sluice pool set"))
-    assert "lateness" not in warning and "ttl" not in warning
+def test_put_keeps_what_it_omits(cluster, client):
+    first = client.put_pool("kept", **POLICY)
+    assert client.put_pool("kept") == first
+    done = cluster.cli("pool", "put", "kept", "--lateness", 5, "--ttl", "1d", "--json")
+    second = first | {"lateness": str(5 * 10**9), "retention": first["retention"] | {"ttl": str(86400 * 10**9)}}
+    assert (json.loads(done.stdout), done.stderr) == (second, "")
+    third = client.put_pool("kept", retention=None, deltas=None)
+    assert (third["retention"], third["lateness"], "deltas" in third) == ({}, second["lateness"], False)
 
 
 def test_weeks_and_years_count_as_days(cluster, client):

@@ -60,14 +60,14 @@ def test_a_limit_that_may_be_a_mistake_is_refused(store, retention, words):
     assert answer.status == 400 and words in answer.json["detail"], answer.body
 
 
-def test_options_join_the_policy_and_omitting_them_lifts_the_limits(store):
+def test_options_join_the_policy_and_zero_lifts_the_limits(store):
     assert "unit" in store.cli("pool", "put", "options", "--ttl", 60, status=2).stderr
     assert store.put_pool("bell", kind="trigger", retention={"ttl": "1s"}).status == 400
     shown = store.cli("pool", "put", "options", "--ttl", "36h", "--shards", 1, "--history-age", "1m", "--policy", '{"retention": {"count": 2, "ttl": "1s"}}').stdout
     assert "deletes objects after 36h" in shown
     assert json.loads(store.cli("pool", "get", "options", "--json").stdout)["retention"] == {
         "count": "2", "age": "60000000000", "ttl": "129600000000000"}
-    assert "deletes" not in store.cli("pool", "put", "options").stdout
+    assert "deletes" not in store.cli("pool", "put", "options", "--ttl", 0).stdout
 
 
 @pytest.mark.deep
@@ -113,7 +113,7 @@ def test_a_node_that_was_down_brings_no_expired_frame_back(new_store):
         for key in keys[50:]:
             put(http, key, bytes(1000))
         store.wait_for(lambda: http.get(keys[-51]).code == "not_found", 30, "the tombstones stay")
-        store.cli("pool", "put", "camera")  # or the limit would delete a revived frame again
+        store.cli("pool", "put", "camera", "--max-bytes", 0)  # or the limit would delete a revived frame again
         store.nodes[away].start()
         store.wait_for(lambda: shard()["leader"] == away, 60, "the node does not lead again")
         assert "is installed" in (store.directory / f"node{away}.log").read_text()

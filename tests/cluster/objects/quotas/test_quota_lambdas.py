@@ -34,7 +34,7 @@ def test_another_teams_lambda_commits_in_the_shard_that_a_stalled_one_has_filled
         put(http, f"team/in/{number}")
     cluster.wait_for(lambda: lambda_status(cluster, name)["effects"] >= 51, 30, "the other team's lambda does not finish")
     assert lambda_status(cluster, "inflate")["effects"] == 0
-    set_quota(http, "full", objects=1)
+    set_quota(http, "full", bytes=None, objects=1)
     wait_for_usage(http, "full", size + OVERHEAD, 1)
 
 

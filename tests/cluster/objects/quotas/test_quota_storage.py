@@ -132,7 +132,7 @@ def test_a_large_object_counts_in_full_and_an_upload_stops_early(quota_store):
     assert append(http, "large/b", upload, CHUNK, content(3, CHUNK)).code == "quota_exceeded"
     assert http.call("DELETE", f"/v1/uploads/large/b?upload={upload}").status in (200, 204)
     assert http.call("DELETE", "/v1/quotas/large").status == 200
-    assert set_quota(http, "large")["used"]["bytes"] == SIZE + OVERHEAD
+    assert set_quota(http, "large", bytes=None)["used"]["bytes"] == SIZE + OVERHEAD
 
 
 COPY = """
@@ -182,7 +182,7 @@ def test_a_lambda_at_the_limit_does_not_pile_up_its_results_in_memory(order):
             put(http, f"seeds/{number}")
         cluster.wait_for(lambda: lambda_status(cluster, "inflate")["stalled"] > 0, 60, "the lambda does not stall")
         assert lambda_status(cluster, "inflate")["runs"] < events / 2
-        set_quota(http, "inflated", objects=events)
+        set_quota(http, "inflated", bytes=None, objects=events)
         wait_for_usage(http, "inflated", events * ((8 << 20) + OVERHEAD), events)
 
 

@@ -58,8 +58,8 @@ def test_the_slowest_source_decides_and_is_named(store):
     assert timing(store, "yard") == (1200, ["bridges/barn", "scale"])
     store.cli("pool", "set", "yard", "--sources", "scale")
     assert is_final(store, "yard/a", now)
-    assert "this reset sources" in store.cli("pool", "put", "yard", "--lateness", "20m").stderr
-    store.cli("pool", "set", "yard", "--sources", "scale")
+    store.cli("pool", "put", "yard", "--lateness", "20m")
+    assert timing(store, "yard") == (1200, ["scale"])
     store.cli("pool", "set", "yard", "--sources", "")
     assert timing(store, "yard") == (1200, None)
 
