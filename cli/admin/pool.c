@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "cli/admin/pool_details.h"
+#include "cli/admin/pool_limits.h"
+#include "cli/admin/pool_loss.h"
 #include "cli/admin/pool_warning.h"
 #include "cli/common/confirm.h"
 #include "cli/common/help.h"
@@ -260,13 +262,13 @@ static int pool_get(int argc, char **argv)
 
 /* --- put and set ------------------------------------------------------------------------------------------------- */
 
-#define CREATION_OPTIONS 4 /* the first rows, which `set` lacks */
+#define CREATION_OPTIONS 3 /* the first rows, which `set` lacks */
 static const struct argp_option put_options[] = {
     {"kind", OPTION_KIND, "KIND", 0,
      "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
     {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
     {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
-    {"yes", 'y', NULL, 0, "Do not ask before a new pool's limits delete data that the prefix already has", 0},
+    {"yes", 'y', NULL, 0, "Confirm that the new limits delete existing data", 0},
     {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
     {"selector", OPTION_SELECTOR, "SELECTOR", 0,
      "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
@@ -465,12 +467,41 @@ static int send_policy(const struct pool *self, const char *path, json_t **out)
     return code == CLI_OK && *out == NULL ? CLI_ERROR : code;
 }
 
-/* Only a new pool needs a confirmation, because its user may not know that the prefix has data. Scripts that change the
- * limits of an existing pool run on terminals too, and expect no question. */
+/* The limits that the pool will have. The policy of a put already has the parts of a member that it keeps. */
+static json_t *limits_after(const struct pool *self, const json_t *before)
+{
+    json_t *after = cli_must(json_deep_copy(self->policy));
+    static const char *const members[] = {"retention", "backlog"};
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+        json_t *given = json_object_get(after, members[i]), *former = json_object_get(before, members[i]);
+        if (given == NULL)
+            json_object_set(after, members[i], former);
+        else if (self->partial)
+            json_object_update_missing(given, former);
+    }
+    return after;
+}
+
+/* A terminal is also asked for a new pool whose limits delete nothing soon, because its user may not know that the
+ * prefix has data. */
 static bool is_confirmed(const struct pool *self, struct pool_warning *warning)
 {
-    if (self->partial || warning->pool != NULL || self->yes || !cli_can_confirm() ||
-        !pool_warning_show(warning, self->policy) || cli_confirm("Create the pool?"))
+    const bool own = warning->pool != NULL;
+    if (!warning->has_data || (self->partial && !own))
+        return true;
+    json_auto_t *after = limits_after(self, warning->pool);
+    const struct pool_change change = {.prefix = warning->prefix,
+                                       .before =
+                                           own ? warning->pool : pool_limits_around(warning->pools, warning->prefix),
+                                       .after = after,
+                                       .own = own};
+    const char *question = own ? "Change the pool?" : "Create the pool?";
+    json_auto_t *loss = pool_loss_find(&self->common, &change);
+    if (loss != NULL) {
+        (void)pool_warning_show(warning, after);
+        return cli_confirm_loss(&self->common, loss, self->yes, question);
+    }
+    if (own || self->yes || !cli_can_confirm() || !pool_warning_show(warning, after) || cli_confirm(question))
         return true;
     cli_complain(&self->common, "nothing was changed");
     return false;
@@ -537,8 +568,7 @@ static int pool_put(int argc, char **argv)
             "Another selector moves the replicas.\n"
             "A PREFIX that already has versions can get only a retention, a lateness and sources. It becomes a shared "
             "pool, whose keys stay in "
-            "the shards of the enclosing pool. Its limits delete existing data too, so on a terminal the command asks "
-            "first.\n"
+            "the shards of the enclosing pool. Limits that delete existing data need a confirmation or --yes.\n"
             "Examples:\n"
             "  sluice pool put farm/frames --kind volatile --shards 4\n"
             "  sluice pool put farm/camera --shards 1 --ttl 7d --max-bytes 20GB\n"
@@ -556,7 +586,8 @@ static int pool_set(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "PREFIX",
         .doc = "Changes the settings that you name in an existing pool, and keeps all others.\v"
-               "0 removes a limit, and so does null in --policy.\n"
+               "0 removes a limit, and so does null in --policy. Limits that delete existing data need a confirmation "
+               "or --yes.\n"
                "After --replicas, the pool stays available while copies are added or dropped; `sluice cluster` shows "
                "the progress.\n"
                "Examples:\n"

@@ -3,18 +3,8 @@
 #include <stdlib.h>
 
 #include "cli/admin/pool_limits.h"
+#include "cli/common/confirm.h"
 #include "cli/common/http.h"
-
-/* NULL: it has failed. */
-static json_t *try_get(const struct cli_common *common, const char *path)
-{
-    struct http_answer answer = {0};
-    const struct http_request request = {.method = "GET", .path = path};
-    const bool good = http_attempt(common, &request, common->timeout_ms, &answer) == CURLE_OK && answer.status == 200;
-    json_t *document = good ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
-    http_answer_free(&answer);
-    return document;
-}
 
 static bool is_governed(const struct pool_warning *self, const json_t *object)
 {
@@ -37,9 +27,9 @@ void pool_warning_survey(struct pool_warning *self, const json_t *policy)
     /* A deleted key can still have history. */
     cli_must_status(bytes_printf(&path, "/v1/objects?deleted=true"));
     cli_query(&path, "prefix", self->prefix[0] != '\0' ? cli_text(&folder) : NULL);
-    json_auto_t *list = try_get(self->common, "/v1/pools");
+    json_auto_t *list = cli_survey(self->common, "/v1/pools", NULL);
     self->pools = json_incref(json_object_get(list, "pools"));
-    self->page = try_get(self->common, cli_text(&path));
+    self->page = cli_survey(self->common, cli_text(&path), NULL);
     bytes_free(&folder);
     bytes_free(&path);
     const json_t *objects = json_object_get(self->page, "objects");

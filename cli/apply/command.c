@@ -139,13 +139,15 @@ static int confirm(struct site *self)
     const bool settled = self->yes || self->diff, asks = cli_can_confirm();
     bool deletes = false;
     for (const struct site_entry *entry = self->entries; entry < self->entries + self->count; entry++) {
-        if (entry->deletes == NULL)
-            continue;
-        deletes = true;
+        const char *start = settled ? "warning: " : "", *end = settled || asks ? "" : "; confirm it with --yes";
+        deletes |= entry->deletes != NULL || entry->loss != NULL;
         site_focus(self, entry, "");
-        (void)site_error(entry->fields, "retention", "%sa shorter retention permanently deletes %s%s",
-                         settled ? "warning: " : "", json_string_value(entry->deletes),
-                         settled || asks ? "" : "; confirm it with --yes");
+        if (entry->deletes != NULL)
+            (void)site_error(entry->fields, "retention", "%sa shorter retention permanently deletes %s%s", start,
+                             json_string_value(entry->deletes), end);
+        if (entry->loss != NULL)
+            (void)site_error(entry->fields, "retention", "%s%s%s", start, json_string_value(entry->loss),
+                             entry->deletes != NULL ? "" : end);
     }
     return !deletes || settled || (asks && cli_confirm("Apply these changes?")) ? CLI_OK : CLI_ERROR;
 }
@@ -258,7 +260,7 @@ static void read_arguments(struct site *self, int argc, char **argv)
         {"prune", OPTION_PRUNE, NULL, 0, "Remove what the file once applied and no longer has, but no pool or data", 0},
         {"var", OPTION_VAR, "NAME=VALUE", 0, "Set a variable of the file; repeatable", 0},
         {"vars", OPTION_VARS, "FILE", 0, "Set variables from a YAML mapping; repeatable, and the last value counts", 0},
-        {"yes", 'y', NULL, 0, "Confirm a shorter retention, which deletes data", 0},
+        {"yes", 'y', NULL, 0, "Confirm a shorter retention, or the removal of a stage that has state", 0},
         {"supervised", OPTION_SUPERVISED, NULL, OPTION_HIDDEN, NULL, 0},
         {0},
     };

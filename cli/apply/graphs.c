@@ -1,5 +1,6 @@
 /* The section "graphs". A graph's lambdas may not be in the store yet, so each stage is validated as an upload. */
 #include "cli/apply/site.h"
+#include "cli/lambda/state_loss.h"
 #include "client/lambda/graph_check.h"
 #include "protocol/lambda/batches.h"
 #include "protocol/lambda/lambda_pins.h"
@@ -174,6 +175,8 @@ static int plan_graph(struct site *site, struct site_entry *entry)
     int code = site_request(site, "GET", "graphs", entry->name, NULL, &entry->current);
     if (entry->current != NULL)
         compare_documents(entry, graph);
+    if (entry->current != NULL && site_changes(entry))
+        entry->loss = state_loss_of_graph(&site->common, entry->name, entry->fields);
     for (size_t i = 0; code != CLI_UNAVAILABLE && i < graph->vertex_count; i++) {
         focus_on_vertex(site, entry, i);
         const int planned = graph->vertices[i].lambda != NULL ? plan_stage(site, entry, graph, i, &stages[i]) : CLI_OK;

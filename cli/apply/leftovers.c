@@ -1,6 +1,7 @@
 #include "cli/apply/leftovers.h"
 
 #include "cli/apply/record.h"
+#include "cli/lambda/state_loss.h"
 
 static bool is_wanted(const struct site *site, const struct site_section *section, const char *name)
 {
@@ -53,6 +54,16 @@ static bool creates_lambda(const struct site *site)
     return false;
 }
 
+/* --prune is the confirmation. */
+static void warn_of_state(const struct site *site, const struct site_entry *entry)
+{
+    json_auto_t *loss = entry->section == &site_lambdas  ? state_loss_of_lambda(&site->common, entry->name)
+                        : entry->section == &site_graphs ? state_loss_of_graph(&site->common, entry->name, NULL)
+                                                         : NULL;
+    if (loss != NULL)
+        (void)site_error(NULL, NULL, "warning: %s", json_string_value(loss));
+}
+
 size_t leftovers_show(struct site *site)
 {
     size_t removals = 0;
@@ -65,6 +76,7 @@ size_t leftovers_show(struct site *site)
                              site->prune ? "" : ", and --prune only ends this warning");
         } else if (site->prune) {
             site_show(site, entry, "remove");
+            warn_of_state(site, entry);
             removals++;
         } else {
             (void)site_error(NULL, NULL, "warning: it is no longer in the file, but still %s; --prune removes it",

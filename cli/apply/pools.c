@@ -1,5 +1,6 @@
 /* The section "pools". */
 #include "cli/admin/pool_limits.h"
+#include "cli/admin/pool_loss.h"
 #include "cli/apply/site.h"
 
 static int read_pool(struct site *site, struct site_entry *entry)
@@ -104,9 +105,14 @@ static int plan_pool(struct site *site, struct site_entry *entry)
 {
     json_auto_t *current = policy_of(entry->current), *wanted = policy_of(entry->wanted);
     site_compare(entry, "", current, current != NULL ? wanted : entry->fields);
+    const struct pool_change change = {.prefix = entry->name,
+                                       .before = current != NULL ? current : present_pool(site, entry),
+                                       .after = wanted,
+                                       .own = current != NULL};
     if (current != NULL || is_shared(entry->wanted))
-        entry->deletes =
-            pool_limits_deleted(current != NULL ? current : present_pool(site, entry), wanted, current != NULL);
+        entry->deletes = pool_limits_deleted(change.before, change.after, change.own);
+    if (entry->deletes != NULL)
+        entry->loss = pool_loss_find(&site->common, &change);
     return CLI_OK;
 }
 

@@ -245,6 +245,7 @@ static void free_entries(struct site_entry *entries, size_t count)
         json_decref(entry->changes);
         json_decref(entry->preview);
         json_decref(entry->deletes);
+        json_decref(entry->loss);
         json_decref(entry->written);
         free(entry->trial);
         bytes_free(&entry->content);

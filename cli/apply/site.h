@@ -19,6 +19,7 @@ struct site_entry {
     json_t *changes;          /* a list of texts for people */
     json_t *preview;          /* its value in POST /v1/preview; NULL: it has none */
     json_t *deletes;          /* a text that says what its shorter retention deletes; NULL: it has none */
+    json_t *loss;             /* a text that says how much existing data its change deletes; NULL: none */
     bool lacks_wheels;        /* --diff has not stored them, so no node can load this lambda */
     struct bytes content;     /* a lambda's file, or an object's value */
     json_t *written;          /* the file's version of an object, or backfill of a lambda; NULL: none is known */

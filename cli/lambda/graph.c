@@ -3,9 +3,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "cli/common/confirm.h"
 #include "cli/common/http.h"
 #include "cli/lambda/draw.h"
+#include "cli/lambda/state_loss.h"
 #include "core/base/clock.h"
+#include "protocol/bom.h"
 
 #define SECONDS_MAX 3600
 
@@ -15,7 +18,7 @@ struct command {
     struct cli_common common;
     const char *argument, *name;
     const char *expected; /* what argument is, for messages; NULL: there is none */
-    bool dot;
+    bool dot, yes;
     uint64_t seconds;
 };
 
@@ -25,6 +28,9 @@ static error_t parse_one(int key, char *arg, struct argp_state *state)
     switch (key) {
     case OPTION_NAME:
         self->name = arg;
+        return 0;
+    case 'y':
+        self->yes = true;
         return 0;
     case OPTION_DOT:
         self->dot = true;
@@ -407,6 +413,7 @@ static int graph_ls(int argc, char **argv)
 /* --- apply, rm --------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option apply_options[] = {
+    {"yes", 'y', NULL, 0, "Confirm that the state of the stages that the document no longer has is deleted", 0},
     {"name", OPTION_NAME, "NAME", 0, "Name of the graph (default: the file name without .json)", 0},
     {0},
 };
@@ -426,6 +433,11 @@ static char *name_of(const char *path)
 static int send_graph(const struct command *self, struct bytes *document, struct http_answer *answer)
 {
     struct bytes path = {0};
+    json_auto_t *next = bom_json_load(cli_text(document), document->size, 0, NULL);
+    const bool surveys = !self->yes && json_is_array(json_object_get(next, "vertices"));
+    json_auto_t *loss = surveys ? state_loss_of_graph(&self->common, self->name, next) : NULL;
+    if (!cli_confirm_loss(&self->common, loss, false, "Apply the graph?"))
+        return CLI_ERROR;
     graph_path(&path, self->name);
     struct http_request request = {.method = "PUT",
                                    .path = cli_text(&path),
@@ -494,17 +506,22 @@ static int graph_apply(int argc, char **argv)
 
 static int graph_rm(int argc, char **argv)
 {
-    static const struct argp argp = {
-        .parser = parse_one,
-        .children = cli_common_child,
-        .args_doc = "NAME",
-        .doc =
-            "Removes a graph and stops its stages. The uploaded lambdas and the objects that the stages wrote remain.\v"
-            "Example:\n"
-            "  sluice graph rm dairy\n" CLI_EXIT_DOC};
+    static const struct argp_option options[] = {
+        {"yes", 'y', NULL, 0, "Confirm that the state of its stages is deleted", 0}, {0}};
+    static const struct argp argp = {.options = options,
+                                     .parser = parse_one,
+                                     .children = cli_common_child,
+                                     .args_doc = "NAME",
+                                     .doc = "Removes a graph and its stages, with their state. The uploaded lambdas "
+                                            "and the objects that the stages wrote remain.\v"
+                                            "Example:\n"
+                                            "  sluice graph rm dairy\n" CLI_EXIT_DOC};
     struct command self = {.expected = "NAME"};
     struct bytes path = {0};
     cli_parse(&argp, argc, argv, &self);
+    json_auto_t *loss = self.yes ? NULL : state_loss_of_graph(&self.common, self.argument, NULL);
+    if (!cli_confirm_loss(&self.common, loss, false, "Remove the graph?"))
+        return CLI_ERROR;
     graph_path(&path, self.argument);
     struct http_request request = {
         .method = "DELETE", .path = cli_text(&path), .what = self.argument, .repeatable = true};

@@ -3,8 +3,10 @@
 
 #include <string.h>
 
+#include "cli/common/confirm.h"
 #include "cli/lambda/get.h"
 #include "cli/lambda/run.h"
+#include "cli/lambda/state_loss.h"
 
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
 
@@ -46,33 +48,40 @@ void cli_lambda_warn(const struct lambda *self, const json_t *json)
 /* --- rm ---------------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option rm_options[] = {
-    {"force", OPTION_FORCE, NULL, 0, "Also remove the graph stages that use it; their other stages keep running", 0},
+    {"force", OPTION_FORCE, NULL, 0, "Also remove the graph stages that use it, with their state; implies --yes", 0},
+    {"yes", 'y', NULL, 0, "Confirm that its state is deleted", 0},
     {0},
 };
 
 static error_t parse_rm(int key, char *arg, struct argp_state *state)
 {
     struct lambda *self = state->input;
-    if (key != OPTION_FORCE)
+    if (key != OPTION_FORCE && key != 'y')
         return cli_lambda_parse(key, arg, state);
-    self->force = true;
+    self->force |= key == OPTION_FORCE;
+    self->yes = true;
     return 0;
 }
 
 static int lambda_rm(int argc, char **argv)
 {
-    static const struct argp argp = {.options = rm_options,
-                                     .parser = parse_rm,
-                                     .children = cli_common_child,
-                                     .args_doc = "NAME",
-                                     .doc = "Removes a lambda and its watches. A lambda that a graph uses needs "
-                                            "--force; sluice graph show then reports its stages as missing.\v"
-                                            "Examples:\n"
-                                            "  sluice lambda rm shapes\n"
-                                            "  sluice lambda rm shapes --force\n" CLI_EXIT_DOC};
+    static const struct argp argp = {
+        .options = rm_options,
+        .parser = parse_rm,
+        .children = cli_common_child,
+        .args_doc = "NAME",
+        .doc = "Removes a lambda with its watches, timers and state. Deleting state needs a confirmation or --yes; "
+               "`sluice lambda disable` keeps it. A lambda that a graph uses needs "
+               "--force; sluice graph show then reports its stages as missing.\v"
+               "Examples:\n"
+               "  sluice lambda rm shapes\n"
+               "  sluice lambda rm shapes --force\n" CLI_EXIT_DOC};
     struct lambda self = {.expected = "NAME"};
     struct bytes path = {0};
     cli_parse(&argp, argc, argv, &self);
+    json_auto_t *loss = self.yes ? NULL : state_loss_of_lambda(&self.common, self.argument);
+    if (!cli_confirm_loss(&self.common, loss, false, "Remove the lambda?"))
+        return CLI_ERROR;
     cli_lambda_path(&path, self.argument, NULL);
     cli_query(&path, "force", self.force ? "true" : NULL);
     struct http_request request = {.method = "DELETE", .path = cli_text(&path), .what = self.argument};

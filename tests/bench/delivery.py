@@ -109,7 +109,7 @@ def rate(nodes: int, options: argparse.Namespace) -> dict[str, float]:
                 done = cluster.written(f"out/{name}/")
             figures[title] = (done - first) / (time.monotonic() - began) * options.ms / 1000
             cluster.disk.set(0)
-            cluster.cli("lambda", "rm", name)
+            cluster.cli("lambda", "rm", "--yes", name)
     return figures
 
 

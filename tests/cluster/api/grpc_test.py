@@ -304,7 +304,7 @@ def test_a_restore_keeps_the_gap_of_a_key_that_retention_removed(options):
         each, other = (Client(f"127.0.0.1:{cluster.grpc_port}") for cluster in (source, target))
         at = each.put("k", b"1").time_ns
         source.cli("rm", "k")
-        source.cli("pool", "set", "/", "--policy", '{"retention": {"count": 1}}')
+        source.cli("pool", "set", "--yes", "/", "--policy", '{"retention": {"count": 1}}')
         wait_for(lambda: source.http().call("GET", "/v1/history/k").status == 404, 30, "retention keeps the delete")
         other.store.Restore(iter(list(each.store.Backup(pb.BackupRequest(**options), timeout=60))), timeout=60)
         assert target.http().get("k", f"?at={at}").status == 410

@@ -293,7 +293,7 @@ def test_delegation_does_not_multiply_the_limit_and_the_root_pools_policy_spares
         neighbor.create("read:neighbor/")
 
         root.put("brief")
-        root.cli("pool", "put", "/", "--ttl", "1s", "--max-bytes", "1000", "--history-age", "1s")
+        root.cli("pool", "put", "--yes", "/", "--ttl", "1s", "--max-bytes", "1000", "--history-age", "1s")
         root.wait_for_status(404, "/v1/objects/brief")
         with secured(cluster) as fresh:  # whose listing has two pages
             assert len(fresh.root.listed()) == 1003 and last.at(fresh).get("team/inner/x").status == 404

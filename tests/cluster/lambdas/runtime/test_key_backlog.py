@@ -168,7 +168,7 @@ def test_deferred_events_that_retention_removes_are_counted_exactly(cluster, tmp
     for _ in range(8):
         put_all(cluster, ["short/busy"] * 100 + ["short/quiet"])
     assert handled(cluster, "short/quiet", 8) == upto(8)
-    cluster.cli("pool", "set", "short", "--backlog-age", "1s")
+    cluster.cli("pool", "set", "--yes", "short", "--backlog-age", "1s")
     wait_status(cluster, "short", lambda now: now["state"] == "behind" and cluster.http().get("short/busy", "?version=799").status == 410)
     install(cluster, tmp_path, "short", is_open=True)
     runs = handled(cluster, "short/busy", 800)

@@ -102,7 +102,7 @@ def test_the_pools_limits_end_the_wait(cluster, tmp_path, limit):
     for _ in range(3):
         put(cluster, f"{name}/a", bytes(20000))
     assert cluster.http().get(f"{name}/a", "?version=2").status == 200
-    cluster.cli("pool", "set", name, f"--backlog-{limit}")
+    cluster.cli("pool", "set", "--yes", name, f"--backlog-{limit}")
     cluster.wait_for(lambda: put(cluster, f"{name}/a") and cluster.http().get(f"{name}/a", "?version=2").status == 410, PATIENCE_S, "it waits")
 
 
@@ -113,4 +113,5 @@ def test_the_limits_are_set_one_by_one_and_checked(cluster):
     for wrong in {"age": 3600}, {"bytes": "much"}, {"count": 1}, "1h":
         response = cluster.http().call("PUT", "/v1/pools/limits", json.dumps({"backlog": wrong}), Content_Type="application/json")
         assert response.status == 400 and b"backlog" in response.body
-    assert "reset backlog.age (was 2h)" in cluster.cli("pool", "put", "limits").stderr
+    kept = json.loads(cluster.cli("pool", "put", "limits", "--backlog-age", "3h", "--json").stdout)["backlog"]
+    assert kept == {"age": str(10800 * 10**9), "bytes": str(2 * 10**9)}

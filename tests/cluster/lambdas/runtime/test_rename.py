@@ -72,7 +72,7 @@ def test_the_new_name_continues_with_the_backlog_the_state_the_timers_and_the_pa
     put(client, f"{old}/in/b", b"")
     assert counted(cluster, old, 4) == [f"{old}/in/{key}" for key in ("a", "b", "bad", "waiting")]
     assert b"keeps its first name reserved" in upload_lambda(cluster, old, COUNTER, config={"root": old}).body
-    cluster.cli("lambda", "rm", new)
+    cluster.cli("lambda", "rm", "--yes", new)
     install_lambda(cluster, old, COUNTER, config={"root": "other"})
 
 
@@ -115,7 +115,7 @@ def test_renames_under_load_neither_repeat_nor_lose_an_event():
             over.set()
             writer.join()
         assert counted(cluster, "load", len(written)) == sorted(written)
-        cluster.cli("lambda", "rm", "two")
+        cluster.cli("lambda", "rm", "--yes", "two")
         cluster.wait_for(lambda: state_keys(cluster, "one") == [], PATIENCE_S, "the state stays")
 
 

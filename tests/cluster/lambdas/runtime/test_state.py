@@ -181,7 +181,7 @@ def test_state_survives_an_upgrade_but_not_a_removal(do):
     do("state.put('kept', 'yes')")
     install(do.cluster, *do.again)
     assert do("state.get('kept')") == "b'yes'"
-    do.cluster.cli("lambda", "rm", "script")
+    do.cluster.cli("lambda", "rm", "--yes", "script")
     install(do.cluster, *do.again)
     assert do("state.get('kept')") == "None"
     assert "cannot be removed" in do.cluster.cli("pool", "rm", "--force", "_sluice/state", status=None).stderr

@@ -84,7 +84,7 @@ def remember(event, context):
                      PATIENCE_S, "timers are left")
     assert reports(cluster, "silent") == sorted(silences(times))
     assert status(cluster, "timed")["timers"] == ["timer silent"]
-    cluster.cli("lambda", "rm", "timed")
+    cluster.cli("lambda", "rm", "--yes", "timed")
     cluster.wait_for(lambda: state_keys(cluster) == [], PATIENCE_S, "the state stays")
 
 

@@ -172,7 +172,7 @@ def count_quota(store):
 
 
 def expire(store):
-    store.cluster.cli("pool", "set", "old", "--ttl", "1s", "--history-age", "1s")
+    store.cluster.cli("pool", "set", "--yes", "old", "--ttl", "1s", "--history-age", "1s")
     wait_for(lambda: store.http.get("old/text", "?version=1").status == 410, PATIENCE_S, "the objects stay")
 
 

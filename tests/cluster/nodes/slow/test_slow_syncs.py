@@ -118,7 +118,7 @@ def test_lambdas_backups_and_administration_progress(nodes, tmp_path):
         cluster.cli("backup", tmp_path / "backup")
         expect(cluster, "farm/window", b"closed")
         assert cluster.http().get("farm/count").body == b"4"
-        cluster.cli("lambda", "rm", "count")
+        cluster.cli("lambda", "rm", "--yes", "count")
         cluster.cli("rm", "--prefix", "farm/in/")
         assert cluster.cli("ls", "farm/in/").stdout == ""
         disk.set(0)

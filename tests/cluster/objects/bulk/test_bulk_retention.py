@@ -104,7 +104,7 @@ def test_an_export_that_retention_overtakes_fails(cluster, trimmed, bounds):
     with start_cli("export", f"{pool}/", "--json", *map(str, bounds), url=cluster.url, stdout=terminal, stderr=subprocess.PIPE) as export, open(reader, "rb") as screen:
         os.close(terminal)
         assert screen.readline()
-        cluster.cli("pool", "put", pool, "--shards", 1, "--policy", '{"retention": {"count": 100}}')
+        cluster.cli("pool", "put", "--yes", pool, "--shards", 1, "--policy", '{"retention": {"count": 100}}')
         wait_until_gone(cluster, f"{pool}/a", count - 100)
         with contextlib.suppress(OSError):  # at its end
             screen.read()

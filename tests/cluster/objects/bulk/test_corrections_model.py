@@ -62,7 +62,7 @@ def value_of(site, key, query=""):
 
 
 def limit(cluster, verb, pool, count, *options):
-    cluster.cli("pool", verb, pool, "--policy", json.dumps({"retention": {"count": count}}), *options)
+    cluster.cli("pool", verb, "--yes", pool, "--policy", json.dumps({"retention": {"count": count}}), *options)
 
 
 class Run:

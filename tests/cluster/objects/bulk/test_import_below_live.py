@@ -194,7 +194,7 @@ def test_imported_times_are_readable_and_removed_ones_stay_gone(cluster, client)
     assert totals(cluster, "aged/a", f"clock=object&from={PAST - MINUTE // 2}&to={PAST + 20 * MINUTE - 1}") == (19, 180)
     assert totals(cluster, "aged/a", f"clock=object&from={PAST}&to={PAST + 105 * MINUTE}") == 410
     assert_readings(cluster, "aged/a", [902, *range(10), *range(11, 20), *range(100, 110)], 902)
-    cluster.cli("pool", "set", "aged", "--history-age", "1s")
+    cluster.cli("pool", "set", "--yes", "aged", "--history-age", "1s")
     wait_until_gone(cluster, "aged/a", client.get("aged/a").version - 1)
     assert_readings(cluster, "aged/a", [902], 902)
 

@@ -124,7 +124,7 @@ def test_a_range_is_readable_exactly_if_it_is_whole(cluster, client, name, files
     for file in [5000], *files:
         client.put_many((key, n, PAST + n * MINUTE) for n in file)
     client.put_many((f"{name}/probe", n, PAST + n) for n in range(count + 1))
-    cluster.cli("pool", "set", name, "--policy", json.dumps({"retention": {"count": count}}))
+    cluster.cli("pool", "set", "--yes", name, "--policy", json.dumps({"retention": {"count": count}}))
     cluster.wait_for(lambda: cluster.http().get(f"{name}/probe", "?version=1").status == 410, 90, "nothing is removed")
     kept = set(readings(client, key))
     low, gone = min(kept), min(stored - kept)

@@ -65,7 +65,7 @@ def import_below(client, key, rows):
 
 
 def keep(store, count):
-    store.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": count}}))
+    store.cli("pool", "set", "--yes", "farm", "--policy", json.dumps({"retention": {"count": count}}))
 
 
 def restart(store):

@@ -102,7 +102,7 @@ def trim(cluster: Cluster, client: sluice.Client, count: int) -> None:
     """Applies a count limit to all versions so far, and lifts it again."""
     client.put_many(("farm/probe", count, time_of(-100 * count + n)) for n in range(count + 1))
     last = client.put("farm/probe", 0, event_time=time_of(-99 * count + 1)).version
-    cluster.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": count}}))
+    cluster.cli("pool", "set", "--yes", "farm", "--policy", json.dumps({"retention": {"count": count}}))
     cluster.wait_for(lambda: cluster.http().get("farm/probe", f"?version={last - count}").status == 410, 90, "nothing is removed")
     cluster.cli("pool", "set", "farm", "--policy", json.dumps({"retention": {"count": 100_000}}))
 

@@ -99,7 +99,7 @@ def test_aggregates_equal_those_of_pandas(cluster, client, pool, rounds, queries
         compare(client, pool, log, draw, clock, bounded=True)
 
     kept = rounds * 3 // 2
-    cluster.cli("pool", "set", pool, "--policy", json.dumps({"retention": {"count": kept}}))
+    cluster.cli("pool", "set", "--yes", pool, "--policy", json.dumps({"retention": {"count": kept}}))
     wait_for(lambda: all(len(list(client.history(key))) == kept for key in keys), 60, "retention removes nothing")
     for clock in CLOCKS:
         compare(client, pool, log[log.version > log.version.max() - kept], draw, clock, bounded=False)

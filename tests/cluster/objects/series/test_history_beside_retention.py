@@ -13,7 +13,7 @@ def oldest(cluster, client, pool, monkeypatch):
     """The first of five versions. Three are removed when the client first reads values."""
     def load_after_retention(versions):
         monkeypatch.undo()
-        cluster.cli("pool", "set", pool, "--policy", '{"retention": {"count": 2}}')
+        cluster.cli("pool", "set", "--yes", pool, "--policy", '{"retention": {"count": 2}}')
         wait_for(lambda: len(list(client.history(f"{pool}/a", values=False))) == 2, 60, "retention removes nothing")
         return client._source.load(versions)
 

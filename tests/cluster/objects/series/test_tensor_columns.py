@@ -74,7 +74,7 @@ def test_rows_keep_their_positions_when_retention_removes_some(cluster, client, 
     client.put_pool(pool, shards=1)
     tensor = record(client, f"{pool}/a", range(6), [1, 2, 2, 2, 3, 4])[:]
     assert len(tensor) == 6
-    cluster.cli("pool", "set", pool, "--policy", '{"retention": {"count": 3}}')
+    cluster.cli("pool", "set", "--yes", pool, "--policy", '{"retention": {"count": 3}}')
     wait_for(lambda: len(client.tensor(f"{pool}/a")) == 3, 60, "retention removes nothing")
     assert tensor.iloc[3] == 3 and tensor.iloc[3:].numpy().tolist() == [3, 4, 5]
     for read in tensor.numpy, lambda: tensor.iloc[2]:

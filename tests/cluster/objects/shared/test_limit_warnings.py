@@ -1,4 +1,4 @@
-"""The CLI says which existing data a new limit deletes, and asks on a terminal before it creates such a pool."""
+"""The CLI says which existing data a new limit deletes, and needs a confirmation if that happens soon."""
 
 import json
 import os
@@ -87,9 +87,28 @@ def test_limits_that_delete_nothing_more_pass_in_silence(site):
 def test_an_existing_pool_gets_a_warning_without_a_question(site):
     site.cli("pool", "put", "own", "--shards", 1, "--ttl", "7d", "--backlog-age", "2h")
     site.put("own/a", b"x")
-    for command, words in (("set", "own", "--ttl", "1d"), "over 1d ago"), (("put", "own", "--ttl", "1d"), "parked events"):
+    for command, words in (("set", "own", "--ttl", "1d"), "over 1d ago"), (("put", "own", "--backlog-age", "1h"), "parked events"):
         shown = on_terminal(site, b"\n", "pool", *command)
         assert words in shown and "[y/N]" not in shown
+
+
+@pytest.mark.parametrize(("name", "limit", "amount"), [
+    ("minutes", ("--history-age", "6m"), "deletes 2 earlier versions"),
+    ("expired", ("--ttl", "6m"), "deletes 1 object, and 2 earlier versions"),
+    ("counted", ("--policy", '{"retention": {"count": 2}}'), "deletes 1 earlier version\n"),
+    ("sized", ("--max-bytes", "2KiB"), "deletes about 1.0 KiB"),
+])
+def test_a_limit_that_deletes_existing_data_says_how_much_and_needs_a_yes(site, name, limit, amount):
+    before = site.ok("PUT", f"pools/{name}", {"shards": 1})
+    for _ in range(3):
+        site.put(f"{name}/a", bytes(1024 - 128))
+    for verb in "set", "put":
+        refusal = site.cli("pool", verb, name, *limit, status=1).stderr
+        assert amount in refusal and "confirm it with --yes" in refusal
+    assert "[y/N]" in on_terminal(site, b"n\n", "pool", "set", name, *limit, status=1)
+    assert site.ok("GET", f"pools/{name}") == before
+    assert amount in site.cli("pool", "set", name, *limit, "--yes").stderr
+    assert site.ok("GET", f"pools/{name}") != before
 
 
 def test_apply_says_what_it_deletes(site, tmp_path):

@@ -393,7 +393,7 @@ def test_a_plain_backup_has_the_origins_of_objects_that_are_newer_than_a_parked_
     later = {f"later/{size}": os.urandom(size) for size in (1, 3000, 100_000, 2_000_000)}
     for key, value in later.items():
         assert store.client.put(key, value).status == 201
-    store.works("pool", "set", "/", "--backlog-age", "1s")
+    store.works("pool", "set", "--yes", "/", "--backlog-age", "1s")
     time.sleep(1)
     if cold:
         restart(store)
@@ -458,7 +458,7 @@ def test_a_replay_completes_fan_ins_that_began_in_one_batch_before_the_backlog_l
     await_handled(store, "join", 4)
     store.wait_for(lambda: len(status(store, "right")["parked_events"]) == 2, 30, "they are not parked")
     for pool in "/", "in":
-        store.works("pool", "set", pool, "--backlog-age", "1s")
+        store.works("pool", "set", "--yes", pool, "--backlog-age", "1s")
     time.sleep(1)
     store.backup(tmp_path / "b")
     broken.unlink()
