@@ -271,7 +271,8 @@ static void read_arguments(struct site *self, int argc, char **argv)
         .args_doc = "FILE",
         .doc = "Creates or updates the quotas, pools, objects, lambdas, graphs, mirrors and expectations that a YAML "
                "file declares. It "
-               "checks the whole file first, and removes nothing without --prune. The default timeout is 60 "
+               "checks the whole file first, and removes nothing without --prune: it only disables a lambda or graph "
+               "that the file no longer has. The default timeout is 60 "
                "seconds for each request.\v"
                "Each section maps names to the fields of the REST API:\n"
                "  pools: {cams: {retention: {age: 1h}}}\n"

@@ -1,5 +1,5 @@
 /* The section "graphs". A graph's lambdas may not be in the store yet, so each stage is validated as an upload. */
-#include "cli/apply/site.h"
+#include "cli/apply/record.h"
 #include "cli/lambda/state_loss.h"
 #include "client/lambda/graph_check.h"
 #include "protocol/lambda/batches.h"
@@ -175,6 +175,8 @@ static int plan_graph(struct site *site, struct site_entry *entry)
     int code = site_request(site, "GET", "graphs", entry->name, NULL, &entry->current);
     if (entry->current != NULL)
         compare_documents(entry, graph);
+    if (entry->current != NULL && record_disabled(site, entry))
+        site_change(entry, "enabled again");
     if (entry->current != NULL && site_changes(entry))
         entry->loss = state_loss_of_graph(&site->common, entry->name, entry->fields);
     for (size_t i = 0; code != CLI_UNAVAILABLE && i < graph->vertex_count; i++) {
@@ -193,8 +195,10 @@ static int plan_graph(struct site *site, struct site_entry *entry)
 static int apply_graph(struct site *site, struct site_entry *entry)
 {
     json_auto_t *response = NULL;
-    const int code = site_request(site, "PUT", "graphs", entry->name, entry->fields, &response);
+    int code = site_request(site, "PUT", "graphs", entry->name, entry->fields, &response);
     entry->uploaded = code == CLI_OK;
+    if (code == CLI_OK && record_disabled(site, entry))
+        code = site_switch(site, entry, entry->fields, "enable");
     if (site_text(response, "warning") != NULL)
         (void)site_error(NULL, NULL, "warning: %s", site_text(response, "warning"));
     return code == CLI_OK ? site_await_loaded(site, entry, response) : code;

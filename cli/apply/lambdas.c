@@ -182,6 +182,9 @@ static int plan_lambda(struct site *site, struct site_entry *entry)
     entry->current = json_is_object(current) ? json_incref(current) : NULL;
     entry->wanted = json_incref(json_object_get(response, "settings"));
     recall_backfill(site, entry);
+    if (record_disabled(site, entry) && json_is_false(json_object_get(entry->status, "enabled")) &&
+        json_is_true(json_object_get(entry->wanted, "enabled")))
+        site_change(entry, "enabled again");
     if (entry->renamed_from != NULL)
         site_change(entry, "name: %s -> %s", entry->renamed_from, entry->name);
     if (!json_equal(json_object_get(current, "sha256"), json_object_get(entry->wanted, "sha256")))

@@ -19,8 +19,14 @@ static int add_leftover(struct site *site, const struct site_section *section, c
                                  .changes = cli_must(json_array()),
                                  .stays = section == &site_pools ? "it stays with its data and its policy" : NULL};
     site_focus(site, entry, "");
-    return section == &site_objects ? site_inspect_leftover_object(site, entry)
-                                    : site_request(site, "GET", section->name, name, NULL, &entry->current);
+    const int code = section == &site_objects ? site_inspect_leftover_object(site, entry)
+                                              : site_request(site, "GET", section->name, name, NULL, &entry->current);
+    /* Only once: an operator may enable it again. */
+    const bool runs = section == &site_graphs
+                          ? entry->current != NULL
+                          : section == &site_lambdas && json_is_true(json_object_get(entry->current, "enabled"));
+    entry->disables = runs && !site->prune && !record_disabled(site, entry);
+    return code;
 }
 
 int leftovers_find(struct site *site)
@@ -66,7 +72,7 @@ static void warn_of_state(const struct site *site, const struct site_entry *entr
 
 size_t leftovers_show(struct site *site)
 {
-    size_t removals = 0;
+    size_t changes = 0;
     for (struct site_entry *entry = site->leftovers; entry < site->leftovers + site->leftover_count; entry++) {
         if (entry->current == NULL)
             continue;
@@ -77,7 +83,12 @@ size_t leftovers_show(struct site *site)
         } else if (site->prune) {
             site_show(site, entry, "remove");
             warn_of_state(site, entry);
-            removals++;
+            changes++;
+        } else if (entry->disables) {
+            site_show(site, entry, "disable");
+            (void)site_error(NULL, NULL,
+                             "warning: it is no longer in the file; it keeps its state until --prune removes it");
+            changes++;
         } else {
             (void)site_error(NULL, NULL, "warning: it is no longer in the file, but still %s; --prune removes it",
                              json_is_true(json_object_get(entry->current, "enabled")) ? "runs" : "exists");
@@ -86,20 +97,24 @@ size_t leftovers_show(struct site *site)
             (void)site_error(NULL, NULL, "warning: a new lambda gets its cursor and state only with renamed_from: %s",
                              entry->name);
     }
-    return removals;
+    return changes;
 }
 
 int leftovers_remove(struct site *site, size_t *count)
 {
     int code = CLI_OK;
-    for (size_t i = 0; site->prune && code == CLI_OK && i < site->leftover_count; i++) {
+    for (size_t i = 0; code == CLI_OK && i < site->leftover_count; i++) {
         struct site_entry *entry = &site->leftovers[i];
         site_focus(site, entry, "");
-        if (entry->current != NULL && entry->stays == NULL) {
+        if (entry->disables) {
+            code = site_switch(site, entry, entry->current, "disable");
+            entry->disabled = code == CLI_OK;
+            *count += code == CLI_OK;
+        } else if (site->prune && entry->current != NULL && entry->stays == NULL) {
             code = site_delete(site, entry);
             *count += code == CLI_OK;
         }
-        entry->done = code == CLI_OK;
+        entry->done = site->prune && code == CLI_OK;
     }
     return code;
 }

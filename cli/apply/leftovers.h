@@ -6,9 +6,9 @@
 
 /* Sets site->leftovers, in the order in which they can be removed. */
 int leftovers_find(struct site *site);
-/* Shows what --prune will remove as changes, and warns of the others. Returns the number of removals. */
+/* Shows what will be removed or disabled as changes, and warns of the others. Returns the number of changes. */
 size_t leftovers_show(struct site *site);
-/* Adds each removal to `count`. */
+/* Removes them with --prune, and otherwise disables the lambdas and graphs. Adds each change to `count`. */
 int leftovers_remove(struct site *site, size_t *count);
 
 #endif

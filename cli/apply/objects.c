@@ -1,6 +1,7 @@
 /* The section "objects". */
 #include <errno.h>
 #include <fcntl.h>
+#include <openssl/evp.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #include "cli/common/folder.h"
 #include "cli/remote/remote.h"
 #include "core/base/clock.h"
+#include "protocol/hex.h"
 
 #define COMPARE_BYTES  (UINT64_C(8) << 20)
 #define TYPE_BYTES_MAX 255U
@@ -158,10 +160,15 @@ static int compare_value(struct remote *remote, const struct site_entry *entry, 
     return error;
 }
 
+static bool has_metadata(const struct site_entry *entry, const char *name, const char *stored)
+{
+    return json_object_get(entry->fields, name) == NULL ||
+           strcmp(stored != NULL ? stored : "", site_text(entry->wanted, name)) == 0;
+}
+
 static void compare_metadata(struct site_entry *entry, const char *name, const char *stored)
 {
-    if (json_object_get(entry->fields, name) != NULL &&
-        strcmp(stored != NULL ? stored : "", site_text(entry->wanted, name)) != 0)
+    if (!has_metadata(entry, name, stored))
         site_change(entry, "%s: changed", name);
 }
 
@@ -176,6 +183,49 @@ static bool is_as_applied(const struct site *site, const struct site_entry *entr
 {
     json_auto_t *version = version_text(object);
     return json_equal(version, json_object_get(record_find(site, &site_objects, entry->name), "written"));
+}
+
+/* Of the value, the type and the labels that the file declares. NULL: its file cannot be read. */
+static json_t *digest_of(const struct site_entry *entry, const struct local_value *value)
+{
+    uint8_t *part = cli_must(malloc(COMPARE_BYTES)), digest[EVP_MAX_MD_SIZE];
+    char *metadata = cli_must(json_dumps(entry->wanted, JSON_COMPACT)), text[2 * EVP_MAX_MD_SIZE + 1];
+    unsigned digest_size = 0;
+    EVP_MD_CTX *context = cli_must(EVP_MD_CTX_new());
+    bool good = EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
+                EVP_DigestUpdate(context, metadata, strlen(metadata)) == 1;
+    for (uint64_t at = 0; good && at < value->size; at += COMPARE_BYTES) {
+        const size_t size = MIN(COMPARE_BYTES, value->size - at);
+        good = (value->fd < 0 || pread(value->fd, part, size, (off_t)at) == (ssize_t)size) &&
+               EVP_DigestUpdate(context, value->fd < 0 ? entry->content.data + at : part, size) == 1;
+    }
+    good = good && EVP_DigestFinal_ex(context, digest, &digest_size) == 1;
+    if (good)
+        hex_write(digest, digest_size, text);
+    EVP_MD_CTX_free(context);
+    free(metadata);
+    free(part);
+    return good ? cli_must(json_string(text)) : NULL;
+}
+
+/* Does the file declare what it did when it was last applied? A record without a digest still names the version that
+ * the file wrote. */
+static bool entry_is_unchanged(const struct site *site, const struct site_entry *entry, const struct local_value *value)
+{
+    const json_t *record = record_find(site, &site_objects, entry->name);
+    if (json_object_get(record, "digest") != NULL || site_text(record, "written") == NULL)
+        return json_equal(json_object_get(record, "digest"), entry->digest);
+    struct cli_common quiet = site->common;
+    quiet.divert = cli_ignore;
+    struct remote remote = {.common = &quiet};
+    struct remote_object applied = {0};
+    bool same = false;
+    if (remote_stat(&remote, entry->name, 0, strtoull(site_text(record, "written"), NULL, 10), &applied) == 0 &&
+        is_as_applied(site, entry, &applied) && has_metadata(entry, "content_type", applied.type) &&
+        has_metadata(entry, "labels", applied.labels))
+        (void)compare_value(&remote, entry, value, &applied, &same);
+    remote_object_free(&applied);
+    return same;
 }
 
 static void warn_of_edit(const struct site *site, const struct site_entry *entry, const struct remote_object *object)
@@ -222,10 +272,18 @@ static int plan_object(struct site *site, struct site_entry *entry)
     cli_size_text(value.size, size);
     if (!same)
         site_change(entry, "value: %s", size);
-    if (!site_changes(entry))
+    const bool known = error == 0 || error == ENOENT || error == ESTALE;
+    entry->digest = known && site->record != NULL ? digest_of(entry, &value) : NULL;
+    if (!site_changes(entry)) {
         entry->written = version_text(&object);
-    else if (error == 0 || error == ENOENT || error == ESTALE)
+    } else if (error == 0 && entry_is_unchanged(site, entry, &value)) {
+        json_array_clear(entry->changes);
+        (void)site_error(NULL, NULL,
+                         "warning: it was edited since it was applied, and stays so; to get the file's value back, "
+                         "delete the object and apply again");
+    } else if (known) {
         warn_of_edit(site, entry, &object);
+    }
     remote_object_free(&object);
     close_value(&value);
     return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);

@@ -23,6 +23,11 @@ json_t *record_find(const struct site *site, const struct site_section *section,
     return json_object_get(entries_of(site), json_string_value(key));
 }
 
+bool record_disabled(const struct site *site, const struct site_entry *entry)
+{
+    return json_is_true(json_object_get(record_find(site, entry->section, entry->name), "disabled"));
+}
+
 /* --- Which file --- */
 
 /* A link to the file is not followed, because Kubernetes points it to a new folder at each change. */
@@ -119,9 +124,15 @@ static void note(const struct site *site, const struct site_entry *entry, json_t
 {
     json_auto_t *key = key_of(entry->section, entry->name);
     const json_t *before = json_object_get(entries, json_string_value(key));
+    /* An entry of the file stays marked until a run has enabled it again. */
+    const bool stays_disabled = json_is_true(json_object_get(before, "disabled")) &&
+                                (entry->line == 0 || (site_changes(entry) && !entry->done));
+    json_t *digest = entry->done || !site_changes(entry) ? entry->digest : NULL;
     json_object_set_new(entries, json_string_value(key),
-                        cli_must(json_pack("{s:O, s:O*}", "site", site->identity, "written",
-                                           entry->written ?: json_object_get(before, "written"))));
+                        cli_must(json_pack("{s:O, s:O*, s:O*, s:O*}", "site", site->identity, "written",
+                                           entry->written ?: json_object_get(before, "written"), "digest",
+                                           digest ?: json_object_get(before, "digest"), "disabled",
+                                           entry->disabled || stays_disabled ? json_true() : NULL)));
 }
 
 static void update(const struct site *site, json_t *entries)

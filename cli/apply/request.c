@@ -58,6 +58,32 @@ int site_delete(const struct site *self, const struct site_entry *entry)
     return code;
 }
 
+static int switch_lambda(const struct site *self, const char *name, const char *action)
+{
+    struct bytes path = {0};
+    write_path("lambdas", name, &path);
+    cli_must_status(bytes_printf(&path, "/%s", action));
+    const int code =
+        call(self, &(struct http_request){.method = "POST", .path = cli_text(&path), .body = ""}, NULL, true, NULL);
+    bytes_free(&path);
+    return code;
+}
+
+int site_switch(const struct site *self, const struct site_entry *entry, const json_t *document, const char *action)
+{
+    if (entry->section == &site_lambdas)
+        return switch_lambda(self, entry->name, action);
+    const json_t *vertices = json_object_get(document, "vertices");
+    int code = CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < json_array_size(vertices); i++) {
+        const json_t *vertex = json_array_get(vertices, i);
+        json_auto_t *stage = cli_must(json_sprintf("%s.%s", entry->name, site_text(vertex, "name") ?: ""));
+        if (site_text(vertex, "lambda") != NULL)
+            code = switch_lambda(self, json_string_value(stage), action);
+    }
+    return code;
+}
+
 static bool is_previewed(const struct site_entry *entry)
 {
     return entry->preview != NULL && !entry->failed;

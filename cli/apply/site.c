@@ -247,6 +247,7 @@ static void free_entries(struct site_entry *entries, size_t count)
         json_decref(entry->deletes);
         json_decref(entry->loss);
         json_decref(entry->written);
+        json_decref(entry->digest);
         free(entry->trial);
         bytes_free(&entry->content);
     }

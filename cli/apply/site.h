@@ -23,10 +23,13 @@ struct site_entry {
     bool lacks_wheels;        /* --diff has not stored them, so no node can load this lambda */
     struct bytes content;     /* a lambda's file, or an object's value */
     json_t *written;          /* the file's version of an object, or backfill of a lambda; NULL: none is known */
+    json_t *digest;           /* of an object as the file declares it; or NULL */
     struct site_trial *trial; /* of a changed object that a running lambda declares; see trials.h */
     json_int_t uploaded;      /* the version that this run has given a lambda, or 1 for a graph; 0: none */
     const char *renamed_from; /* of a lambda: the one in the store that it replaces, or NULL */
     const char *stays;        /* of a leftover: why --prune does not remove it, or NULL */
+    bool disables;            /* a leftover that still runs: this run disables it */
+    bool disabled;            /* and has done so */
     bool failed;              /* its error was reported, and later steps skip it */
     bool done;                /* this run has made its change */
 };
@@ -91,6 +94,8 @@ int site_request(const struct site *self, const char *method, const char *collec
                  const json_t *body, json_t **out);
 /* Puts the entry's fields as they are. */
 int site_put(struct site *self, struct site_entry *entry);
+/* Sends "enable" or "disable" to a lambda, or to the stages that `document` gives a graph. */
+int site_switch(const struct site *self, const struct site_entry *entry, const json_t *document, const char *action);
 int site_delete(const struct site *self, const struct site_entry *entry);
 /* Lets the store judge the first `count` entries together, and sets `wanted` of the pools. Marks the entries that it
  * refuses as failed, and returns an error only if there was no verdict. */

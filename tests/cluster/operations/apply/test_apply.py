@@ -187,7 +187,7 @@ def test_an_entry_is_checked_against_the_entries_before_it(store, apply):
 
 @pytest.mark.parametrize("encode", [str.encode, lambda text: codecs.BOM_UTF8 + text.replace("\n", "\r\n").encode(), lambda text: text.encode("utf-16")])
 def test_values_keep_their_types(store, apply, encode):
-    store.http().put("typed", b"")
+    store.http().call("DELETE", "/v1/objects/typed")
     apply(encode(textwrap.dedent("""
         variables: {release: 1.10, cameras: [gate, yard], n: 1, text: x}
         x-base: &base {a: 1, b: 2}

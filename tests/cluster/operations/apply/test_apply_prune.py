@@ -52,9 +52,9 @@ def test_leftovers_are_named_until_they_are_pruned_but_pools_and_data_stay(store
     stay = ["pools/farm", "objects/farm/edited", "objects/farm/cow"]
     go = ["expectations/farm/scales", "mirrors/copy", "graphs/line", "lambdas/stage", "objects/farm/limits", "quotas/farm"]
     names = [path.replace("s/", " ", 1) for path in go]
-    for _ in range(2):
+    for changes in "disable graph line\n1", "0":
         done = apply("pools: {}")
-        assert done.stdout == "0 changed, 0 unchanged\n"
+        assert done.stdout == f"{changes} changed, 0 unchanged\n"
         assert all(f"{name}: warning: it is no longer in the file" in done.stderr for name in [*names, "pool farm", "object farm/edited"])
     assert removals(apply("pools: {}", "--prune", "--diff", "--json")) == names
     assert "nothing was changed" in apply("pools: {a: {shard: 1}}", "--prune", status=1).stderr
@@ -100,17 +100,59 @@ def test_runs_at_the_same_time_record_all_their_entries(store, apply):
     assert all(f"object race/{n}" in apply("pools: {}", path=f"{n}.yaml").stderr for n in range(5))
 
 
-def test_overwriting_an_edit_is_reported(store, apply):
+def test_an_edit_stays_until_its_entry_changes(store, apply):
     site = "objects: {limits: {value: %d}}"
     assert apply(site % 1).stderr == apply(site % 2).stderr == ""
     store.http().put("limits", b"7")
+    for _ in range(2):
+        done = apply(site % 2)
+        assert done.stdout == "0 changed, 1 unchanged\n" and "it was edited since it was applied, and stays so" in done.stderr
+    assert store.http().get("limits").body == b"7"
     for options in ["--diff"], []:
-        assert "object limits: warning: it was edited since it was applied; this overwrites its version 3" in apply(site % 2, *options).stderr
-    assert apply(site % 3).stderr == ""
+        assert "object limits: warning: it was edited since it was applied; this overwrites its version 3" in apply(site % 4, *options).stderr
+    assert apply(site % 3).stderr == "" and store.http().get("limits").body == b"3"
     store.cli("rm", "limits")
     assert "it was deleted" in apply(site % 3).stderr
     store.http().put("foreign", b"7")
     assert "no site file is known to have written it" in apply("objects: {foreign: {value: 1}}", path="other.yaml").stderr
+
+
+def test_an_edit_stays_if_the_record_has_no_digest(store, apply):
+    site = "objects: {threshold: {value: %d}}"
+    apply(site % 1)
+    record = store.http().get("_sluice/applied").json
+    del record["entries"]["object threshold"]["digest"]
+    assert store.http().put("_sluice/applied", json.dumps(record).encode()).status < 300
+    store.http().put("threshold", b"7")
+    assert "update object" in apply(site % 2, "--diff").stdout
+    assert apply(site % 1).stdout == "0 changed, 1 unchanged\n" and store.http().get("threshold").body == b"7"
+
+
+@pytest.mark.parametrize("kind", ["lambda", "graph"])
+def test_what_the_file_no_longer_declares_is_disabled_until_it_returns(store, apply, kind):
+    def site(name):
+        config = f"{{from: {kind}/in/, to: {kind}/{name}/}}"
+        if kind == "lambda":
+            return f"lambdas: {{{name}: {{file: {RELAY}, config: {config}}}}}"
+        return f"lambdas: {{code: {RELAY}}}\ngraphs: {{{name}: {{vertices: [{{name: v, prefix: {kind}/in/, lambda: code, config: {config}}}]}}}}"
+
+    def result(name):
+        return store.http().get(f"{kind}/{name}/a").body
+
+    def enabled():
+        return store.http().call("GET", "/v1/lambdas/" + {"lambda": "before", "graph": "before.v"}[kind]).json["enabled"]
+
+    apply(site("before"))
+    assert f"disable {kind} before" in apply(site("after"), "--diff").stdout and enabled()
+    assert f"disable {kind} before" in apply(site("after")).stdout and not enabled()
+    assert apply(site("after")).stdout.startswith("0 changed")
+    store.http().put(f"{kind}/in/a", b"1")
+    store.wait_for(lambda: result("after") == b"1", 60, "the new name does not run")
+    assert result("before") != b"1"
+    assert "enabled again" in apply(site("before")).stdout
+    store.wait_for(lambda: result("before") == b"1", 60, "it does not catch up")
+    assert apply(site("before")).stdout.startswith("0 changed")
+    apply("pools: {}", "--prune")
 
 
 def test_a_renamed_lambda_keeps_its_cursor_and_is_no_leftover(store, apply):
