@@ -61,7 +61,7 @@ struct lambda {
     json_t *pins;        /* --pin, or NULL */
     double canary;       /* --canary, or 0 */
     const char *renamed_from;
-    bool for_graphs, force, yes, no_wait, from_now, in_order, skip_backlog, replace, resets_all;
+    bool for_graphs, force, yes, no_wait, from_now, in_order, skip_backlog, replace, resets_all, resets_environment;
 };
 
 /* An argp parser for the one argument that `expected` names. */

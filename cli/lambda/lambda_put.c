@@ -7,6 +7,7 @@
 #include "cli/common/help.h"
 #include "cli/common/outdated.h"
 #include "cli/lambda/bundle.h"
+#include "cli/lambda/environment.h"
 #include "cli/lambda/lambda.h"
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
@@ -208,6 +209,8 @@ static void read_reset(const struct argp_state *state, struct lambda *self, cons
     if (is_list || strcmp(name, "owner") == 0) {
         self->permissions = self->permissions ?: cli_must(json_object());
         json_object_set_new(self->permissions, name, is_list ? cli_must(json_array()) : json_null());
+    } else if (strcmp(name, "environment") == 0) {
+        self->resets_environment = true;
     } else if (strcmp(name, "all") == 0) {
         self->resets_all = true;
     } else if (json_object_set(self->given, strcmp(name, "for-graphs") == 0 ? "enabled" : name, json_null()) != 0) {
@@ -467,6 +470,30 @@ static char *choose_name(const struct lambda *self, const struct bytes *file)
     return cli_must(name);
 }
 
+/* NULL: the upload names its environment, resets it, or is of a kind that has none. */
+static json_t *kept_environment(const struct lambda *self)
+{
+    if (self->object != NULL || self->environment != NULL || self->resets_all || self->resets_environment ||
+        !(is_folder(self->argument) || is_python(self->argument)))
+        return NULL;
+    json_auto_t *path = json_sprintf("%s/" BUNDLE_MANIFEST, self->argument);
+    struct bytes text = {0};
+    struct cli_common quiet = self->common; /* packing reports a faulty manifest */
+    quiet.divert = cli_ignore;
+    json_auto_t *own = path != NULL && cli_read_file(&quiet, json_string_value(path), &text)
+                           ? bom_json_load(cli_text(&text), text.size, 0, NULL)
+                           : NULL;
+    bytes_free(&text);
+    if (json_object_get(own, "environment") != NULL)
+        return NULL;
+    char *name = choose_name(self, &text);
+    const char *own_name = self->name == NULL ? json_string_value(json_object_get(own, "name")) : NULL;
+    json_t *environment = self->renamed_from != NULL ? cli_lambda_environment(&self->common, self->renamed_from) : NULL;
+    environment = environment ?: cli_lambda_environment(&self->common, own_name ?: name);
+    free(name);
+    return environment;
+}
+
 #define PUT_OPTIONS (sizeof(put_options) / sizeof(put_options[0]))
 
 static void add_table_options(struct argp_option *options)
@@ -524,6 +551,8 @@ int cli_lambda_put(int argc, char **argv)
     struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE", .given = cli_must(json_object())};
     struct bytes file = {0};
     help_parse(&argp, sections, argc, argv, &self);
+    json_auto_t *environment = kept_environment(&self);
+    self.environment = self.environment ?: json_string_value(environment);
     int code = read_source(&self, &file);
     char *name = choose_name(&self, &file);
     if (code == CLI_OK)
@@ -566,8 +595,8 @@ static int send_update(const struct lambda *self, const char *method, const char
 static error_t parse_set(int key, char *arg, struct argp_state *state)
 {
     const struct lambda *self = state->input;
-    if (key == ARGP_KEY_END && self->resets_all)
-        argp_error(state, "--reset all needs an upload; name each option instead");
+    if (key == ARGP_KEY_END && (self->resets_all || self->resets_environment))
+        argp_error(state, "--reset all and --reset environment need an upload");
     return key == ARGP_KEY_END ? cli_lambda_parse(key, arg, state) : parse_put(key, arg, state);
 }
 

@@ -72,6 +72,8 @@ def test_an_installed_environment(cluster, environments, tmp_path):
     source = folder(tmp_path, {"see.py": MAIN}) / "see.py"
     works(cluster, "lambda", "put", source, "--environment", "vision", "--config", '{"watch": "see/"}')
     assert (ask(cluster, "see", "load('numpy').VERSION"), ask(cluster, "see", "load('yaml')")) == ("installed", "ModuleNotFoundError")
+    works(cluster, "lambda", "put", source)
+    assert ask(cluster, "see", "load('numpy').VERSION") == "installed", "a new version keeps the environment"
     venv.create(tmp_path / "venv", system_site_packages=True)
     works(cluster, "lambda", "put", folder(tmp_path / "see", {**lambda_files("see", environment="vision"), "requirements.txt": "absent"}))
     assert ask(cluster, "see", "load('numpy').VERSION, load('yaml').__name__") == "('installed', 'yaml')"
