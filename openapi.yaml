@@ -4117,8 +4117,8 @@ components:
         sample: {description: "With the order `latest`: a backfill too skips to each key's newest version. By default it handles every old event. Needs cluster level 6.", type: boolean}
         conventions: {description: "How a Python lambda stores NumPy values and reads whole event times. With `level-5`, which lambdas from that cluster level have, they are raw bytes and nanoseconds. An upload of the file that is in service keeps its conventions. Needs cluster level 7.", enum: [level-6, level-5]}
         late_calls: {description: "With `drop`, gateways refuse a call with 429 as soon as its predicted wait is too long for its timeout, and the lambda skips the trigger events of callers who have gone. Needs cluster level 7.", enum: [run, drop]}
-        deletes: {description: "Deletes and expiries are events too, whatever `label` says, and count as inputs of a fan-in. An upload of the file that is in service keeps this option unless it names it.", type: boolean}
         wait_ahead_ms: {description: "With `wait_for`: a run also waits until this long after its event time is final. Needs cluster level 7.", type: integer, minimum: 0, maximum: 86400000}
+        deletes: {description: "Deletes and expiries are events too, whatever `label` says, and count as inputs of a fan-in. An upload of the file that is in service keeps this option unless it names it.", type: boolean}
     Cut:
       description: "The time at which a run reads. `event` (the default): its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]
