@@ -517,8 +517,8 @@ static bool is_live(const json_t *pool)
 static int change_pool(const struct pool *self, const char *path)
 {
     json_auto_t *before = NULL, *json = NULL;
-    const bool compares =
-        json_object_get(self->policy, "retention") != NULL || json_object_get(self->policy, "backlog") != NULL;
+    const bool compares = !self->partial || json_object_get(self->policy, "retention") != NULL ||
+                          json_object_get(self->policy, "backlog") != NULL;
     int code = compares ? get_if_present(self, path, &before) : CLI_OK;
     if (code != CLI_OK)
         return code;

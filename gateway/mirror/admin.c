@@ -258,12 +258,14 @@ static bool keep_omitted(struct local_store *store, const struct map_mirror *end
            local__no_memory(store);
 }
 
-/* `stored`: the definition has only "resume", so the mirror must exist. A paused one, from a restore, is complete. */
+/* `stored`: the definition has only "resume", so the mirror must exist. A paused one, from a restore, is complete. An
+ * empty one is refused later. */
 static bool complete(struct local_store *store, const char *name, json_t *definition, bool stored)
 {
     const struct map_mirror *known = mirror_find(sluice__map(store->client), name);
     if (known != NULL && mirror_remote(known) != NULL)
-        return member_flag(definition, "paused") || keep_omitted(store, known, definition);
+        return json_object_size(definition) == 0 || member_flag(definition, "paused") ||
+               keep_omitted(store, known, definition);
     if (!stored)
         return true;
     struct map_mirror end = {0};

@@ -117,8 +117,8 @@ def test_a_mirror_is_added_changed_and_removed(store):
         return {each["role"]: each["name"] for each in listed if each["prefix"] == "yard/"}
 
     assert json.loads(add(store, *OPTIONS, "--json").stdout)["options"]["glob"] == "yard/*"
-    changed = json.loads(add(store, "--into", "copy/", "--every", "10s", "--json").stdout)["options"]
-    assert "every" in changed and "glob" not in changed
+    changed = json.loads(add(store, "--into", "copy/", "--every", "10s", "--reset", "glob", "--json").stdout)["options"]
+    assert "every" in changed and "bandwidth" in changed and "glob" not in changed
     assert "heartbeat" in add(store, "--into", "copy/", "--heartbeat", "soon", status=1).stderr
     assert ends()["target"] == "new"
     assert "new@" in store.cli("mirror", "show", ends()["source"]).stdout
