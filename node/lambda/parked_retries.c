@@ -15,6 +15,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "core/shard/cursor.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/parked_retry.h"
@@ -221,9 +222,16 @@ static struct parked_sweep *wake(const struct node__feed *feed, uint64_t due_ns)
     return self;
 }
 
+/* Such a feed is offered every record that its lambda has ever had. A listing would only cost its shards a sync. */
+static bool sees_all_records(const struct node__feed *feed)
+{
+    return lambda_version(feed->lambda) == 1 && feed->canary == NULL &&
+           host_cursor(feed->lambdas->node->host, feed->group, feed->cursor) == 0;
+}
+
 void parked_retries_follow(const struct node__feed *feed)
 {
-    if (node__map(feed->lambdas->node)->level < PARKED_RETRY_LEVEL || !holds_records(feed))
+    if (node__map(feed->lambdas->node)->level < PARKED_RETRY_LEVEL || !holds_records(feed) || sees_all_records(feed))
         return;
     const uint64_t due_ns = clock_monotonic_ns() + SETTLE_NS;
     struct parked_sweep *self = wake(feed, due_ns);
@@ -302,9 +310,11 @@ static void step_end(struct parked_sweep *self, uint64_t now_ns)
     }
 }
 
-static void sweep_free(struct parked_sweep *self)
+/* Takes the sweep at this place out of its list. */
+static void sweep_free(struct parked_sweep **place)
 {
-    LL_DELETE(self->lambdas->sweeps, self);
+    struct parked_sweep *self = *place;
+    *place = self->next;
     bytes_free(&self->step.shards);
     free(self->step.cursor);
     free(self);
@@ -313,21 +323,23 @@ static void sweep_free(struct parked_sweep *self)
 void parked_retries_round(struct node__lambdas *lambdas)
 {
     const uint64_t now_ns = clock_monotonic_ns();
-    for (struct parked_sweep *self = lambdas->sweeps, *next = NULL; self != NULL; self = next) {
-        next = self->next;
+    for (struct parked_sweep **place = &lambdas->sweeps; *place != NULL;) {
+        struct parked_sweep *self = *place;
         if (atomic_load(&self->step.state) == FINISHED)
             step_end(self, now_ns);
-        if (atomic_load(&self->step.state) != IDLE)
+        const bool is_idle = atomic_load(&self->step.state) == IDLE;
+        if (is_idle && self->step_ns == 0 && self->pass_ns == UINT64_MAX) {
+            sweep_free(place);
             continue;
-        if (self->step_ns == 0 && self->pass_ns == UINT64_MAX)
-            sweep_free(self);
-        else if (now_ns >= MAX(self->step_ns != 0 ? self->step_ns : self->pass_ns, self->settled_ns))
+        }
+        if (is_idle && now_ns >= MAX(self->step_ns != 0 ? self->step_ns : self->pass_ns, self->settled_ns))
             step_begin(self);
+        place = &self->next;
     }
 }
 
 void parked_retries_free(struct node__lambdas *lambdas)
 {
     while (lambdas->sweeps != NULL)
-        sweep_free(lambdas->sweeps);
+        sweep_free(&lambdas->sweeps);
 }
