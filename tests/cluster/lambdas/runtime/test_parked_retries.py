@@ -123,7 +123,7 @@ def test_what_cannot_or_must_not_succeed_is_not_retried(cluster):
     parked(cluster, "gone")
     parked(cluster, "last", 2)
     put(cluster, "last/in/a", b"out('new')")
-    cluster.cli("lambda", "rm", "gone", input="y\n")
+    cluster.cli("lambda", "rm", "gone")
     for name in "loop", "gone":
         install(cluster, name, **({"max_hops": 3} if name == "loop" else {}))
     before = [parked(cluster, name) for name in ("loop", "gone")]
