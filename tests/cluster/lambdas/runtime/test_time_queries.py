@@ -300,5 +300,5 @@ def test_c_and_cxx_have_the_same_queries(cluster, compiled, isolation):
     assert result(cluster, name, f"{name}/answer") == {
         "c_at": [10], "c_nearest": [20], "c_range": [30, 10, 20], "c_stopped": [30], "c_results": [0, 0, -1, -2, -2, -2],
         "at": [10], "nearest": [20], "list": [10, 5], "range": [20, 30], "descending": [20, 10], "prefix": [30, 10, 20, 5]}
-    log_until(cluster, name, "nearest: a tolerance of 2 ns is refused")
+    log_until(cluster, name, "nearest: a tolerance of 2 ns is refused; give nanoseconds, such as 2000000000 for 2 s")
     assert client.call("DELETE", f"/v1/lambdas/{name}").status < 300
