@@ -55,14 +55,6 @@ struct json_text readings_value(const struct readings *self, const struct readin
     return (struct json_text){(const char *)self->values.data + reading->start, reading->size};
 }
 
-bool readings_is_object(struct json_text value)
-{
-    size_t at = 0;
-    while (at < value.size && strchr(" \t\r\n", value.data[at]) != NULL)
-        at++;
-    return at < value.size && value.data[at] == '{';
-}
-
 void readings_deinit(struct readings *self)
 {
     free(self->items);

@@ -2,6 +2,8 @@
 #ifndef CLI_TABLE_READINGS_H
 #define CLI_TABLE_READINGS_H
 
+#include <string.h>
+
 #include "cli/table/cell.h"
 
 #define READINGS_MAX 10000U
@@ -24,8 +26,15 @@ struct readings {
 int readings_fetch(struct readings *self, const struct cli_common *common, const char *key, uint64_t from_ns,
                    uint64_t to_ns, size_t limit);
 struct json_text readings_value(const struct readings *self, const struct reading *reading);
-/* Judges by the first character. */
-bool readings_is_object(struct json_text value);
 void readings_deinit(struct readings *self);
+
+/* Judges by the first character. */
+static inline bool readings_is_object(struct json_text value)
+{
+    size_t at = 0;
+    while (at < value.size && strchr(" \t\r\n", value.data[at]) != NULL)
+        at++;
+    return at < value.size && value.data[at] == '{';
+}
 
 #endif
