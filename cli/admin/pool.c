@@ -561,8 +561,8 @@ static int pool_put(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "PREFIX",
         .doc =
-            "Creates a pool for the keys under PREFIX. In an existing pool, it changes the settings that you name, and "
-            "keeps all others.\v"
+            "Creates a pool for the keys under PREFIX, or changes the settings that you name. An existing pool keeps "
+            "the retention, backlog, lateness, sources and deltas that you omit.\v"
             "0 removes a limit. A pool's kind, shards and affinity cannot change, and only `sluice pool set` changes "
             "its replicas. "
             "Another selector moves the replicas.\n"

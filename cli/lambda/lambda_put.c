@@ -30,7 +30,7 @@ static const struct argp_option put_options[] = {
      0},
     {"version", OPTION_VERSION, "N", 0, "With --object: take this version (default: the latest)", 0},
     {"sha256", OPTION_SHA256, "HASH", 0, "With --object: refuse an object with another SHA-256; --sign needs it", 0},
-    {"config", OPTION_CONFIG, "JSON", 0, "Configuration passed to the lambda; @FILE reads it from a file", 0},
+    {"config", OPTION_CONFIG, "JSON", 0, "The lambda's whole configuration; @FILE reads it from a file", 0},
     {"read", OPTION_READ, "PREFIX", 0,
      "Let the lambda watch and read only below PREFIX and its --write prefixes; repeatable (default: what your token "
      "may)",
@@ -74,7 +74,7 @@ static const struct argp_option put_options[] = {
 };
 
 static const struct help_section sections[] = {
-    {"Usual options:", "name config order isolation environment reset"},
+    {"Usual options:", "name config order isolation environment"},
     {"Which events it gets, and when:", "deletes label batch batch-ms wait-for wait-ahead-ms cut late-calls"},
     {"Old events (backfill):", "from to replace pin in-order skip-backlog sample no-wait"},
     {"Failures:", "deadline-ms retry-ms max-hops"},

@@ -24,5 +24,5 @@ def test_lambda_put_begins_with_the_usual_options():
     assert next(iter(sections("lambda", "put").items())) == ("Usual options", ["config", "environment", "isolation", "name", "order"])
 
 
-def test_pool_put_names_every_setting_that_it_replaces():
+def test_pool_put_names_every_setting_that_it_keeps():
     assert "retention, backlog, lateness, sources and deltas" in " ".join(run_cli("pool", "put", "--help").stdout.split())

@@ -140,7 +140,7 @@ def test_a_looser_limit_and_a_removal_bring_nothing_back(site):
     write(site, *keys)
     wait_until_trimmed(site, dict(zip(keys, (0, 3, 6), strict=True)))
     refused(site.ask("DELETE", "pools/loose/a"), 409, "stricter retention of the pool loose")
-    site.ok("PUT", "pools/loose", {})
+    site.ok("PUT", "pools/loose", {"retention": None})
     site.ok("DELETE", "pools/loose/a")
     write(site, "loose/a/k", rounds=1)
     restart(site)
