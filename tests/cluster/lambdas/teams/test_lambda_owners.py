@@ -258,7 +258,7 @@ def test_permissions_survive_backup_and_restore(tmp_path):
     with Teams() as source:
         source["a"].install("kept", config={**A, "get": "shared/x"}, permissions=narrow)
         assert source["a"].call("PUT", "/v1/graphs/line", graph("kept", {**A, "into": "a/out/staged-"})).status == 200
-        assert source["a"].upload("kept", config=A, canary=0.000001).status == 201
+        assert source["a"].upload("kept", config=A, canary=0.000001, permissions=None).status == 201
         done = source["root"].cli("backup", tmp_path / "backup")
         assert done.returncode == 0, done.stderr
     with Teams() as target:
