@@ -30,7 +30,10 @@ static const struct argp_option put_options[] = {
      0},
     {"version", OPTION_VERSION, "N", 0, "With --object: take this version (default: the latest)", 0},
     {"sha256", OPTION_SHA256, "HASH", 0, "With --object: refuse an object with another SHA-256; --sign needs it", 0},
-    {"config", OPTION_CONFIG, "JSON", 0, "The lambda's whole configuration; @FILE reads it from a file", 0},
+    {"config", OPTION_CONFIG, "JSON", 0,
+     "Configuration passed to the lambda, as a whole. It replaces the former one, with all of its members; @FILE reads "
+     "it from a file",
+     0},
     {"read", OPTION_READ, "PREFIX", 0,
      "Let the lambda watch and read only below PREFIX and its --write prefixes; repeatable (default: what your token "
      "may)",
@@ -40,7 +43,7 @@ static const struct argp_option put_options[] = {
      "Let the admins of PREFIX manage the lambda (default: the prefix of your token)", 0},
     {"isolation", OPTION_ISOLATION, "process|inprocess", 0,
      "Run in a sandboxed process, or in the node's process, which is faster but only for trusted code: its crash "
-     "restarts the node (default: process)",
+     "restarts the node (default: process, or that of the version in service)",
      0},
     {"placement", OPTION_PLACEMENT, "auto|leader|spread|all", 0,
      "Run on the shard's leader and on other nodes when it is busy, only on the leader, on one of the replicas, or on "
