@@ -1,11 +1,13 @@
-// The C library has one time zone for the whole process, so this file uses those of Abseil.
+// The C library has one time zone for the whole process, so this file uses Abseil's for all but the machine's own.
 #include "core/base/local_time.h"
 
 #include <absl/time/civil_time.h>
 #include <absl/time/time.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cstring>
+#include <ctime>
 #include <string>
 
 extern "C" {
@@ -34,12 +36,44 @@ bool is_zone_name(const char *name)
 
 absl::TimeZone clocks_of(const time_zone *zone)
 {
-    if (zone == nullptr)
-        return absl::LocalTimeZone();
     absl::TimeZone loaded = absl::FixedTimeZone(static_cast<int>(zone->offset_s));
     if (zone->name[0] != '\0')
         (void)absl::LoadTimeZone(path_of(zone->name), &loaded); // Abseil has kept it since time_zone_find
     return loaded;
+}
+
+absl::CivilSecond machine_clock_at(time_t time)
+{
+    struct tm fields = {};
+    (void)localtime_r(&time, &fields);
+    return absl::CivilSecond(fields.tm_year + 1900, fields.tm_mon + 1, fields.tm_mday, fields.tm_hour, fields.tm_min,
+                             fields.tm_sec);
+}
+
+// The first instant at which the machine's clock shows that time or a later one. mktime leaves open which instant it
+// takes for a time that is skipped or repeated.
+time_t machine_clock_reaches(absl::CivilSecond wanted)
+{
+    const time_t plain = wanted - absl::CivilSecond(1970);
+    const auto with_offset_of = [&](time_t other) { return other + (wanted - machine_clock_at(other)); };
+    const time_t before = with_offset_of(plain - DAY), after = with_offset_of(plain + DAY);
+    time_t time = std::min(before, after);
+    if (machine_clock_at(time) != wanted && machine_clock_at(std::max(before, after)) == wanted)
+        return std::max(before, after);
+    while (machine_clock_at(time) < wanted) // the clock skips it
+        time++;
+    return time;
+}
+
+// Abseil takes a TZ that is a POSIX rule, such as JST-9, for UTC.
+uint64_t machine_time_of_day_next(uint32_t second, time_t after)
+{
+    tzset();
+    for (absl::CivilDay day(machine_clock_at(after));; day++) {
+        const time_t time = machine_clock_reaches(absl::CivilSecond(day) + second);
+        if (time > after)
+            return static_cast<uint64_t>(time) * SECOND;
+    }
 }
 
 // Takes `digits` digits that make a number below `end`.
@@ -84,6 +118,8 @@ bool time_of_day_parse(const char *text, uint32_t *out_second)
 
 uint64_t time_of_day_next(uint32_t second, const time_zone *zone, uint64_t after_ns)
 {
+    if (zone == nullptr)
+        return machine_time_of_day_next(second, static_cast<time_t>(after_ns / SECOND));
     const absl::TimeZone clocks = clocks_of(zone);
     const absl::Time after = absl::FromUnixSeconds(static_cast<int64_t>(after_ns / SECOND));
     for (absl::CivilDay day = absl::ToCivilDay(after, clocks);; day++) {

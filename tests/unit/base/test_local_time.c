@@ -72,6 +72,21 @@ Test(local_time, without_a_zone_it_is_the_machines)
     cr_assert_eq(time_of_day_next(0, NULL, instant("2027-01-03T00:00:00Z")), instant("2027-01-03T15:00:00Z"));
 }
 
+Test(local_time, the_machines_zone_can_be_a_posix_rule)
+{
+    constexpr uint32_t half_past_two = 9000;
+    cr_assert_eq(setenv("TZ", "JST-9", 1), 0);
+    cr_assert_eq(time_of_day_next(0, NULL, instant("2027-01-03T00:00:00Z")), instant("2027-01-03T15:00:00Z"));
+    cr_assert_eq(setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1), 0);
+    struct time_zone berlin;
+    cr_assert(time_zone_find("Europe/Berlin", &berlin));
+    for (uint64_t day = 0, time = instant("2027-01-01T00:00:00Z"); day < 365; day++) {
+        const uint64_t next = time_of_day_next(half_past_two, &berlin, time);
+        cr_assert_eq(time_of_day_next(half_past_two, NULL, time), next, "day %llu", (unsigned long long)day);
+        time = next;
+    }
+}
+
 Test(local_time, other_texts_are_refused)
 {
     static const char *const times[] = {"",       "6",     "6:0",   "24:00",  "06:60",     "06:00:60", "06:00:",
