@@ -10,6 +10,7 @@
 #ifndef LAMBDA_BUNDLE_INTERNAL_H
 #define LAMBDA_BUNDLE_INTERNAL_H
 
+#include <jansson.h>
 #include <limits.h>
 #include <pthread.h>
 #include <semaphore.h>
@@ -63,6 +64,13 @@ void bundle__collector_start(struct bundle_cache *self);
 
 /* Under folders_lock: removes the folders whose names have the prefix, and that no loader has had for `keep_ns`. */
 void bundle__folders_sweep(const struct bundle_cache *self, const char *prefix, uint64_t keep_ns);
+
+/* --- onnx_weights.c --- */
+
+/* Adds to `paths`, as keys, the files that the ONNX models directly in `folder` name as their external weights. */
+bool bundle__weights_find(struct bundle__job *job, const char *folder, json_t *paths);
+/* Makes a read-only copy, which shares its blocks if the file system can do that. */
+bool bundle__weights_copy(struct bundle__job *job, const char *from, const char *to);
 
 /* --- unpack.c --- */
 

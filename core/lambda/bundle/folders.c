@@ -5,7 +5,7 @@
  *
  * A sandbox's Landlock rules are fixed when it starts, so it cannot be given a new path, and it must not read all of
  * them. It gets its links in a folder that only it can read. They lie beside the scratch folders, where it can reach
- * them. */
+ * them. Only the weights of ONNX models are copied instead; see onnx_weights.c. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -106,20 +106,22 @@ static bool unpack(struct bundle__job *job, const struct bundle_folder *folder, 
 }
 
 /* Both paths have PATH_MAX bytes, and are as before when it returns. Unpacking has limited the depth. */
-static bool link_tree(struct bundle__job *job, char *from, char *to)
+static bool link_tree(struct bundle__job *job, json_t *weights, char *from, char *to)
 {
     const size_t from_size = strlen(from), to_size = strlen(to);
     DIR *entries = opendir(from);
+    if (entries == NULL && errno == ENOTDIR && json_object_get(weights, from) != NULL)
+        return bundle__weights_copy(job, from, to);
     if (entries == NULL)
         return (errno == ENOTDIR && link(from, to) == 0) || bundle__io_failed(job, from);
-    bool good = bundle__mkdir(job, to);
+    bool good = bundle__mkdir(job, to) && bundle__weights_find(job, from, weights);
     for (const struct dirent *entry; good && (entry = readdir(entries)) != NULL;) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
             continue;
         good = ((size_t)snprintf(from + from_size, PATH_MAX - from_size, "/%s", entry->d_name) < PATH_MAX - from_size &&
                 (size_t)snprintf(to + to_size, PATH_MAX - to_size, "/%s", entry->d_name) < PATH_MAX - to_size) ||
                bundle__refuse(job, "the path of %.300s would be too long", entry->d_name);
-        good = good && link_tree(job, from, to);
+        good = good && link_tree(job, weights, from, to);
         from[from_size] = to[to_size] = '\0';
     }
     (void)closedir(entries);
@@ -147,7 +149,8 @@ static bool provide(struct bundle__job *job, const struct bundle_folder *folder,
     (void)snprintf(name, sizeof(name), "links.%llu", (unsigned long long)++job->cache->folder_links);
     if (!bundle__path(job, links, parent != NULL ? parent : job->cache->folders, name))
         return false;
-    if (link_tree(job, root, links) && bundle__path(job, out, links, "files"))
+    json_auto_t *weights = json_object();
+    if (link_tree(job, weights, root, links) && bundle__path(job, out, links, "files"))
         return true;
     bundle__remove(links);
     return false;

@@ -2,6 +2,7 @@
  * anywhere else. */
 #include <errno.h>
 #include <fcntl.h>
+#include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -181,12 +182,26 @@ static bool copy(const struct unpacking *self, uint64_t index, const struct memb
     return good;
 }
 
+/* A name implies its folders, whether the archive lists them or not. `known` has the charged ones as its keys. */
+static bool charge_folders(const struct unpacking *self, const char *name, json_t *known)
+{
+    for (const char *slash = strrchr(name, '/'); slash != NULL; slash = memrchr(name, '/', (size_t)(slash - name))) {
+        const size_t size = (size_t)(slash - name);
+        if (json_object_getn(known, name, size) != NULL)
+            return true;
+        if (!bundle__spend(self->job, self->budget, 1, 0))
+            return false;
+        if (json_object_setn_new_nocheck(known, name, size, json_true()) != 0)
+            return bundle__io_failed(self->job, name);
+    }
+    return true;
+}
+
 static bool make_parents(const struct unpacking *self, char *path, size_t from)
 {
     for (char *slash = path + from; (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
         *slash = '\0';
-        if (access(path, F_OK) != 0 &&
-            !(bundle__spend(self->job, self->budget, 1, 0) && bundle__mkdir(self->job, path)))
+        if (access(path, F_OK) != 0 && !bundle__mkdir(self->job, path))
             return false;
     }
     return true;
@@ -219,8 +234,10 @@ bool bundle__unpack(struct bundle__job *job, struct zip *zip, size_t skip, bool 
     const struct unpacking self = {.job = job, .zip = zip, .skip = skip, .wheel = wheel, .budget = budget};
     uint64_t count = (uint64_t)zip_get_num_entries(zip, 0);
     struct member entry;
+    json_auto_t *folders = json_object();
     for (uint64_t i = 0; i < count; i++)
-        if (!describe(&self, i, &entry) || !bundle__spend(job, budget, entry.name[0] != '\0', entry.size))
+        if (!describe(&self, i, &entry) || !bundle__spend(job, budget, entry.name[0] != '\0', entry.size) ||
+            !charge_folders(&self, entry.name, folders))
             return false;
     if (!bundle__has_space(job, budget->bytes + 4096 * budget->files) || !bundle__mkdir(job, folder))
         return false;

@@ -107,6 +107,28 @@ def test_a_bad_archive_fails_the_load_with_its_cause(cluster: Cluster) -> None:
         assert message in probe.get()["error"]
 
 
+def test_too_many_implied_folders_are_refused_before_any_is_made(cluster: Cluster) -> None:
+    probe, out = Lambda(cluster, "process", SOURCE), io.BytesIO()
+    with zipfile.ZipFile(out, "w") as made:
+        made.writestr("first", "corrupt")  # unpacking would fail here, for another reason
+        for number in range(2000):
+            made.writestr(f"{number}/" + "d/" * 60 + "f", "")
+    assert cluster.http().put(f"{probe.name}/model", out.getvalue().replace(b"corrupt", b"CORRUPT"), Content_Type=TYPE).status < 300
+    assert "limit of 20000 files and folders" in probe.get()["error"]
+
+
+@pytest.mark.parametrize("isolation", ISOLATIONS)
+def test_external_weights_of_onnx_have_only_one_link(cluster: Cluster, folder: pathlib.Path, isolation: str) -> None:
+    """The onnx package refuses them otherwise."""
+    probe = Lambda(cluster, isolation, SOURCE.replace('"size"', '"links": {name: (given.path / name).stat().st_nlink for name in files}, "size"'))
+    names = ["model.onnx.data", "./sub/b", "../a", "missing"]
+    (folder / "model.onnx").write_bytes(b"".join(b"\x0a\x08location\x12" + bytes([len(name)]) + name.encode() for name in names) + b"\x0a\x08location\x12\x7f.")
+    (folder / "model.onnx.data").write_text("weights")
+    cluster.cli("put", f"{probe.name}/model", folder)
+    found = probe.get()
+    assert {name: found["files"][name] for name, links in found["links"].items() if links == 1} == {"model.onnx.data": "weights", "sub/b": "two"}
+
+
 def test_packing_names_what_it_refuses(cluster: Cluster, folder: pathlib.Path) -> None:
     (folder / "empty").mkdir()
     assert "a folder without files" in cluster.cli("put", "refused", folder / "empty", status=1).stderr
