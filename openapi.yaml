@@ -1082,19 +1082,20 @@ paths:
       summary: Streams a backup of the whole store as checksummed blocks. Used by `sluice backup`.
       description: >-
         `Sluice-Timeout` limits how long the backup may make no progress, not its total duration. The default is 60 s.
+        The backup continues past corrupt values and missing history, and reports them in NOTE blocks.
         After a restore or a pool removal, an earlier `since` or `cursor` gets 410; make a full backup.
       parameters:
         - {name: at, in: query, description: Back up the store as of this time; the default is now., schema: {type: string}}
-        - {name: history, in: query, description: "Include all retained versions, not only the latest.", schema: {type: boolean, default: false}}
+        - {name: history, in: query, description: "With `false`, a full backup has only the latest versions, and those that holds and lambdas need.", schema: {type: boolean, default: true}}
         - {name: since, in: query, description: The `next` field of the previous backup's END block. Makes an incremental backup., schema: {type: string}}
-        - {name: lambdas, in: query, description: "Include lambdas, graphs and signing keys. Needs the admin role.", schema: {type: boolean, default: false}}
-        - {name: whole_site, in: query, description: "Include what `sluice backup` does: holds, quotas, inputs, expectations and, with `lambdas`, open windows and waiting events. Implies `notes`, `site` and, with `lambdas`, `pipelines`.", schema: {type: boolean, default: false}}
-        - {name: tokens, in: query, description: "Include the hashes and grants of stored tokens. Needs `whole_site` and the admin role.", schema: {type: boolean, default: false}}
-        - {name: notes, in: query, description: "Continue past corrupt values and missing history, and report them in NOTE blocks. The reader must act on those; see docs/design/formats.md.", schema: {type: boolean, default: false}}
-        - {name: format, in: query, description: "The latest block format that the reader takes. With 9 and `site`, from cluster level 7, records say how their event times relate to missing versions, and a gap in a shared pool does not replace the pool around it. See docs/design/formats.md.", schema: {type: integer, minimum: 9, maximum: 65535}}
-        - {name: pipelines, in: query, description: "Include waiting events and the origins of versions. Needs `site` and `lambdas`, and has no effect below cluster level 6.", schema: {type: boolean, default: false}}
-        - {name: site, in: query, description: "Include the versions that holds keep and, with `lambdas`, those of open windows. Needs `notes`, and has no effect below cluster level 5.", schema: {type: boolean, default: false}}
-        - {name: mirrors, in: query, description: "Include each mirror's URL, CA and token for the other cluster, and with `whole_site` its definition. Needs the admin role.", schema: {type: boolean, default: false}}
+        - {name: lambdas, in: query, description: "Include lambdas with their state and waiting events, graphs and signing keys. Needs the admin role, and is the default with it.", schema: {type: boolean}}
+        - {name: tokens, in: query, description: "Include the hashes and grants of stored tokens. Needs the admin role, and is the default with it.", schema: {type: boolean}}
+        - {name: mirrors, in: query, description: "Include each mirror's definition, with its token for the other cluster in plain text. Needs the admin role, and is the default with it.", schema: {type: boolean}}
+        - {name: whole_site, in: query, deprecated: true, description: "Makes `false` the default of `lambdas`.", schema: {type: boolean, default: false}}
+        - {name: site, in: query, deprecated: true, description: "Makes `false` the default of `lambdas`, `tokens` and `mirrors`.", schema: {type: boolean, default: false}}
+        - {name: notes, in: query, deprecated: true, description: Has no effect., schema: {type: boolean}}
+        - {name: format, in: query, deprecated: true, description: Has no effect., schema: {type: integer, minimum: 9, maximum: 65535}}
+        - {name: pipelines, in: query, deprecated: true, description: Has no effect., schema: {type: boolean}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
       responses:

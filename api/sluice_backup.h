@@ -28,6 +28,7 @@ struct sluice_backup_state {
 /* Reads the newest cluster map. The JSON answer has
  *   "recorded": whether the cluster's level records histories,
  *   "history" and "changed": the store's history and the time of its last change, such as a pool removal,
+ *   "cause": how that history began: "original", "founded", "restored" or "recovered",
  *   "restore": {"first", "current", "last", "until_ns"} as last given to sluice_restore_record,
  *   "lambdas": {"lambdas", "graphs", "keys"} on request.
  * GONE, with the cause: the backup of since_ns cannot be continued. */

@@ -17,9 +17,9 @@ enum inventory_need inventory_need(enum inventory_list list, struct inventory_wa
 {
     switch (list) {
     case INVENTORY_TOKENS:
-        return wanted.tokens ? INVENTORY_REQUESTED : INVENTORY_OPTIONAL;
+        return wanted.tokens ? INVENTORY_NEEDED : INVENTORY_OPTIONAL;
     case INVENTORY_MIRRORS:
-        return wanted.mirrors ? INVENTORY_REQUESTED : INVENTORY_OPTIONAL;
+        return wanted.mirrors ? INVENTORY_NEEDED : INVENTORY_OPTIONAL;
     case INVENTORY_LAMBDAS:
         return wanted.lambdas ? INVENTORY_OPTIONAL : INVENTORY_UNWANTED;
     default:

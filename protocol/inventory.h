@@ -3,12 +3,11 @@
  *
  * - holds, quotas, expectations: as the API lists them
  * - inputs: "name", "kind" and "every_ms" of the sensors that are dismissed, and of the other inputs that are not
- * - mirrors: "name"; on request, all of its status
- * - tokens: their number; on request, the "id" of each and its "record", which has the hash
+ * - mirrors: "name"; if they are wanted, all of its status
+ * - tokens: their number; if they are wanted, the "id" of each and its "record", which has the hash
  * - waiting: "name" and "queued" of each lambda that had unfinished events or was disabled
  *
- * This file decides what it has, and the caller fetches the lists. The gateway does so for whole_site=true. The CLI
- * does so over REST, so that its backups of earlier releases have an inventory too. */
+ * This file decides what it has, and the gateway fetches the lists. */
 #ifndef PROTOCOL_INVENTORY_H
 #define PROTOCOL_INVENTORY_H
 
@@ -39,8 +38,7 @@ const char *inventory_name(enum inventory_list list);
 enum inventory_need {
     INVENTORY_UNWANTED,
     INVENTORY_OPTIONAL, /* it only lets a restore say what it leaves out */
-    INVENTORY_NEEDED,   /* a restore brings it back */
-    INVENTORY_REQUESTED /* the same, and it has secrets for which the user has asked */
+    INVENTORY_NEEDED    /* a restore brings it back */
 };
 enum inventory_need inventory_need(enum inventory_list list, struct inventory_wanted wanted);
 

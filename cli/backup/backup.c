@@ -10,6 +10,7 @@
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
 #include "cli/backup/backup_notes.h"
+#include "cli/backup/backup_owner.h"
 #include "cli/backup/backup_rotation.h"
 #include "cli/backup/backup_site.h"
 #include "cli/backup/command.h"
@@ -24,6 +25,9 @@
 enum {
     OPTION_AT = 256,
     OPTION_HISTORY,
+    OPTION_NO_HISTORY,
+    OPTION_NO_TOKENS,
+    OPTION_NO_MIRRORS,
     OPTION_SINCE,
     OPTION_MANIFEST,
     OPTION_VERIFY,
@@ -38,9 +42,11 @@ enum {
 struct backup {
     struct cli_common common;
     char at[CLI_TIME_BYTES];
-    bool history, verify, no_lambdas, or_full, tokens, mirrors;
+    bool verify, or_full, no_history, no_lambdas, no_tokens, no_mirrors;
+    bool tokens, mirrors; /* they are required, not only included if the token has the admin role */
     const char *since, *manifest;
     struct backup_rotation rotation;
+    json_t *made; /* with a rotation, the BEGIN document of the backup that was written */
     char **paths;
     size_t path_count;
 
@@ -53,7 +59,6 @@ struct backup {
     struct backup_reader marked;
     json_t *begin, *end;
     struct backup_lambdas lambdas;
-    bool site_incomplete;
     struct backup_notes notes;
     json_t *held_notes; /* of `held` */
     struct backup_progress progress;
@@ -63,7 +68,6 @@ struct backup {
 
 const struct argp_option backup_options[] = {
     {"at", OPTION_AT, "TIME", 0, "Back up the store as it was at TIME (default: now)", 0},
-    {"history", OPTION_HISTORY, NULL, 0, "Include every retained version, not only the latest of each object", 0},
     {"since", OPTION_SINCE, "MANIFEST", 0,
      "Make an incremental backup that continues this one: a manifest, or a folder for its latest backup", 0},
     {"or-full", OPTION_OR_FULL, NULL, 0,
@@ -71,9 +75,13 @@ const struct argp_option backup_options[] = {
     {"keep", OPTION_KEEP, "N", 0,
      "Continue the folder's latest chain or begin a new one, and then delete all but the latest N chains", 0},
     {"full-every", OPTION_FULL_EVERY, "DURATION", 0, "With --keep: begin a new chain this often (default: 7d)", 0},
+    {"history", OPTION_HISTORY, NULL, 0, "Include every retained version (the default)", 0},
+    {"no-history", OPTION_NO_HISTORY, NULL, 0, "Leave older versions out of a full backup", 0},
     {"no-lambdas", OPTION_NO_LAMBDAS, NULL, 0, "Leave out lambdas, graphs and signing keys", 0},
-    {"tokens", OPTION_TOKENS, NULL, 0, "Include the hashes and grants of stored tokens", 0},
-    {"mirrors", OPTION_MIRRORS, NULL, 0, "Include mirrors, with their tokens for the other clusters in plain text", 0},
+    {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the hashes and grants of stored tokens", 0},
+    {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out mirrors, whose tokens for other clusters are plain text", 0},
+    {"tokens", OPTION_TOKENS, NULL, 0, "Without the admin role, fail instead of leaving out the tokens", 0},
+    {"mirrors", OPTION_MIRRORS, NULL, 0, "Without the admin role, fail instead of leaving out the mirrors", 0},
     {"manifest", OPTION_MANIFEST, "FILE", 0, "Write the manifest to FILE (default: beside the backup)", 0},
     {"verify", OPTION_VERIFY, NULL, 0, "Check that the given backups can be restored; needs no store", 0},
     {0},
@@ -87,7 +95,14 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
         cli_store_time(state, arg, self->at);
         return 0;
     case OPTION_HISTORY:
-        self->history = true;
+    case OPTION_NO_HISTORY:
+        self->no_history = key == OPTION_NO_HISTORY;
+        return 0;
+    case OPTION_NO_TOKENS:
+        self->no_tokens = true;
+        return 0;
+    case OPTION_NO_MIRRORS:
+        self->no_mirrors = true;
         return 0;
     case OPTION_SINCE:
         self->since = arg;
@@ -126,8 +141,10 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
             argp_error(state, "expected a folder for the backup, or - for standard output");
         if (!self->verify && self->path_count > 1)
             argp_error(state, "expected one destination for the backup; got another: %s", self->paths[1]);
-        if (self->history && self->since != NULL && !self->or_full)
-            argp_error(state, "--history and --since exclude each other: an incremental backup has all versions");
+        if (self->no_history && self->since != NULL && !self->or_full)
+            argp_error(state, "--no-history and --since exclude each other: an incremental backup has all versions");
+        if ((self->tokens && self->no_tokens) || (self->mirrors && self->no_mirrors))
+            argp_error(state, "--tokens excludes --no-tokens, and --mirrors excludes --no-mirrors");
         if (self->or_full && self->since == NULL)
             argp_error(state, "--or-full needs --since");
         if (self->rotation.period_ns != 0 && self->rotation.chains == 0)
@@ -161,30 +178,6 @@ static bool write_held(struct backup *self)
     return true;
 }
 
-/* Replaces the BEGIN block in `held` with one that also describes the site. */
-static bool add_site(struct backup *self, const struct backup_block *block)
-{
-    const struct inventory_wanted wanted = {.tokens = self->tokens,
-                                            .mirrors = self->mirrors,
-                                            .lambdas = backup_lambdas_list(&self->lambdas, "lambdas") != NULL};
-    json_t *site, *content = json_object_get(self->begin, "content");
-    CURL *download = http_swap_handle(NULL);
-    self->failed = backup_site_read(&self->common, wanted, &site, &self->site_incomplete) != CLI_OK;
-    curl_easy_cleanup(http_swap_handle(download));
-    if (json_object_set_new(content, INVENTORY_MEMBER, site) != 0 || self->failed)
-        return !self->failed;
-    if (self->mirrors && json_object_get(content, "remotes") == NULL &&
-        json_array_size(backup_site_list(self->begin, "mirrors")) > 0)
-        cli_complain(&self->common, "the backup lacks the tokens of mirrors: they need a gateway of this release");
-    char *text = cli_must(json_dumps(self->begin, JSON_COMPACT));
-    const struct backup_block longer = backup_block_make(BACKUP_BEGIN, block->id, 0, text, strlen(text), 0);
-    self->held.size = 0;
-    cli_must_status(bytes_append(&self->held, &longer, sizeof(longer)));
-    cli_must_status(bytes_append(&self->held, text, longer.body_size));
-    free(text);
-    return true;
-}
-
 /* One whole block, checked already. */
 static bool take_block(struct backup *self, const struct backup_block *block, const uint8_t *body)
 {
@@ -196,12 +189,14 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         self->begin = json_loadb((const char *)body, block->body_size, 0, &error);
         self->held_notes = cli_must(json_array());
         backup_lambdas_start(&self->lambdas, self->begin);
-        if (!add_site(self, block))
+        self->failed =
+            strcmp(self->paths[0], "-") != 0 && !backup_owner_check(&self->common, self->paths[0], self->begin);
+        if (self->failed)
             return false;
         json_auto_t *omitted = backup_lambdas_omitted(&self->lambdas);
         for (size_t i = 0; i < json_array_size(omitted); i++)
             cli_complain(&self->common, "the backup lacks %s", json_string_value(json_array_get(omitted, i)));
-        if (self->history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
+        if (!self->no_history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
             cli_complain(&self->common,
                          "below cluster level 5, pools with retention are backed up without their older versions");
     }
@@ -246,57 +241,64 @@ static bool on_data(void *arg, const char *data, size_t size)
     return true;
 }
 
+/* `admin`: ask for the parts that need that role, too. */
+static void request_path(const struct backup *self, const char *since, bool admin, struct bytes *path)
+{
+    cli_must_status(bytes_printf(path, "/v1/backup"));
+    if (self->mark[0] != '\0') {
+        cli_query(path, "cursor", self->mark);
+        return;
+    }
+    cli_query(path, "at", self->at[0] != '\0' ? self->at : NULL);
+    cli_query(path, "since", since);
+    cli_query(path, "whole_site", "true"); /* for a gateway of 0.7.0, during a rolling upgrade */
+    cli_query(path, "history", since == NULL && !self->no_history ? "true" : "false");
+    cli_query(path, "lambdas", admin && !self->no_lambdas ? "true" : "false");
+    cli_query(path, "tokens", self->tokens || (admin && !self->no_tokens) ? "true" : "false");
+    cli_query(path, "mirrors", self->mirrors || (admin && !self->no_mirrors) ? "true" : "false");
+}
+
+static void warn_not_admin(const struct backup *self)
+{
+    const struct {
+        const char *name;
+        bool lacking;
+    } parts[] = {
+        {"lambdas", !self->no_lambdas},
+        {"tokens", !self->no_tokens},
+        {"mirrors", !self->no_mirrors && json_array_size(backup_site_list(self->begin, "mirrors")) > 0},
+    };
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        if (parts[i].lacking)
+            cli_complain(&self->common,
+                         "the backup has no %s: they need a token with the admin role; --no-%s turns this warning off",
+                         parts[i].name, parts[i].name);
+}
+
 /* Asks until the end has come; a stream that broke is gone on with from its last mark, as long as blocks come. */
 static int transfer(struct backup *self, const char *since)
 {
     int code = CLI_OK;
-    bool lambdas = !self->no_lambdas, notes = true, pipelines = true, format = true;
+    bool admin = true;
     uint64_t heard_ns = clock_monotonic_ns(), patience_ns = 2 * self->common.timeout_ms * NS_PER_MS;
     while (self->end == NULL && !self->failed) {
         struct bytes path = {0};
         struct http_answer answer = {0};
         uint64_t before = self->progress.bytes;
-        cli_must_status(bytes_printf(&path, "/v1/backup"));
-        if (self->mark[0] != '\0') {
-            cli_query(&path, "cursor", self->mark);
-        } else {
-            cli_query(&path, "at", self->at[0] != '\0' ? self->at : NULL);
-            cli_query(&path, "history", self->history && since == NULL ? "true" : NULL);
-            cli_query(&path, "since", since);
-            cli_query(&path, "lambdas", lambdas ? "true" : NULL);
-            cli_query(&path, "format", format ? "9" : NULL);
-            cli_query(&path, "notes", notes ? "true" : NULL);
-            cli_query(&path, "site", notes ? "true" : NULL);
-            cli_query(&path, "pipelines", lambdas && pipelines ? "true" : NULL);
-            cli_query(&path, "mirrors", notes && self->mirrors ? "true" : NULL);
-        }
+        request_path(self, since, admin, &path);
         struct http_request request = {
             .method = "GET", .path = cli_text(&path), .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
-        /* A token without the admin role, or a gateway of an earlier release, still gives a backup of the objects. */
-        bool asks_lambdas = lambdas && self->mark[0] == '\0';
-        bool asks_notes = notes && self->mark[0] == '\0';
-        request.quiet[0] = asks_lambdas || asks_notes ? 400 : 0;
-        request.quiet[1] = asks_lambdas ? 403 : 0;
+        /* A token without the admin role still gives a backup of the objects. */
+        const bool may_retry = admin && self->mark[0] == '\0';
+        request.quiet[0] = may_retry ? 403 : 0;
         code = http_call(&self->common, &request, &answer);
         long status = answer.status;
         bool refused = status >= 400 && status < 500 && status != 429;
         self->gone = status == 410;
         http_answer_free(&answer);
         bytes_free(&path);
-        if (asks_notes && format && status == 400) {
-            format = false;
-            continue;
-        }
-        if (asks_lambdas && pipelines && status == 400) {
-            pipelines = false;
-            continue;
-        }
-        if (asks_notes && status == 400) {
-            notes = false;
-            continue;
-        }
-        if (asks_lambdas && (status == 400 || status == 403)) {
-            lambdas = false;
+        if (may_retry && status == 403) {
+            admin = false;
             continue;
         }
         if (self->end != NULL || self->failed || refused || self->mark[0] == '\0')
@@ -311,9 +313,8 @@ static int transfer(struct backup *self, const char *since)
             break;
         nanosleep(&(struct timespec){.tv_sec = 1}, NULL);
     }
-    if (self->end != NULL && !lambdas && !self->no_lambdas)
-        cli_complain(&self->common, "the backup has no lambdas: they need a token with the admin role and a gateway of "
-                                    "this release; --no-lambdas turns this warning off");
+    if (self->end != NULL && !admin)
+        warn_not_admin(self);
     return self->failed ? CLI_ERROR : self->end != NULL ? CLI_OK : code != CLI_OK ? code : CLI_UNAVAILABLE;
 }
 
@@ -334,35 +335,7 @@ static void complain_none(const struct backup *self, const char *since, int code
 
 /* --- Where it goes ------------------------------------------------------------------------------------------------ */
 
-static bool is_cut(const json_t *begin)
-{
-    return strcmp(backup_text(begin, "kind"), "cut") == 0;
-}
-
-static bool begins_with_cut(const struct backup_link *links, size_t count)
-{
-    const struct backup_link **chain = cli_must(calloc(count, sizeof(*chain)));
-    const bool cut = backup_links_follow(links, count, count - 1, chain) > 0 && is_cut(chain[0]->begin);
-    free(chain);
-    return cut;
-}
-
-/* A restore takes tokens and mirrors only from the last backup of a chain. Only the option adds `member` to `part`. */
-static void warn_dropped(const struct backup *self, const struct backup_link *links, size_t count, const char *part,
-                         const char *member)
-{
-    const struct backup_link **chain = cli_must(calloc(count, sizeof(*chain)));
-    bool had = false;
-    for (size_t i = backup_links_follow(links, count, count - 1, chain); i-- > 0;)
-        had = had || json_object_get(json_array_get(backup_site_list(chain[i]->begin, part), 0), member) != NULL;
-    free(chain);
-    if (had)
-        cli_complain(&self->common, "an earlier backup has %s, but a restore of this one will lack them; add --%s",
-                     part, part);
-}
-
-/* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. The full backup of --or-full gets
- * the history, unless the chain that it replaces is known to begin without. */
+/* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. */
 static char *read_since(struct backup *self)
 {
     struct stat about;
@@ -379,11 +352,6 @@ static char *read_since(struct backup *self)
             if (history != 0)
                 cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
             next = cli_must(strdup(cli_text(&text)));
-            self->history |= self->or_full && !begins_with_cut(links, count);
-            if (!self->tokens)
-                warn_dropped(self, links, count, "tokens", "record");
-            if (!self->mirrors)
-                warn_dropped(self, links, count, "mirrors", "role");
         }
         backup_links_free(links, count);
     } else if (cli_read_file(&self->common, self->since, &text)) {
@@ -394,7 +362,6 @@ static char *read_since(struct backup *self)
             next = cli_must(strdup(found));
         else
             cli_complain(&self->common, "%s is not a backup manifest", self->since);
-        self->history |= self->or_full && !is_cut(manifest);
         json_decref(manifest);
     }
     bytes_free(&text);
@@ -514,12 +481,6 @@ static int make(struct backup *self, const char *since)
     partial_guard(NULL);
     if (code == CLI_OK && !backup_lambdas_complete(&self->common, &self->lambdas, "the backup has every object, but"))
         code = CLI_ERROR;
-    if (code == CLI_OK && self->site_incomplete) {
-        cli_complain(
-            &self->common,
-            "the backup is written, but lacks its list of quotas or holds, or of inputs or expectations; make another");
-        code = CLI_ERROR;
-    }
     bytes_free(&partial);
     return code == CLI_OK ? backup_notes_verdict(&self->notes, &self->common, "the backup") : code;
 }
@@ -537,19 +498,20 @@ static void free_attempt(struct backup *self)
 
 /* Retention or a pool removal can overtake a running backup. One of the present can start again, unless part of it has
  * gone to standard output. */
-static int make_with_retries(const struct backup *options, const char *since)
+static int make_with_retries(struct backup *options, const char *since)
 {
     bool repeatable = options->at[0] == '\0' && strcmp(options->paths[0], "-") != 0;
     for (unsigned attempts = 1;;) {
         struct backup self = *options;
         int code = make(&self, since);
         bool started = self.begin != NULL, made = self.end != NULL;
+        if (made && self.rotation.chains != 0)
+            options->made = json_incref(self.begin);
         free_attempt(&self);
         if (self.gone && started && repeatable && attempts++ < ATTEMPTS_MAX) {
             cli_complain(&self.common, "starting again");
         } else if (self.gone && !started && since != NULL && self.or_full) {
-            cli_complain(&self.common, "making a full backup instead, %s",
-                         self.history ? "with history" : "without history, as the chain began; --history includes it");
+            cli_complain(&self.common, "making a full backup instead");
             since = NULL;
         } else {
             if (!made)
@@ -567,11 +529,9 @@ static int make_since(struct backup *self)
     const bool unreadable = !first && since == NULL;
     if (unreadable && !self->or_full)
         return CLI_ERROR;
-    if (since == NULL) {
-        self->history = true;
-        cli_complain(&self->common, "%s %s; making a full backup, with history", self->since,
+    if (since == NULL)
+        cli_complain(&self->common, "%s %s; making a full backup", self->since,
                      first ? "has no backup yet" : "cannot be continued");
-    }
     const int code = make_with_retries(self, since);
     free(since);
     if (code != CLI_OK || !unreadable)
@@ -585,11 +545,12 @@ static int make_in_rotation(struct backup *self)
 {
     const char *folder = self->paths[0];
     backup_rotation_sweep(folder);
-    self->history = self->or_full = true;
+    self->or_full = true;
     self->since = folder;
     const int code =
         backup_rotation_needs_full(&self->rotation, folder) ? make_with_retries(self, NULL) : make_since(self);
-    return code == CLI_OK && !backup_rotation_prune(&self->rotation, &self->common, folder) ? CLI_ERROR : code;
+    json_auto_t *made = self->made;
+    return code == CLI_OK && !backup_rotation_prune(&self->rotation, &self->common, folder, made) ? CLI_ERROR : code;
 }
 
 static bool is_continued(const struct backup_link *links, size_t count, size_t index)
@@ -650,9 +611,10 @@ static void read_arguments(struct backup *self, int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "FOLDER|-",
         .doc =
-            "Backs up the whole store as of one instant, while it keeps serving: objects, deletes, version numbers, "
-            "timestamps, pools, quotas and holds, and lambdas with their state and open windows.\v"
-            "A backup is one file with checksums, readable only by its owner, and a manifest beside it. An "
+            "Backs up the whole store as of one instant, while it keeps serving: every retained version, pools, "
+            "quotas, holds, tokens, mirrors, and lambdas with their state and open windows.\v"
+            "A backup is one file with checksums, readable only by its owner, and a manifest beside it. A folder "
+            "takes the backups of only one store, and of the stores that were restored from it. An "
             "incremental backup holds every version since the previous backup, so any moment in between can be "
             "restored. After a restore or a pool removal the next backup must be a full one. --timeout limits "
             "each read of a shard, not the whole backup. A broken transfer resumes until it has made no progress for "
@@ -660,8 +622,6 @@ static void read_arguments(struct backup *self, int argc, char **argv)
             "  sluice backup /backups/farm\n"
             "  sluice backup --keep 4 /backups/farm\n"
             "  sluice backup --since /backups/farm --or-full /backups/farm\n"
-            "  sluice backup --tokens --mirrors /backups/farm\n"
-            "  sluice backup --history /backups/farm\n"
             "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
             "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};
     *self = (struct backup){.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};

@@ -164,12 +164,12 @@ static bool add_folder(const struct cli_common *common, const char *path, struct
     bool good = folder != NULL;
     if (!good)
         cli_complain(common, "%s: %s", path, strerror(errno));
-    for (const struct dirent *entry; good && (entry = readdir(folder)) != NULL;) {
+    for (const struct dirent *entry; folder != NULL && (entry = readdir(folder)) != NULL;) {
         struct bytes name = {0};
         if (!is_backup_name(entry->d_name))
             continue;
         cli_must_status(bytes_printf(&name, "%s/%s", path, entry->d_name));
-        good = add_link(common, cli_text(&name), out, count);
+        good = add_link(common, cli_text(&name), out, count) && good;
         bytes_free(&name);
     }
     if (folder != NULL)
@@ -192,7 +192,7 @@ bool backup_links_read(const struct cli_common *common, char *const *paths, size
         cli_complain(common, "%s holds no backup (files whose names end with .sluice)", paths[0]);
         good = false;
     }
-    if (good)
+    if (*count > 0)
         qsort(*out, *count, sizeof(**out), by_time);
     return good;
 }

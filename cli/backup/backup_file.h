@@ -36,7 +36,8 @@ struct backup_link {
     uint64_t at, cut;
     json_t *begin;
 };
-/* What the paths hold, files or folders of them, by rising time: heap; false after a complaint. */
+/* What the paths hold, files or folders of them, by rising time: heap. False after a complaint; the
+ * readable backups of a folder are there even then. */
 bool backup_links_read(const struct cli_common *common, char *const *paths, size_t path_count, struct backup_link **out,
                        size_t *count);
 /* Is there nothing at the path, or a folder without backups? */

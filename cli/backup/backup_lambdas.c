@@ -239,10 +239,10 @@ json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
 {
     static const char *const kinds[][2] = {
         {"excess", "shards that were not searched beyond its first 100,000 waiting events"},
-        {"old", "shards where events may wait beyond the backlog limits, which need --history"},
+        {"old", "shards where events may wait beyond the backlog limits, which need a backup with history"},
         {"unsent", "runs whose unsent effects were too large or gone"},
         {"unread", "shards whose log was corrupt, or too slow to search with this --timeout"},
-        {"parked", "parked events, whose replay may need a backup with --history"},
+        {"parked", "parked events, whose replay may need a backup with history"},
     };
     json_t *phrases = cli_must(json_array()), *counts;
     const char *name;

@@ -8,7 +8,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "cli/backup/backup_file.h"
+#include "cli/backup/backup_owner.h"
 #include "core/base/clock.h"
 
 #define HOUR_NS           (3600 * NS_PER_S)
@@ -28,9 +28,10 @@ static bool read_links(const struct cli_common *common, const char *folder, stru
 /* The full backup with which the chain of links[index] begins; NULL: it is missing. */
 static const struct backup_link *start_of(const struct backup_link *links, size_t count, size_t index)
 {
-    const struct backup_link **chain = cli_must(calloc(count, sizeof(const struct backup_link *)));
+    const struct backup_link **chain =
+        (const struct backup_link **)cli_must(calloc(count, sizeof(const struct backup_link *)));
     const struct backup_link *start = backup_links_follow(links, count, index, chain) > 0 ? chain[0] : NULL;
-    free(chain);
+    free((void *)chain);
     return start;
 }
 
@@ -49,14 +50,15 @@ bool backup_rotation_needs_full(const struct backup_rotation *self, const char *
     return needed;
 }
 
-/* The first backup of the oldest chain that stays; NULL: all stay. After the loss of a store, the backup of its empty
- * replacement must not be the only one, so a chain of another history does not give way to the latest. */
-static const struct backup_link *oldest_kept(const struct backup_link *links, size_t count, uint64_t chains)
+/* The first backup of the oldest chain that stays; NULL: all stay. A restore may have gone back in time, so the last
+ * chain of the former store does not give way to the first one of its successor. */
+static const struct backup_link *oldest_kept(const struct backup_link *links, const bool *owned, size_t count,
+                                             uint64_t chains)
 {
     const struct backup_link *kept = NULL;
     uint64_t found = 0;
     for (size_t i = count; i-- > 0;) {
-        if (links[i].since[0] != '\0')
+        if (!owned[i] || links[i].since[0] != '\0')
             continue;
         const bool replaced =
             found == 1 && backup_time(links[i].begin, "history") != backup_time(kept->begin, "history");
@@ -81,7 +83,8 @@ static bool delete_backup(const struct cli_common *common, const char *path)
     return good;
 }
 
-bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_common *common, const char *folder)
+bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_common *common, const char *folder,
+                           const json_t *made)
 {
     struct backup_link *links = NULL;
     size_t count = 0;
@@ -92,13 +95,15 @@ bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_
                      links[count - 1].path);
         good = false;
     }
-    const struct backup_link *kept = good ? oldest_kept(links, count, self->chains) : NULL;
+    bool *owned = backup_owner_find(links, count, made);
+    const struct backup_link *kept = good ? oldest_kept(links, owned, count, self->chains) : NULL;
     /* The latest go first, so that an interruption leaves a chain that can be restored. */
     for (size_t i = count; good && kept != NULL && i-- > 0;) {
         const struct backup_link *start = start_of(links, count, i);
-        if ((start != NULL ? start : &links[i])->at < kept->at)
+        if (owned[i] && (start != NULL ? start : &links[i])->at < kept->at)
             good = delete_backup(common, links[i].path);
     }
+    free(owned);
     backup_links_free(links, count);
     return good;
 }
@@ -108,14 +113,15 @@ void backup_rotation_sweep(const char *folder)
     DIR *entries = opendir(folder);
     if (entries == NULL)
         return;
-    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;) {
+    const int parent = dirfd(entries);
+    for (const struct dirent *entry; parent >= 0 && (entry = readdir(entries)) != NULL;) {
         if (strncmp(entry->d_name, BACKUP_PARTIAL, strlen(BACKUP_PARTIAL)) != 0)
             continue;
-        const int fd = openat(dirfd(entries), entry->d_name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+        const int fd = openat(parent, entry->d_name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
         if (fd < 0)
             continue;
         if (flock(fd, LOCK_EX | LOCK_NB) == 0)
-            (void)unlinkat(dirfd(entries), entry->d_name, 0);
+            (void)unlinkat(parent, entry->d_name, 0);
         (void)close(fd);
     }
     (void)closedir(entries);

@@ -14,8 +14,9 @@ struct backup_rotation {
 
 /* Is the folder without backups, or its latest chain too old or without its start? Reports nothing. */
 bool backup_rotation_needs_full(const struct backup_rotation *self, const char *folder);
-/* Deletes the older chains. False after a complaint. */
-bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_common *common, const char *folder);
+/* Deletes the older chains of the store whose backup has the BEGIN document `made`. False after a complaint. */
+bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_common *common, const char *folder,
+                           const json_t *made);
 
 /* Deletes the partial files that killed backups have left. */
 void backup_rotation_sweep(const char *folder);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/backup/backup_owner.h"
 #include "cli/backup/restore.h"
 #include "cli/backup/restore_keys.h"
 #include "cli/common/http.h"
@@ -42,9 +43,7 @@ struct restore {
     /* A run is what the store admits at once: a chain of files, or one backup of a stream. It is named after its first
      * backup. */
     char run[BACKUP_ID_TEXT_BYTES];
-    bool unannounced;                       /* the gateway is of a release that knows no runs */
     struct backup_lambdas lambdas, earlier; /* of the latest backup and of the one before */
-    bool old_gateway;                       /* it is of a release before cluster level 7 */
     struct backup_notes notes;
     struct restore_keys keys;
     struct restore_site site;
@@ -61,8 +60,8 @@ static const struct argp_option restore_options[] = {
     {"no-selectors", OPTION_NO_SELECTORS, NULL, 0,
      "Leave out the selectors of pools and lambdas, for a cluster whose nodes lack those labels", 0},
     {"no-holds", OPTION_NO_HOLDS, NULL, 0, "Leave out holds, and the versions that only they keep", 0},
-    {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the tokens of a backup that has them", 0},
-    {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors of a backup that has them", 0},
+    {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the stored tokens", 0},
+    {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors", 0},
     {"no-inputs", OPTION_NO_INPUTS, NULL, 0, "Leave out inputs and expectations, so that no silence is reported", 0},
     {"conventions", OPTION_CONVENTIONS, "level-6|level-5", 0,
      "The conventions of Python lambdas, for a backup from before 0.7.0 (default: inferred from the backup)", 0},
@@ -148,8 +147,6 @@ static int send_step(struct restore *self, const char *step, uint64_t until_ns, 
 {
     struct http_answer answer = {0};
     struct bytes path = {0};
-    if (self->unannounced)
-        return CLI_OK;
     cli_must_status(bytes_printf(&path, "/v1/restore?step=%s&until=%llu&final=%s", step, (unsigned long long)until_ns,
                                  final ? "true" : "false"));
     cli_query(&path, "backup", self->run);
@@ -160,11 +157,7 @@ static int send_step(struct restore *self, const char *step, uint64_t until_ns, 
                                    .silence_s = SILENCE_SECONDS,
                                    .quiet = {400, 409}};
     int code = http_call(&self->common, &request, &answer);
-    if (answer.status == 400 && strstr(cli_text(&answer.body), "step") != NULL) {
-        cli_complain(&self->common, "this gateway is of an earlier release and cannot check that the store is empty");
-        self->unannounced = true;
-        code = CLI_OK;
-    } else if (answer.status == 400) {
+    if (answer.status == 400) {
         cli_complain(&self->common, "the gateway refuses the restore: %s", cli_text(&answer.body));
     } else if (answer.status == 409) {
         /* The overdue windows of an earlier run may have written. */
@@ -203,45 +196,30 @@ static int end_run(struct restore *self, bool final)
 
 /* --- Blocks --- */
 
-/* A gateway of an earlier release refuses `all_keys`, and notes. */
-static int post_block(struct restore *self, const struct bytes *whole, uint64_t cut, bool all_keys)
-{
-    struct http_answer answer = {0};
-    struct bytes path = {0};
-    cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)cut));
-    cli_query(&path, "backup", self->unannounced ? NULL : self->run);
-    cli_query(&path, "all_keys", all_keys ? "true" : NULL);
-    struct http_request request = {.method = "POST",
-                                   .path = cli_text(&path),
-                                   .what = self->chain.file.path,
-                                   .body = whole->data,
-                                   .body_size = whole->size,
-                                   .repeatable = true,
-                                   .quiet = {all_keys ? 400 : 0}};
-    http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
-    const int code = http_call(&self->common, &request, &answer);
-    if (all_keys && answer.status == 400 && strstr(cli_text(&answer.body), "all_keys") != NULL)
-        self->old_gateway = true;
-    else if (all_keys && answer.status == 400)
-        http_complain(&self->common, &request, &answer, CURLE_OK);
-    http_answer_free(&answer);
-    bytes_free(&path);
-    return code;
-}
-
 static int send_block(void *arg, const struct backup_block *block, const struct bytes *body, uint64_t cut)
 {
     struct restore *self = arg;
-    struct bytes whole = {0};
+    struct http_answer answer = {0};
+    struct bytes path = {0}, whole = {0};
+    const bool has_orders = self->site.level >= RESTORED_ORDER_LEVEL;
+    if (block->kind == BACKUP_NOTE && !has_orders)
+        return CLI_OK;
     cli_must_status(bytes_reserve(&whole, sizeof(*block) + body->size));
     cli_must_status(bytes_append(&whole, block, sizeof(*block)));
     cli_must_status(bytes_append(&whole, body->data, body->size));
-    const bool is_note = block->kind == BACKUP_NOTE;
-    const bool tries_level_7 =
-        (is_note || self->chain.all_keys) && self->site.level >= RESTORED_ORDER_LEVEL && !self->old_gateway;
-    int code = tries_level_7 ? post_block(self, &whole, cut, true) : CLI_OK;
-    if (!tries_level_7 || self->old_gateway)
-        code = is_note ? CLI_OK : post_block(self, &whole, cut, false);
+    cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)cut));
+    cli_query(&path, "backup", self->run);
+    cli_query(&path, "all_keys", self->chain.all_keys && has_orders ? "true" : NULL);
+    struct http_request request = {.method = "POST",
+                                   .path = cli_text(&path),
+                                   .what = self->chain.file.path,
+                                   .body = whole.data,
+                                   .body_size = whole.size,
+                                   .repeatable = true};
+    http_add(&self->common, &request, "Content-Type", "application/vnd.sluice.backup");
+    const int code = http_call(&self->common, &request, &answer);
+    http_answer_free(&answer);
+    bytes_free(&path);
     bytes_free(&whole);
     return code;
 }
@@ -277,7 +255,7 @@ static int send_versions(struct restore *self, const struct backup_file *file)
 /* Call it right after the step "begin", in which the gateway checks that no client has written to the store. */
 static int clear_pool(const struct restore *self, const char *pool)
 {
-    int code = restore_pools_clear(&self->common, pool, !self->unannounced);
+    int code = restore_pools_clear(&self->common, pool);
     if (code != CLI_OK)
         cli_complain(&self->common, "a backup replaces the pool \"%s\", which cannot be emptied here", pool);
     (void)json_object_del(self->trimmed, pool);
@@ -369,11 +347,9 @@ static int take_note(struct restore *self, const json_t *note)
     if (self->chain.file.block.kind == BACKUP_KEYS && !self->finishing)
         return restore_keys_take(&self->keys);
     if (backup_note_is(note, VANISHED_NOTE) && !self->finishing) {
-        const int code = send_block(self, &self->chain.file.block, &self->chain.file.body, 0);
-        if (self->site.level < RESTORED_LOSSES_LEVEL || self->old_gateway)
-            restore_site_omit(&self->site, "the record of keys that retention had removed: it needs cluster level 7 "
-                                           "and its gateway");
-        return code;
+        if (self->site.level < RESTORED_LOSSES_LEVEL)
+            restore_site_omit(&self->site, "the record of keys that retention had removed: it needs cluster level 7");
+        return send_block(self, &self->chain.file.block, &self->chain.file.body, 0);
     }
     if (!backup_note_is(note, "replaced") || self->known || self->finishing)
         return CLI_OK;
@@ -617,6 +593,8 @@ static int restore_files(struct restore *self)
     int code = CLI_ERROR;
     if (backup_links_read(&self->common, self->paths, self->path_count, &links, &count))
         self->chain.length = backup_links_choose(&self->common, links, count, self->at, &chain);
+    if (self->chain.length > 0 && self->at == 0)
+        backup_owner_name_other(&self->common, links, count, chain[0]);
     self->chain.links = chain;
     self->last_at = self->chain.length > 0 ? backup_chain_check(&self->chain, false, NULL) : 0;
     if (self->last_at != 0)
@@ -637,8 +615,8 @@ int cli_restore(int argc, char **argv)
         .args_doc = "FOLDER|FILE...|-",
         .doc =
             "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
-            "keep their version numbers and timestamps. Pools, quotas, holds, lambdas and inputs are restored too, and "
-            "tokens and paused mirrors if the backup has them. It ends with a list of what it left out.\v"
+            "keep their version numbers and timestamps. Pools, quotas, holds, lambdas, inputs, tokens and mirrors are "
+            "restored too; the mirrors are paused. It ends with a list of what it left out.\v"
             "From a folder, the latest backup is restored together with those that it continues. Files are checked "
             "before the first write; standard input is checked block by block. A store that has data is refused, "
             "unless it holds an earlier part of the same restore: after an interruption, run the same command "

@@ -20,9 +20,8 @@ int restore_pools_get(const struct cli_common *common, json_t **out);
 /* Creates the missing pools that will store the versions of a backup, without retention so that nothing expires during
  * the restore. `begin` is that of link `index`, or of a backup in a stream. */
 int restore_pools_create(const struct backup_chain *chain, size_t index, const json_t *begin);
-/* Empties a pool other than the root, because a backup replaces all its versions. Without `force`, it fails if the
- * pool has objects. */
-int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force);
+/* Empties a pool other than the root, because a backup replaces all its versions. */
+int restore_pools_clear(const struct cli_common *common, const char *prefix);
 /* After the last version: creates trigger pools and applies policies. `begins` is an array of the restored backups'
  * BEGIN documents, oldest first. If `deferred` is not NULL, pools with a lateness, or all if events are waiting, get no
  * retention yet, and it says whether there are any. */

@@ -49,6 +49,19 @@ static const json_t *next_token(json_t *pending)
     return token;
 }
 
+static void name_token(const json_t *token)
+{
+    const json_t *record = json_object_get(token, "record"), *grants = json_object_get(record, "grants");
+    struct bytes line = {0};
+    cli_must_status(
+        bytes_printf(&line, "restored the token %s (%s):", backup_text(token, "id"), backup_text(record, "subject")));
+    for (size_t i = 0; i < json_array_size(grants); i++)
+        cli_must_status(bytes_printf(&line, " %s", json_string_value(json_array_get(grants, i)) ?: "?"));
+    cli_must_status(bytes_printf(&line, "\n"));
+    cli_print_text(stderr, (const char *)line.data, line.size);
+    bytes_free(&line);
+}
+
 int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count)
 {
     json_auto_t *pending = tokens_by_id(restore_last(begins));
@@ -57,7 +70,7 @@ int restore_tokens(struct restore_site *self, const json_t *begins, size_t *coun
                                                      : NULL;
     const json_t *tokens = backup_site_list(restore_last(begins), "tokens");
     if (json_integer_value(tokens) > 0)
-        restore_site_omit(self, "%lld stored token%s: the backup was made without --tokens", json_integer_value(tokens),
+        restore_site_omit(self, "%lld stored token%s: the backup was made without them", json_integer_value(tokens),
                           restore_plural((size_t)json_integer_value(tokens)));
     int code = json_is_array(tokens) && why == NULL ? revoke_dropped(self, begins, pending) : CLI_OK;
     while (why == NULL && json_object_size(pending) > 0) {
@@ -67,16 +80,24 @@ int restore_tokens(struct restore_site *self, const json_t *begins, size_t *coun
                                           .route = "/v1/restore?token_id=",
                                           .name = backup_text(token, "id"),
                                           .body = json_object_get(token, "record"),
+                                          .quiet = {409},
                                           .out = &response};
-        if (restore_site_call(self, call) != 200) {
+        const long status = restore_site_call(self, call);
+        if (status == 409) { /* the holders of those tokens are not locked out */
+            why = "this gateway allows every request; start it with --tokens FILE to restore them";
+            break;
+        }
+        if (status != 200) {
             why = "see the error above, or use --no-tokens";
             code = CLI_ERROR;
             break;
         }
-        if (json_is_true(json_object_get(response, "restored")))
+        if (json_is_true(json_object_get(response, "restored"))) {
+            name_token(token);
             ++*count;
-        else
+        } else {
             restore_site_omit(self, "the token %s: this store has revoked it", call.name);
+        }
         json_object_del(pending, call.name);
     }
     if (json_object_size(pending) > 0)
@@ -92,7 +113,7 @@ static const char *mirror_obstacle(const struct restore_site *self, const json_t
     if (strchr(backup_text(mirror, "name"), '@') != NULL)
         return "another cluster runs it; use \"sluice mirror resume\" there";
     if (json_object_get(mirror, "role") == NULL)
-        return "the backup was made without --mirrors";
+        return "the backup was made without mirrors";
     if (json_object_get(mirror, "url") == NULL)
         return "adding it had not finished";
     return self->no_mirrors ? "--no-mirrors" : self->level < RETAINED_LEVEL ? "it needs cluster level 5" : NULL;

@@ -39,7 +39,7 @@ void restore_joins_check(struct restore_site *site, const struct backup_lambdas 
             if (json_is_true(json_object_get(lacking, prefix)))
                 restore_site_omit(site,
                                   "the present reading of some keys under \"%s\": the lambda %s gets 410 for them, "
-                                  "usually until their next reading; a backup with --history has all retained ones",
+                                  "usually until their next reading; a backup with history has all retained ones",
                                   prefix, backup_text(lambda, "name"));
         }
     }

@@ -124,7 +124,7 @@ static int create_again(const struct cli_common *common, const json_t *pool, con
     return code == CLI_OK ? put_pool(common, pool, all_members) : code;
 }
 
-int restore_pools_clear(const struct cli_common *common, const char *prefix, bool force)
+int restore_pools_clear(const struct cli_common *common, const char *prefix)
 {
     struct http_answer answer = {0};
     struct bytes path = {0};
@@ -132,7 +132,7 @@ int restore_pools_clear(const struct cli_common *common, const char *prefix, boo
     int code = restore_pools_get(common, &here);
     const json_t *pool = backup_pool(here, prefix);
     cli_key_path(&path, "/v1/pools/", prefix);
-    cli_query(&path, "force", force ? "true" : NULL);
+    cli_query(&path, "force", "true");
     struct http_request request = {.method = "DELETE", .path = cli_text(&path), .what = prefix, .repeatable = true};
     json_auto_t *shared = cli_must(json_array());
     if (code == CLI_OK && pool != NULL)

@@ -162,7 +162,8 @@ int restore_site_finish(struct restore_site *self, const json_t *begins)
                       self->hold_count, restore_plural(self->hold_count), quotas, restore_plural(quotas), tokens,
                       restore_plural(tokens), mirrors, restore_plural(mirrors));
     if (tokens > 0)
-        cli_complain(self->common, "tokens that were revoked after the backup work again; check \"sluice token ls\"");
+        cli_complain(self->common,
+                     "if you revoked one of these tokens after the backup, run \"sluice token revoke ID\" again");
     if (mirrors > 0)
         cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"");
     return good ? CLI_OK : CLI_ERROR;

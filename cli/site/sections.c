@@ -274,6 +274,10 @@ static int finish_backup(struct site *site, const struct site_entry *entry, cons
                              "to: expected the path of a folder on this machine, without ~, $, \\, a host or a scheme");
     if (entry->name[source_name_length(entry->name)] != '\0' || strlen(entry->name) > NAME_BYTES_MAX)
         errors += site_error(NULL, NULL, "its name must be 1 to %d letters, digits, _ and -", NAME_BYTES_MAX);
+    static const char *const secrets[] = {"tokens", "mirrors"};
+    for (size_t i = 0; i < sizeof(secrets) / sizeof(secrets[0]); i++) /* false is not the command's default */
+        if (json_object_get(entry->fields, secrets[i]) != NULL && option_of(service, secrets[i]) == NULL)
+            json_array_append_new(json_object_get(service, "options"), cli_must(json_sprintf("--no-%s", secrets[i])));
     json_auto_t *members =
         cli_must(json_pack("{s:[s], s:i, s:s*}", "operands", to ?: ".", "at", second, "time_zone", zone_name));
     json_object_update(service, members);

@@ -193,7 +193,8 @@ static void state_go(struct job *job)
                                  map->level >= MAP_LEVEL_IDENTITY, "history", time_json(map->history.id), "changed",
                                  time_json(map_history_changed(map)), "restore", "first", restore->first, "current",
                                  restore->current, "last", restore->last, "until_ns", time_json(restore->until_ns));
-    if (self->request.lambdas && json_object_set_new(document, "lambdas", definitions_json(map)) != 0) {
+    if (json_object_set_new(document, "cause", json_string(map_history_cause_name(map->history.cause))) != 0 ||
+        (self->request.lambdas && json_object_set_new(document, "lambdas", definitions_json(map)) != 0)) {
         json_decref(document);
         document = NULL;
     }

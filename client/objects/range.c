@@ -393,7 +393,7 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
         run->query->flags |= WIRE_QUERY_RETAINED;
     if (self->names_shared && self->job.client->map->level >= SHARED_POOLS_LEVEL)
         run->query->length = SHARED_RANGE_NAMES;
-    if (self->with_gaps && restored && self->job.skips_purged)
+    if (self->with_gaps && restored && !range_filter_is_exact(&self->where))
         include_unordered(self, run->query, shard);
     if (self->seen.until != 0)
         query__cut(run->query, &self->seen);

@@ -76,6 +76,11 @@ uint64_t machine_time_of_day_next(uint32_t second, time_t after)
     }
 }
 
+bool take_colon(const char **text)
+{
+    return *(*text)++ == ':';
+}
+
 // Takes `digits` digits that make a number below `end`.
 bool take_number(const char **text, size_t digits, uint32_t end, uint32_t *out)
 {
@@ -107,10 +112,10 @@ bool time_zone_find(const char *text, time_zone *out)
 bool time_of_day_parse(const char *text, uint32_t *out_second)
 {
     uint32_t hour = 0, minute = 0, second = 0;
-    if (!take_number(&text, strcspn(text, ":") == 1 ? 1 : 2, 24, &hour) || *text++ != ':' ||
+    if (!take_number(&text, strcspn(text, ":") == 1 ? 1 : 2, 24, &hour) || !take_colon(&text) ||
         !take_number(&text, 2, 60, &minute))
         return false;
-    if (*text != '\0' && (*text++ != ':' || !take_number(&text, 2, 60, &second) || *text != '\0'))
+    if (*text != '\0' && (!take_colon(&text) || !take_number(&text, 2, 60, &second) || *text != '\0'))
         return false;
     *out_second = (hour * 60 + minute) * 60 + second;
     return true;

@@ -97,6 +97,19 @@ static void backup_gone(struct rpc *rpc)
     rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
 }
 
+/* A field that is false cannot be told from one that is missing, so each part has a second field that leaves it out. */
+static bool leave_out(struct rpc *rpc, const char *part, bool wanted_out)
+{
+    const struct parameter *parameter = rpc->call.operation->parameters;
+    if (!wanted_out)
+        return true;
+    if (service_flag(&rpc->call, part))
+        return service_refuse(&rpc->call, SLUICE_INVALID, "%s and no_%s exclude each other", part, part);
+    while (strcmp(parameter->name, part) != 0)
+        parameter++;
+    return service_argument(&rpc->call, parameter, json_false());
+}
+
 static void backup_start(struct rpc *rpc)
 {
     const Sluice__V1__BackupRequest *request = (const Sluice__V1__BackupRequest *)rpc->request;
@@ -107,7 +120,10 @@ static void backup_start(struct rpc *rpc)
         return;
     }
     if (!rpc_time(rpc, "at_ns", false, NULL, 0, &at_ns) ||
-        !rpc_passed(rpc, rpc__arguments(rpc) && service_read_backup(&rpc->call, &wanted)))
+        !rpc_passed(
+            rpc, rpc__arguments(rpc) && leave_out(rpc, "history", request->no_history) &&
+                     leave_out(rpc, "lambdas", request->no_lambdas) && leave_out(rpc, "tokens", request->no_tokens) &&
+                     leave_out(rpc, "mirrors", request->no_mirrors) && service_read_backup(&rpc->call, &wanted)))
         return;
     struct backup *self = calloc(1, sizeof(*self));
     rpc->state = self;

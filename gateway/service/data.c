@@ -195,26 +195,29 @@ void service_snapshot(struct service_call *call, struct sluice_snapshot *snapsho
         sluice_snapshot(call->service->client, snapshot, done, arg);
 }
 
+static bool flag_or(const struct service_call *call, const char *name, bool otherwise)
+{
+    return json_object_get(call->arguments, name) != NULL ? service_flag(call, name) : otherwise;
+}
+
+/* A backup has all that the caller may read. A request with `site` or `whole_site` leaves the lambdas out by not naming
+ * them, and one with `site` the mirrors too. */
 bool service_read_backup(struct service_call *call, struct archive_wanted *out)
 {
-    const bool whole = service_flag(call, "whole_site"), lambdas = service_flag(call, "lambdas");
-    const char *why = NULL;
+    const char *why = NULL, *since = service_text(call, "since");
+    const bool admin = auth_everything(call->subject, AUTH_ADMIN, &why) == SLUICE_OK;
+    const bool unnamed = admin && !service_flag(call, "site");
     *out = (struct archive_wanted){.at_ns = service_number(call, "at"),
-                                   .history = service_flag(call, "history"),
-                                   .since = service_text(call, "since"),
+                                   .history = since == NULL && flag_or(call, "history", true),
+                                   .since = since,
                                    .cursor = service_text(call, "cursor"),
-                                   .format = whole ? BACKUP_VERSION_KEYS : service_number(call, "format"),
-                                   .lambdas = lambdas,
-                                   .notes = whole || service_flag(call, "notes"),
-                                   .site = whole || service_flag(call, "site"),
-                                   .pipelines = (whole && lambdas) || service_flag(call, "pipelines"),
-                                   .mirrors = service_flag(call, "mirrors"),
-                                   .inventory = whole,
-                                   .tokens = service_flag(call, "tokens")};
+                                   .lambdas = flag_or(call, "lambdas", unnamed && !service_flag(call, "whole_site")),
+                                   .mirrors = flag_or(call, "mirrors", unnamed),
+                                   .tokens = flag_or(call, "tokens", unnamed)};
     if (!valid(call, archive_wanted_error(out)))
         return false;
-    const char *secret = out->mirrors ? "mirrors" : out->tokens ? "tokens" : lambdas ? "lambdas" : NULL;
-    enum sluice_status status = secret != NULL ? auth_everything(call->subject, AUTH_ADMIN, &why) : SLUICE_OK;
-    return status == SLUICE_OK ||
-           service_refuse(call, status, "a backup with %s needs the admin role: %s", secret, why);
+    const char *secret = out->mirrors ? "mirrors" : out->tokens ? "tokens" : out->lambdas ? "lambdas" : NULL;
+    return admin || secret == NULL ||
+           service_refuse(call, auth_everything(call->subject, AUTH_ADMIN, &why),
+                          "a backup with %s needs the admin role: %s", secret, why);
 }

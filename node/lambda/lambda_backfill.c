@@ -6,6 +6,7 @@
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
 #include "core/shard/cursor.h"
+#include "core/shard/retention/restored.h"
 #include "core/versions/rules/scopes.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/lambda/backfill.h"
@@ -28,7 +29,7 @@ bool lambda_backfill__watches(const struct map *map, const struct map_pool *pool
     return false;
 }
 
-static struct scope_cutoffs watched_cutoffs(const struct versions *versions, const struct lambda *lambda)
+static uint64_t watched_scopes(const struct versions *versions, const struct lambda *lambda)
 {
     const struct pattern *pattern;
     uint64_t scopes = 0;
@@ -38,7 +39,17 @@ static struct scope_cutoffs watched_cutoffs(const struct versions *versions, con
         if (!wire_key_internal(prefix.data, prefix.size))
             scopes |= versions_scopes_under(versions, prefix);
     }
-    return versions_cutoffs(versions, scopes);
+    return scopes;
+}
+
+/* Does the backfill, which began at `began_ns`, reach back before a restore? Restored versions are no events for any
+ * other feed. A forced recovery keeps no record of a restore. */
+static bool reaches_restored(const struct node__feed *feed, uint64_t began_ns)
+{
+    const struct map_history *history = &node__map(feed->lambdas->node)->history;
+    return feed->range_after < history->id &&
+           feed->range_after < host_group_restored_time(feed->lambdas->node->host, feed->group) &&
+           (history->cause == MAP_HISTORY_RECOVERED || history->id < began_ns);
 }
 
 static bool is_past_range(const struct node__feed *feed, uint64_t *applied)
@@ -80,15 +91,20 @@ enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct m
     const struct map_shard *shard = map_shard_find(map, feed->group);
     struct versions *versions = host_group_versions(node->host, feed->group);
     *out = (struct lambda_backfill){0};
-    enum sluice_status status = host_revision_after(node->host, feed->group, to, &out->end);
+    const uint64_t after =
+        feed->background.started_ns == 0 && !entry->from_cancelled ? entry->from_ns - 1 : feed->after;
+    feed->range_after = after;
+    /* Restored versions stand in the log at the time of the restore. */
+    const bool restored = !feed->background.replaces && lambda_backfill__reads(feed).restored;
+    enum sluice_status status =
+        host_revision_after(node->host, feed->group, restored ? MAX(to, map->history.id) : to, &out->end);
     out->first = out->end;
     if (status != SLUICE_OK || shard == NULL || feed->triggers ||
         !lambda_backfill__watches(map, &map->pools[shard->pool], feed->lambda))
         return status;
-    const uint64_t after =
-        feed->background.started_ns == 0 && !entry->from_cancelled ? entry->from_ns - 1 : feed->after;
     status = host_revision_after(node->host, feed->group, after, &out->first);
-    const struct scope_cutoffs cutoffs = watched_cutoffs(versions, feed->lambda);
+    const uint64_t scopes = watched_scopes(versions, feed->lambda);
+    const struct scope_cutoffs cutoffs = versions_cutoffs(versions, scopes);
     if (feed->background.replaces) { /* its events were complete before it withdrew any result */
         feed->background.whole_from = versions_whole_from(versions);
         out->gap = has_gap(feed) ? "retention dropped versions before the backfill reached them" : NULL;
@@ -99,8 +115,8 @@ enum sluice_status lambda_backfill__plan(struct node__feed *feed, const struct m
         lambda_backfill__record_gap(feed);
     if (dropped || has_gap(feed))
         out->gap = "retention has dropped some of the versions since that time";
-    else if (map->history.cause == MAP_HISTORY_RESTORED && after < map->history.id)
-        out->gap = "the store was restored from a backup after that time, and restored versions are not events";
+    else if (after < host_group_restored_cut(node->host, feed->group, scopes))
+        out->gap = "the store was restored from a backup that lacked some of the versions since that time";
     else if (shard->epoch > 1 && out->first <= 1)
         out->gap = "this volatile shard has lost its memory, and with it the versions until then";
     return status;
@@ -166,10 +182,13 @@ struct host_backfill lambda_backfill__reads(const struct node__feed *feed)
                                       .restored =
                                           node__map(feed->lambdas->node)->history.cause >= MAP_HISTORY_RESTORED};
     if (feed->background.started_ns != 0)
-        return (struct host_backfill){
-            .to = feed->background.to_ns, .known = feed->background.started_ns, .marks = RUN_ORIGIN_BACKGROUND};
+        return (struct host_backfill){.to = feed->background.to_ns,
+                                      .known = feed->background.started_ns,
+                                      .marks = RUN_ORIGIN_BACKGROUND,
+                                      .restored = reaches_restored(feed, feed->background.started_ns)};
     const uint64_t to = entry->from_ns != 0 ? entry->registered_ns : 0;
-    return (struct host_backfill){.to = to, .known = to, .marks = in_order_marks(entry)};
+    return (struct host_backfill){
+        .to = to, .known = to, .marks = in_order_marks(entry), .restored = to != 0 && reaches_restored(feed, to)};
 }
 
 enum sluice_status lambda_backfill__narrow(struct node__feed *feed, const struct map_lambda *entry, uint64_t *from)
@@ -231,6 +250,9 @@ bool lambda_backfill__skips(const struct node__feed *feed, const struct version 
     if (feed->background.replaces)
         return !withdrawn_range_has(range, version->object_time) &&
                (origin != NULL ? !withdrawn_range_has(range, origin->object_time) : feed->background.is_first_stage);
+    if ((version->flags & VERSION_RESTORED) != 0) /* its place in the log does not tell its time */
+        return version->time <= feed->range_after ||
+               (feed->background.started_ns != 0 && version->time > feed->background.to_ns);
     if (origin == NULL || (run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) == 0 || feed->everywhere ||
         wire_key_internal(version->key, version->key_size))
         return false;

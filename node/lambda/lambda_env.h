@@ -39,6 +39,7 @@ struct node__feed {
     struct lambda_feed *sink;
     struct host_feed *source; /* NULL: its background backfill has finished */
     uint64_t after;           /* it gets the versions after this commit timestamp */
+    uint64_t range_after;     /* the same for its backfill alone, without the waiting events that it keeps */
     struct {
         uint64_t started_ns, to_ns;             /* as in struct map_background; 0: this is the live feed */
         char beside[LAMBDA_NAME_BYTES_MAX + 1]; /* the live feed's cursor */

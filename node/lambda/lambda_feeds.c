@@ -32,7 +32,8 @@ static const struct pattern *feed_pattern(void *arg, size_t number)
 
 static bool offer(struct node__feed *feed, const struct version *version, const struct run_origin *origin)
 {
-    if (feed->background.started_ns != 0 && version->time > feed->background.to_ns) {
+    if (feed->background.started_ns != 0 && version->time > feed->background.to_ns &&
+        (version->flags & VERSION_RESTORED) == 0) {
         feed->background.read = true;
         lambda_backfill__passed(feed, version->revision - 1);
         return false;

@@ -145,7 +145,7 @@ class Site(Lab):
         """Returns the error if the backup failed, which it may during a fault. Corrupt values alone must not end it."""
         folder = self.directory / f"backup{next(self.numbers)}"
         lost = set(self.lost)
-        done = self.cli("backup", *(("--tokens", "--mirrors") if whole else ("--history",)), folder, status=None)
+        done = self.cli("backup", *["--no-history"] * whole, folder, status=None)
         manifests = list(folder.glob("*.json"))
         if done.returncode != 0 and not (manifests and any(key in done.stderr for key in set(self.lost))):
             return done.stderr

@@ -41,6 +41,7 @@ static void writer_free(struct archive_writer *self)
     json_decref(self->key_lists);
     json_decref(self->lost_keys);
     json_decref(self->pins);
+    json_decref(self->origin);
     emit_free(&self->notes);
     archive__free_search(&self->readings);
     archive__free_waiting(self->waiting);
@@ -121,24 +122,11 @@ void archive__keep_cursor(struct archive_writer *self, const struct sluice_answe
 
 /* --- Pages --- */
 
-/* Notes the page's lost values. False: the reader takes no notes, so the backup has failed. */
-static bool passes_lost(struct archive_writer *self, const struct sluice_answer *answer)
+static void note_lost_values(struct archive_writer *self, const struct sluice_answer *answer)
 {
-    for (size_t i = 0; i < answer->object_count; i++) {
-        const struct sluice_object *object = &answer->objects[i];
-        char detail[ARCHIVE_FAILURE_BYTES];
-        if (!object->lost)
-            continue;
-        if (self->plan.notes) {
-            archive__note_unreadable(self, object);
-            continue;
-        }
-        snprintf(detail, sizeof(detail),
-                 "version %llu of \"%.*s\" is corrupt on all replicas; a backup with notes=true has all other versions",
-                 (unsigned long long)object->version, (int)object->key_size, object->key);
-        return !archive__over(self, &(struct sluice_answer){.status = SLUICE_CORRUPT, .detail = detail});
-    }
-    return true;
+    for (size_t i = 0; i < answer->object_count; i++)
+        if (answer->objects[i].lost)
+            archive__note_unreadable(self, &answer->objects[i]);
 }
 
 static void send_page(struct archive_writer *self, const struct sluice_answer *answer, bool in_parts)
@@ -176,9 +164,9 @@ void archive__on_page(void *arg, const struct sluice_answer *answer)
     static const struct sluice_answer empty = {.status = SLUICE_OK};
     if (archive__skips_pool(self, answer->status))
         answer = &empty;
-    if (archive__over(self, answer) || (answer->gap_count > 0 && !archive__passes_gap(self, answer->gaps)) ||
-        !passes_lost(self, answer))
+    if (archive__over(self, answer) || (answer->gap_count > 0 && !archive__passes_gap(self, answer->gaps)))
         return;
+    note_lost_values(self, answer);
     bool in_parts = self->plan.sent > 0;
     for (size_t i = 0; i < answer->object_count; i++) {
         const struct sluice_object *object = &answer->objects[i];
@@ -255,7 +243,7 @@ void archive__ask_page(struct archive_writer *self)
                                          .values = true,
                                          .truncate = true,
                                          .deleted = true,
-                                         .gaps = plan->by_pool && plan->notes,
+                                         .gaps = plan->by_pool,
                                          .pool = plan->pool};
         struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from),
                                  .carries = plan->format_9,
@@ -290,8 +278,9 @@ static void on_parked(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     struct emit out = {0};
-    if (archive__over(self, answer) || !passes_lost(self, answer))
+    if (archive__over(self, answer))
         return;
+    note_lost_values(self, answer);
     archive__put_objects(self, answer, BACKUP_LAMBDAS, &out);
     archive__keep_cursor(self, answer, &out);
     if (answer->cursor == NULL && ++self->listed == sizeof(lambda_prefixes) / sizeof(lambda_prefixes[0])) {
@@ -557,6 +546,15 @@ static void ask_base(struct archive_writer *self)
     sluice_list(self->client, &list, on_base, self);
 }
 
+/* `sluice backup` tells by this whose folder it writes to. A restore that has not ended has made no successor yet. */
+static json_t *origin_of(json_t *state)
+{
+    const char *cause = "", *first = "", *current = "";
+    (void)json_unpack(state, "{s:s, s:{s:s, s:s}}", "cause", &cause, "restore", "first", &first, "current", &current);
+    return json_pack("{s:s, s:s*}", "cause", json_is_true(json_object_get(state, "recorded")) ? cause : "unrecorded",
+                     "restored_from", first[0] != '\0' && current[0] == '\0' ? first : NULL);
+}
+
 static void on_state(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
@@ -570,6 +568,7 @@ static void on_state(void *arg, const struct sluice_answer *answer)
     self->plan.history = archive_time(state, "history");
     self->plan.changed = archive_time(state, "changed");
     self->definitions = json_incref(json_object_get(state, "lambdas"));
+    self->origin = origin_of(state);
     json_decref(state);
     if (self->plan.by_pool) {
         archive__plan_pools(self);
@@ -652,7 +651,7 @@ struct archive_writer *archive_writer_create(const struct service_call *caller, 
     const char *error = archive__read_wanted(wanted, &self->plan, self->since, &cursor);
     ASSERT(error == NULL);
     if ((cursor[0] != '\0' && (self->cursor = strdup(cursor)) == NULL) ||
-        (wanted->inventory && (self->inventory = archive__create_inventory(caller, wanted)) == NULL)) {
+        (self->inventory = archive__create_inventory(caller, wanted)) == NULL) {
         free(self->cursor);
         free(self);
         return NULL;

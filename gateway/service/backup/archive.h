@@ -13,14 +13,10 @@ struct archive_wanted {
     bool history;       /* every version that is kept */
     const char *since;  /* the "next" of the backup before; NULL: none */
     const char *cursor; /* a mark of a stream that broke off; NULL: the beginning */
-    uint64_t format;    /* the latest format that the reader takes; 0: the other members say */
-    bool lambdas;       /* include lambdas, graphs and signing keys; the caller has checked for the admin role */
-    bool notes;         /* the reader takes NOTE blocks */
-    bool site;          /* include the versions that holds and open windows need */
-    bool pipelines;     /* with `site` and `lambdas`: include waiting events and origin tags */
-    bool mirrors;       /* include the credentials of mirrors; the caller has checked for the admin role */
-    bool inventory;     /* include what protocol/inventory.h describes */
-    bool tokens;        /* with the records of tokens; the caller has checked for the admin role */
+    /* The caller has checked for the admin role: */
+    bool lambdas; /* include lambdas with their waiting events, graphs and signing keys */
+    bool mirrors; /* include the definitions and credentials of mirrors */
+    bool tokens;  /* include the records of tokens */
 };
 /* NULL, or a static sentence that says what is wrong. */
 const char *archive_wanted_error(const struct archive_wanted *wanted);

@@ -21,7 +21,7 @@ enum phase {
     PHASE_PINNED, /* a pinned key's earlier versions, likewise */
 };
 
-/* See archive_site.c. All zero unless it is wanted. */
+/* See archive_site.c. All zero if the cluster's level is too low. */
 struct site_plan {
     bool wanted;
     uint64_t holds_epoch, holds; /* the backup covers the holds that were made up to this map; their number */
@@ -54,8 +54,7 @@ struct plan {
     uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
 
     bool by_pool;   /* see archive_pools.c; the other members here are for that */
-    bool notes;     /* the reader takes NOTE blocks */
-    bool format_9;  /* and KEYS blocks, and the orders of versions */
+    bool format_9;  /* the cluster's level allows KEYS blocks, and the orders of versions */
     bool past;      /* the request named the time */
     uint64_t since; /* the time of the backup before; 0: none */
     uint64_t gap;   /* the pool is known to lack versions up to this time */
@@ -95,6 +94,7 @@ struct archive_writer {
     struct sluice__pin *pin;
     uint32_t release_pool; /* the pools before it are released once the stream has `release_bytes` */
     uint64_t release_bytes;
+    json_t *origin;    /* how the store's history began */
     uint64_t lead_ns;  /* of the backup's time over the present */
     struct emit notes; /* blocks that precede the next part */
     json_t *key_lists; /* the current pool's prefixes whose keys are still to be listed; see archive_keys.c */
@@ -102,8 +102,8 @@ struct archive_writer {
     json_t *lost_keys; /* the pools that may lack keys altogether; NULL: that is not known */
 
     json_t *pins; /* not looked up yet, by key and commit timestamp; false: only parked events have the pin */
-    struct archive_waiting *waiting;     /* NULL: the backup does not record waiting events */
-    struct archive_inventory *inventory; /* NULL: it has none */
+    struct archive_waiting *waiting; /* NULL: the backup does not record waiting events */
+    struct archive_inventory *inventory;
 
     bool lambdas, remotes;
     bool preface; /* their files, parked events, state and wheels are being sent, between BEGIN and the first mark */

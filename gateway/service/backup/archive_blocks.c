@@ -151,6 +151,7 @@ static void put_content(const struct archive_writer *self, const char *pools, st
 {
     json_t *content = json_loads(pools, 0, NULL);
     bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
+    good = good && json_object_set(content, "origin", self->origin) == 0;
     good = good && separate_shared_pools(sluice__map(self->client), content);
     good = good && (self->lost_keys == NULL || json_object_set(content, "lost_keys", self->lost_keys) == 0);
     char *text = good && archive__describe_site(self, content) ? json_dumps(content, JSON_COMPACT) : NULL;
@@ -179,7 +180,7 @@ void archive__put_begin(struct archive_writer *self, const char *pools, struct e
     emit_u64(out, self->plan.cut);
     emit_text(out, "\",\"history\":\"");
     emit_u64(out, self->plan.history);
-    emit_text(out, self->plan.by_pool && self->plan.notes ? "\",\"notes\":true" : "\"");
+    emit_text(out, self->plan.by_pool ? "\",\"notes\":true" : "\"");
     emit_text(out, self->plan.format_9 ? ",\"" VANISHED_NOTED "\":true" : "");
     emit_text(out, ",\"content\":");
     put_content(self, pools, out);

@@ -1,5 +1,5 @@
-/* Collects the inventory of a backup with whole_site=true, one list after another, before the stream begins. The lists
- * come from the API's own operations, so they are those that the CLI gets over REST. */
+/* Collects the inventory of a backup, one list after another, before the stream begins. The lists come from the API's
+ * own operations. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -44,7 +44,7 @@ void archive__free_inventory(struct archive_inventory *self)
 
 bool archive__describe_inventory(const struct archive_inventory *self, json_t *content)
 {
-    return self == NULL || json_object_set(content, INVENTORY_MEMBER, self->document) == 0;
+    return json_object_set(content, INVENTORY_MEMBER, self->document) == 0;
 }
 
 /* Ends the current list with the outcome of reading it. */
@@ -136,9 +136,9 @@ static bool is_skipped(const struct archive_inventory *self)
 bool archive__ask_inventory(struct archive_writer *writer)
 {
     struct archive_inventory *self = writer->inventory;
-    while (self != NULL && self->list < INVENTORY_LISTS && is_skipped(self))
+    while (self->list < INVENTORY_LISTS && is_skipped(self))
         self->list++;
-    if (self == NULL || self->list == INVENTORY_LISTS)
+    if (self->list == INVENTORY_LISTS)
         return false;
     if (self->list == INVENTORY_TOKENS) {
         ask_tokens(writer, NULL);

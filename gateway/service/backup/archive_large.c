@@ -54,7 +54,7 @@ static void on_chunk(void *arg, const struct sluice_answer *answer)
     struct emit out = {0};
     struct backup_view view;
     size_t next;
-    if (sluice__value_lost(answer) && self->plan.notes && !self->given_up) {
+    if (sluice__value_lost(answer) && !self->given_up) {
         give_up_large(self);
         return;
     }

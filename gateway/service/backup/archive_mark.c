@@ -41,8 +41,8 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
         snprintf(sent, sizeof(sent), "s%llx.", (unsigned long long)plan->sent);
     char pools[48] = "";
     if (plan->by_pool)
-        snprintf(pools, sizeof(pools), "p%llx.%llx.%s%s", (unsigned long long)plan->since,
-                 (unsigned long long)plan->gap, plan->notes ? "n" : "", plan->past ? "t" : "");
+        snprintf(pools, sizeof(pools), "p%llx.%llx.n%s", (unsigned long long)plan->since, (unsigned long long)plan->gap,
+                 plan->past ? "t" : "");
     const uint64_t *const site[] = SITE_NUMBERS(plan->site);
     size_t size = 0;
     if (plan->format_9)
@@ -116,9 +116,8 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
         if (!take_number(&text, site[i]))
             return false;
     out->by_pool = take_letter(&text, 'p');
-    if (out->by_pool && !(take_number(&text, &out->since) && take_number(&text, &out->gap)))
+    if (out->by_pool && !(take_number(&text, &out->since) && take_number(&text, &out->gap) && take_letter(&text, 'n')))
         return false;
-    out->notes = take_letter(&text, 'n');
     out->past = take_letter(&text, 't');
     if (take_letter(&text, 's') && !take_number(&text, &out->sent))
         return false;
@@ -146,23 +145,13 @@ static bool read_mark(const char *text, struct plan *out, const char **cursor)
 const char *archive__read_wanted(const struct archive_wanted *wanted, struct plan *plan,
                                  char since[BACKUP_ID_TEXT_BYTES], const char **cursor)
 {
-    *plan =
-        (struct plan){.at = wanted->at_ns, .notes = wanted->notes, .ranges = wanted->history || wanted->since != NULL};
+    *plan = (struct plan){.at = wanted->at_ns, .ranges = wanted->history || wanted->since != NULL};
     *cursor = "";
     since[0] = '\0';
-    plan->format_9 = wanted->format >= BACKUP_VERSION_KEYS;
-    plan->site.wanted = wanted->site;
-    plan->site.tags_from = wanted->pipelines;
-    if (wanted->pipelines && !(wanted->site && wanted->lambdas))
-        return "pipelines=true needs site=true and lambdas=true";
-    if (wanted->tokens && !wanted->inventory)
-        return "tokens=true needs whole_site=true";
-    if (wanted->site && !wanted->notes)
-        return "site=true needs notes=true";
+    plan->format_9 = plan->site.wanted = true; /* until the cluster's level is known */
+    plan->site.tags_from = wanted->lambdas;
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))
         return "since must be the \"next\" that the last backup's manifest has";
-    if (wanted->since != NULL && wanted->history)
-        return "since and history exclude each other: an incremental backup has all versions";
     if (wanted->since != NULL && plan->at != 0 && plan->at <= plan->after)
         return "the time to back up is not later than that of the previous backup";
     if (wanted->cursor != NULL && !read_mark(wanted->cursor, plan, cursor))

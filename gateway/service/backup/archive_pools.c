@@ -1,6 +1,5 @@
 /* The backup of a cluster that has ranges with gaps. It pins its time, and then reads one pool after another, each with
- * all that it retains. A NOTE block says what a pool lacks. For a reader that takes no notes, such a backup fails
- * instead, unless `cut_ns` says it all. */
+ * all that it retains. A NOTE block says what a pool lacks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -55,7 +54,7 @@ static void probe(struct archive_writer *self, uint32_t pool, sluice_done done)
 /* A purge ends a chain, so that a restore of the latest backup cannot bring the key back. */
 static bool ends_chain(struct archive_writer *self, const struct sluice_gap *gap)
 {
-    if (self->plan.notes && gap->cause != SLUICE_GAP_PURGE)
+    if (gap->cause != SLUICE_GAP_PURGE)
         return false;
     refuse(self, gap, "since the previous backup; make a full backup");
     return true;
@@ -100,10 +99,6 @@ static void on_gaps(void *arg, const struct sluice_answer *answer)
     for (const struct sluice_gap *gap = answer->gaps; gap != NULL && gap < answer->gaps + answer->gap_count; gap++) {
         if (plan->since != 0 && ends_chain(self, gap))
             return;
-        if (!plan->notes && lacks_state(plan, gap)) {
-            refuse(self, gap, "up to that time; back up the present");
-            return;
-        }
         if (plan->since == 0)
             plan->cut = MAX(plan->cut, MIN(gap->until_ns, plan->at));
     }
@@ -148,12 +143,8 @@ static void on_pinned(void *arg, const struct sluice_answer *answer)
         self->lead_ns = MAX(self->lead_ns * 2, LEAD_FIRST_NS);
         sluice__pin_advance(self->pin, 0);
         ask_time(self, 0, on_time);
-    } else if (self->plan.notes || self->plan.ranges) {
+    } else {
         ask_time(self, self->plan.at, archive__on_time);
-    } else { /* a stream cannot report an error */
-        const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
-        self->asking = true;
-        sluice_backup_list(self->client, &list, archive__on_time, self);
     }
 }
 
@@ -244,7 +235,7 @@ bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
         return true;
     }
     /* After a loss of memory, the held versions that were sent would pass for the latest. */
-    if (!plan->notes || (!plan->past && (status == SLUICE_GONE || plan->site.hold != 0)))
+    if (!plan->past && (status == SLUICE_GONE || plan->site.hold != 0))
         return false;
     const struct sluice_gap gap = {.pool = sluice__pool_prefix(self->client, plan->pool), .until_ns = plan->at};
     if (plan->gap == 0)
@@ -273,8 +264,7 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
         return true;
     /* Without the pin, a delete may be missing. A mark within a page counts versions that may have gone. */
     const bool sound = lost || (overtaken ? !gap->unheld : plan->past || !lacks_state(plan, gap));
-    if (!sound || plan->sent > 0 || gap->cause == SLUICE_GAP_PURGE ||
-        (!plan->notes && (overtaken || lacks_state(plan, gap)))) {
+    if (!sound || plan->sent > 0 || gap->cause == SLUICE_GAP_PURGE) {
         refuse(self, gap, "during the backup; start it again");
         return false;
     }
@@ -283,7 +273,7 @@ bool archive__passes_gap(struct archive_writer *self, const struct sluice_gap *g
         archive__note_unheld(self, gap->until_ns);
     if (lacks_state(plan, gap))
         note_lacking(self, gap);
-    else if (plan->notes)
+    else
         archive__note_gap(self, gap, overtaken ? "overtaken" : "gap");
     return true;
 }

@@ -1,4 +1,4 @@
-/* What a backup with site=true has beyond the latest versions: those that holds keep, and those of open windows.
+/* What a backup has beyond the latest versions: those that holds keep, and those of open windows.
  *
  * A history gets both from its ranges. In a cut, a pool begins with one listing for each hold. A pool with open windows
  * is cut before the earliest of them, and its history follows. Likewise, the pools that waiting events may read are cut

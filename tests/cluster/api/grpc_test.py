@@ -298,7 +298,7 @@ def test_a_backup_comes_back_into_an_empty_store():
             other.store.Restore(iter(later), timeout=60)
 
 
-@pytest.mark.parametrize("options", [{}, {"history": True}, {"history": True, "whole_site": True}], ids="-".join)
+@pytest.mark.parametrize("options", [{}, {"no_history": True}], ids="-".join)
 def test_a_restore_keeps_the_gap_of_a_key_that_retention_removed(options):
     with Empty(nodes=1, sluiced_options=("--history-ms-min", "200")) as source, Empty(nodes=1) as target:
         each, other = (Client(f"127.0.0.1:{cluster.grpc_port}") for cluster in (source, target))

@@ -103,7 +103,7 @@ def test_a_store_that_is_slow_for_a_while_ends_no_backup():
         assert "there is no backup: the store sent nothing for" in words and "--timeout" in words, words
         goes_on = threading.Timer(7, node.kill, (signal.SIGCONT,))
         goes_on.start()
-        made = json.loads(cluster.cli("backup", folder, "--json", text=False).stdout)
+        made = json.loads(cluster.cli("backup", "--no-history", folder, "--json", text=False).stdout)
         goes_on.join()
         assert int(made["versions"]) == 4 and int(made["bytes"]) > 60 << 20, made
         cluster.cli("backup", "--verify", folder)
@@ -117,7 +117,7 @@ def test_a_cut_comes_back_through_a_pipe_and_what_was_before_it_is_gone():
         policies = {"fast": {"kind": "volatile", "shards": 2}, "slow": {"affinity": "^slow/[^/]*", "retention": {"age": "30d"}, "lateness": 5, "deltas": {"codecs": ["merge"], "chain": 7}}}
         for prefix, wanted in policies.items():
             assert source.http().call("PUT", f"/v1/pools/{prefix}", json.dumps(wanted).encode(), Content_Type="application/json").status == 200
-        cut = source.cli("backup", "-", text=False).stdout
+        cut = source.cli("backup", "--no-history", "-", text=False).stdout
         source.http().put("k8", b"later")
         at = source.http().call("GET", "/v1/objects?limit=1").json["at_ns"]
         broken = target.cli("restore", "-", status=FAILURE, input=cut[:-30]).stderr
@@ -159,7 +159,7 @@ def test_what_one_pool_drops_takes_no_history_from_the_others():
 
 
 def test_an_increment_replaces_a_pool_that_lost_its_memory():
-    """Its versions begin anew, so a reader that cannot replace a pool gets no increment."""
+    """Its versions begin anew."""
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=1) as cluster:
         http = cluster.http()
         assert http.call("PUT", "/v1/pools/fast", b'{"kind":"volatile","shards":1}', Content_Type="application/json").status == 200
@@ -171,7 +171,7 @@ def test_an_increment_replaces_a_pool_that_lost_its_memory():
         lost = cluster.http().get("fast/key", f"?at={before}")
         assert lost.status == 410 and lost.json["code"] == "epoch_lost", lost.body
         since = json.loads(files_of(folder)[0].with_suffix(".json").read_text())["next"]
-        assert cluster.http().call("GET", f"/v1/backup?since={since}").status == 410
+        assert b'"replaced"' in cluster.http().call("GET", f"/v1/backup?since={since}").body
         cluster.cli("backup", "--since", folder, folder)
         cluster.cli("backup", "--verify", folder)
 

@@ -30,6 +30,8 @@ bool mirrors_submit(struct mirrors *self, struct mirror_task *task)
 {
     (void)self;
     task->answer = (struct sluice_answer){.status = SLUICE_NOT_FOUND, .detail = "there is no mirror"};
+    if (task->operation == MIRROR_GET && json_object_get(task->arguments, "name") == NULL)
+        task->answer = (struct sluice_answer){.status = SLUICE_OK, .detail = "", .json = "{\"mirrors\":[]}"};
     task->done(task);
     return true;
 }

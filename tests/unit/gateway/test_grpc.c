@@ -547,7 +547,6 @@ Test(grpc, a_backup_is_taken_back_in_parts_of_any_size, .init = start, .fini = e
     Sluice__V1__BackupRequest request = SLUICE__V1__BACKUP_REQUEST__INIT;
     struct bytes whole = {0};
     fill();
-    request.history = 1;
     cr_assert_eq(backup(&request, &whole), OK);
     cr_assert_gt(whole.size, 2500 * 3000);
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -561,10 +560,11 @@ Test(grpc, a_backup_is_taken_back_in_parts_of_any_size, .init = start, .fini = e
 
 Test(grpc, a_damaged_or_broken_backup_is_taken_up_to_there_and_refused, .init = start, .fini = end)
 {
-    const Sluice__V1__BackupRequest request = SLUICE__V1__BACKUP_REQUEST__INIT;
+    Sluice__V1__BackupRequest request = SLUICE__V1__BACKUP_REQUEST__INIT;
     struct grpc_result result;
     struct bytes whole = {0};
     fill();
+    request.no_history = 1;
     cr_assert_eq(backup(&request, &whole), OK);
     uint64_t before = fake_restored();
     cr_assert_eq(restore(&whole, whole.size - 1, 1 << 20, &result), INVALID_ARGUMENT);

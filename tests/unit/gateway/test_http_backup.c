@@ -59,8 +59,8 @@ Test(http_backup, a_stream_that_broke_goes_on_from_its_mark)
 {
     struct answer answer;
     char mark[2048] = "", target[4096];
-    http_call(&server, "GET", "/v1/backup", NULL, NULL, 0, &answer);
-    cr_assert_eq(answer.status, 200);
+    http_call(&server, "GET", "/v1/backup?history=false", NULL, NULL, 0, &answer);
+    cr_assert_eq(answer.status, 200, "%s", answer.body);
     cr_assert_eq(read_blocks(&answer, 0, mark, NULL), 2000);
     answer_free(&answer);
     cr_assert_neq(mark[0], '\0');
@@ -75,7 +75,7 @@ Test(http_backup, a_stream_can_be_had_again_before_its_first_versions)
 {
     struct answer answer;
     char target[4096];
-    http_call(&server, "GET", "/v1/backup", NULL, NULL, 0, &answer);
+    http_call(&server, "GET", "/v1/backup?history=false", NULL, NULL, 0, &answer);
     const struct backup_block *begin = (const struct backup_block *)(const void *)answer.body;
     const uint8_t *next = (const uint8_t *)(begin + 1) + begin->body_size;
     struct backup_block mark;
@@ -93,7 +93,7 @@ Test(http_backup, a_history_has_all_versions_and_its_blocks_are_taken_back_once_
 {
     struct answer answer;
     struct bytes block = {0};
-    http_call(&server, "GET", "/v1/backup?history=true", NULL, NULL, 0, &answer);
+    http_call(&server, "GET", "/v1/backup", NULL, NULL, 0, &answer);
     cr_assert_eq(read_blocks(&answer, 0, NULL, &block), 2500);
     answer_free(&answer);
     uint64_t before = fake_restored();

@@ -300,11 +300,11 @@ def test_delegation_does_not_multiply_the_limit_and_the_root_pools_policy_spares
 
 
 @pytest.mark.deep
-def test_a_restore_revives_no_token_and_removes_none(tmp_path):
+def test_a_backup_without_tokens_revives_no_token_and_removes_none(tmp_path):
     with Empty(nodes=1) as source, secured(source) as old, Empty(nodes=1) as target, secured(target) as new:
         revoked = old.root.create("read")
         old.root.put("a/b")
-        old.root.cli("backup", "--history", tmp_path)
+        old.root.cli("backup", "--no-tokens", tmp_path)
         old.root.revoke(revoked)
         assert not any(revoked.id.encode() in path.read_bytes() for path in tmp_path.iterdir())
 

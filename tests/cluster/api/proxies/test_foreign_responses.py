@@ -114,7 +114,7 @@ def test_a_current_gateway_needs_no_probe(bare):
     assert not [each for each in bare.requests() if "OPTIONS" in each]
 
 
-def test_a_released_gateway_is_recognized(release, tmp_path):
+def test_a_released_gateway_is_recognized(release):
     old = Cluster(nodes=1)
     for process, program in (old.nodes[1], "sluiced"), (old.gateway, "sluice-gateway"):
         process.command[0] = str(release.build / program)
@@ -126,7 +126,6 @@ def test_a_released_gateway_is_recognized(release, tmp_path):
         assert "still version 1" in old.cli("get", "k", "--since", 1).stderr
         old.cli("get", "none", status=3)
         old.cli("watch", "k", "--from", "-1m", "-n", 1)
-        old.cli("backup", tmp_path / "backup")
         old.cli("pool", "put", "bell", "--kind", "trigger", "--shards", 1)
         old.cli("put", "bell/door", input="ring")
         refused = release.level < 5

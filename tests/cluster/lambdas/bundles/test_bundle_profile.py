@@ -52,7 +52,7 @@ def test_a_stored_bundle_keeps_its_limits(released_5, tmp_path):
         assert status(mixed, "old")["profile"] == "standard"
         assert upload(mixed, "old", PACKAGE) == upload(mixed, "new", PACKAGE) == "model"
         works(mixed, "lambda", "rollback", "old")
-        works(mixed, "backup", tmp_path / "backups")
+        mixed.cli("backup", tmp_path / "backups", build=released_5)
     with Empty(nodes=1) as target:
         works(target, "restore", tmp_path / "backups")
         assert [status(target, name)["profile"] for name in ("old", "new")] == ["standard", "model"]

@@ -346,7 +346,7 @@ def test_a_restored_stage_of_a_graph_still_waits(tmp_path):
         vertex = {"name": "v", "prefix": f"{site.name}/cams/", "lambda": "join", "wait_for": [site.sensors], "config": {"name": site.name, "out": "out"}}
         (tmp_path / "g.json").write_text(json.dumps({"vertices": [vertex], "edges": []}))
         cluster.cli("graph", "apply", tmp_path / "g.json")
-        cluster.cli("backup", tmp_path / "backup")
+        cluster.cli("backup", "--no-history", tmp_path / "backup")
     with Empty(nodes=1) as cluster:
         cluster.cli("restore", tmp_path / "backup")
         site.cluster, site.client = cluster, cluster.http()

@@ -89,7 +89,7 @@ def test_a_restored_event_waits_for_the_rest_of_its_join(tmp_path):
         at = farm.now() + S
         farm.write("weights/scale", 1, at)
         farm.write("cams/gate", 1, at)
-        cluster.cli("backup", tmp_path / "backup")
+        cluster.cli("backup", "--no-history", tmp_path / "backup")
     with Empty(nodes=1) as cluster:
         cluster.cli("restore", tmp_path / "backup")
         farm.cluster, farm.client = cluster, cluster.http()

@@ -151,7 +151,7 @@ def disable(cluster: Cluster, name: str) -> None:
     wait_status(cluster, name, lambda now: not now["cursors"])
 
 
-@pytest.mark.parametrize("options", [(), pytest.param(("--history",), marks=pytest.mark.long)], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), pytest.param((), marks=pytest.mark.long)], ids=["cut", "history"])
 def test_restored_results_keep_their_origins_also_through_a_second_backup(tmp_path: Path, options: tuple[str, ...]) -> None:
     """No result has an event time. After the restores, `a` gets a replay, `b` a waiting backdated row, and `c` an import."""
     broken, gate = tmp_path / "broken", tmp_path / "broken.gate"
@@ -228,7 +228,7 @@ def full(event, context):
 """
 
 
-@pytest.mark.parametrize(("labels", "options"), [({f"n{n}": "" for n in range(32)}, ()), ({"n": "x" * 1021}, ("--history",))], ids=["count", "bytes"])
+@pytest.mark.parametrize(("labels", "options"), [({f"n{n}": "" for n in range(32)}, ("--no-history",)), ({"n": "x" * 1021}, ())], ids=["count", "bytes"])
 def test_a_result_with_full_labels_keeps_its_origin(tmp_path: Path, labels: dict[str, str], options: tuple[str, ...]) -> None:
     """Both results were committed after the events that follow the restore: `a` gets an older one, and `c` a newer one."""
     broken = tmp_path / "broken"

@@ -111,7 +111,7 @@ def test_puts_batches_bulk_writes_lambdas_and_restores_free_their_bytes(tmp_path
     with Cluster(nodes=1, sluiced_options=OPTIONS) as cluster, Empty(nodes=1, sluiced_options=OPTIONS) as restored:
         make_pools(cluster, retention={"count": 1})
         frames, results = write(cluster, ("put", "batch", "bulk", "lambda"))
-        cluster.cli("backup", tmp_path / "backup")
+        cluster.cli("backup", "--no-history", tmp_path / "backup")
         restored.cli("restore", tmp_path / "backup")
         for each in (cluster, restored):
             expire(each, frames)
@@ -127,7 +127,7 @@ def test_purged_values_leave_their_batches_and_a_backup_has_the_others(tmp_path)
         assert all(cluster.http().call("POST", f"/v1/purge/{key}").status == 200 for key in frames)
         await_freed(cluster, results)
         restart(cluster)
-        cluster.cli("backup", tmp_path / "backup")
+        cluster.cli("backup", "--no-history", tmp_path / "backup")
         restored.cli("restore", tmp_path / "backup")
         await_values(restored, results)
 

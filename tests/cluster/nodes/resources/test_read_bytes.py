@@ -142,7 +142,7 @@ def check_readers(cluster, tmp_path, restored=False):
         return []
 
     def back_up():
-        cluster.cli("backup", tmp_path / "latest")
+        cluster.cli("backup", "--no-history", tmp_path / "latest")
         return latest
 
     latest = [*{each.key: each for each in everything}.values()]

@@ -50,7 +50,7 @@ def source(cluster, tmp_path):
 def test_a_backup_passes_newer_keys(source, tmp_path):
     cluster, cut = source
     began = time.monotonic()
-    cluster.cli("backup", "--at", cut, "--timeout", "3s", tmp_path / "backup")
+    cluster.cli("backup", "--no-history", "--at", cut, "--timeout", "3s", tmp_path / "backup")
     assert time.monotonic() - began > 3, "the disk is too fast for this test"
     with Empty(nodes=1) as target:
         target.cli("restore", tmp_path / "backup")

@@ -83,7 +83,7 @@ def test_a_chain_of_backups_continues_across_the_upgrade(release, tmp_path):
     with Mixed(release.build, BUILD, nodes=1) as source:
         source.wait_level(release.level)
         populate(source)
-        source.cli("backup", "--history", tmp_path, "--timeout=30", build=release.build)
+        source.cli("backup", tmp_path, "--timeout=30")
         source.replace(1, BUILD / "sluiced", LEVEL)
         source.wait_level(LEVEL)
         ok(source.http().put("notes", b"after the upgrade"))

@@ -270,7 +270,7 @@ def seen(event, context):
         client.delete("closed")
         client.withdraw("closed", minute(1))
         source.cli("backup", "--history", tmp_path / "history")
-        source.cli("backup", tmp_path / "state")
+        source.cli("backup", "--no-history", tmp_path / "state")
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "history", "--no-lambdas")
         assert readings(restored, "farm/a") == exported(restored, "farm/") == [1, 22]

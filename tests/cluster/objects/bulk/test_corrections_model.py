@@ -271,8 +271,8 @@ def test_a_range_of_a_trimmed_import_is_readable_exactly_if_it_is_whole(run):
 
 @pytest.mark.parametrize(("remain", "options"), [pytest.param(True, ["--history"], marks=pytest.mark.deep),
                                                  pytest.param(False, ["--history"], marks=pytest.mark.long),
-                                                 pytest.param(True, [], marks=pytest.mark.long),
-                                                 pytest.param(False, [], marks=pytest.mark.long)])
+                                                 pytest.param(True, ["--no-history"], marks=pytest.mark.long),
+                                                 pytest.param(False, ["--no-history"], marks=pytest.mark.long)])
 def test_a_backup_or_a_mirror_at_a_withdrawal_has_no_withdrawn_value(run, remain, options, tmp_path):
     mirror(run.cluster, "copy")
     for kind in "live", "import", "replace", "live":
@@ -294,7 +294,7 @@ def test_a_backup_or_a_mirror_at_a_withdrawal_has_no_withdrawn_value(run, remain
     run.cluster.cli("backup", "--since", tmp_path / "chain", tmp_path / "chain")
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "chain")
-        expected = by_time(run.model.rows).value.tolist()[0 if options else -2:]
+        expected = by_time(run.model.rows).value.tolist()[-2 if "--no-history" in options else 0:]
         assert sorted(json.loads(line)["value"] for line in restored.cli("export", KEY, "--json").stdout.splitlines()) == sorted(expected)
 
 
@@ -311,7 +311,7 @@ def test_a_hold_at_a_withdrawal_keeps_the_remaining_reading(run, kind, tmp_path)
     limit(run.cluster, "set", "farm", 1)
     await_retention(run, "farm")
     assert value_of(run.cluster, KEY, f"?at={cut}") == 2
-    for name, options in ("state", []), ("history", ["--history"]):
+    for name, options in ("state", ["--no-history"]), ("history", []):
         run.cluster.cli("backup", *options, tmp_path / name)
         with Empty(nodes=1) as restored:
             restored.cli("restore", tmp_path / name)
@@ -340,7 +340,7 @@ def test_the_remaining_reading_needs_no_reinstatement(run, kind, tmp_path):
             number = client.put("farm/probe", 0).version - 1
             site.wait_for(lambda number=number: site.http().get("farm/probe", f"?version={number}").status == 410, 90, "nothing is removed")
             assert value_of(site, KEY, f"?at={held}") == 2
-        site.cli("backup", *["--history"] * (kind == "persistent"), tmp_path / "held")
+        site.cli("backup", *["--no-history"] * (kind != "persistent"), tmp_path / "held")
     with Empty(nodes=1) as site:
         site.cli("restore", tmp_path / "held")
         assert [value_of(site, KEY, query) for query in (f"?at={held}", "")] == [2, 5]

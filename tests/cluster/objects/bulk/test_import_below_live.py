@@ -252,7 +252,7 @@ def echo(event, context):
         assert_readings(target, "site/a", values, 900)
         assert target.http().get("site/a", f"?clock=source&at={middle}").body == b"900"
         source.cli("backup", "--history", tmp_path / "history")
-        source.cli("backup", "--at", middle, tmp_path / "middle")
+        source.cli("backup", "--no-history", "--at", middle, tmp_path / "middle")
         put_live(client, "farm/a", [901])
         source.wait_for(lambda: source.http().get("echo/a").body == b"901", 90, "the lambda lags")
         echoes = [(int(each.value), each.labels) for each in client.history("echo/a") if "sluice/restated" not in each.labels]

@@ -87,7 +87,7 @@ def test_a_hold_within_an_import_keeps_the_current_value(tmp_path, kind, count):
         wait_for_version(store, "farm/a", 1, 410)
         assert client.get("farm/a", at=middle).value == b"900"
         assert [each.version for each in client.list("farm/", at=middle)] == [2]
-        for name, options in {"cut": (), "history": ("--history",)}.items() if kind == "persistent" else ():
+        for name, options in {"cut": ("--no-history",), "history": ()}.items() if kind == "persistent" else ():
             store.cli("backup", *options, tmp_path / name)
             with Empty(nodes=1) as restored:
                 restored.cli("restore", tmp_path / name)
@@ -116,11 +116,11 @@ def test_a_restore_that_ends_within_an_import_keeps_the_current_value_and_can_co
 
 @pytest.mark.long
 @pytest.mark.parametrize("held", [False, True], ids=["incremental", "held"])
-def test_a_backup_without_the_option_site_keeps_the_current_value(tmp_path, released_4, held):
+def test_a_backup_keeps_the_current_value_above_an_import(tmp_path, held):
     with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client, Empty(nodes=1) as target:
         make_pool(store, "farm", shards=1)
         if not held:
-            store.cli("backup", "--history", tmp_path, build=released_4)
+            store.cli("backup", tmp_path)
         import_below(client, "farm/a", 9)
         client.put_many(past("farm/a", [9]))
         if held:
@@ -128,9 +128,9 @@ def test_a_backup_without_the_option_site_keeps_the_current_value(tmp_path, rele
             store.cli("hold", "put", "middle", "--at", middle)
             keep(store, 2)
             wait_for_version(store, "farm/a", 9, 410)
-            (tmp_path / "held").write_bytes(store.http().call("GET", f"/v1/backup?history=true&notes=true&at={middle}").body)
+            (tmp_path / "held").write_bytes(store.http().call("GET", f"/v1/backup?at={middle}").body)
         else:
-            store.cli("backup", "--since", tmp_path, tmp_path, build=released_4)
+            store.cli("backup", "--since", tmp_path, tmp_path)
         target.cli("restore", tmp_path / "held" if held else tmp_path)
         assert target.http().get("farm/a").body == b"900"
         assert exported(target, "farm/a") == ([900] if held else [899, 900, *range(10)])

@@ -116,10 +116,10 @@ def test_a_purge_survives_a_crash_and_no_new_backup_has_the_value(new_store, tmp
         store.nodes[1].kill(signal.SIGKILL)
         store.nodes[1].start()
         store.wait_for(lambda: store.http().get("secret", "?version=1").status == 410, 30, "the purge is forgotten")
-        for name, options in (("full", ()), ("history", ("--history",)), ("then", ("--at", then))):
+        for name, options in (("full", ("--no-history",)), ("history", ()), ("then", ("--no-history", "--at", then))):
             data = backup(name, *options)
             assert SECRET not in data and b"second" in data, name
-        backup("both", "--history", "--at", then, status=3)
+        backup("both", "--at", then, status=3)
         backup("before", "--since", tmp_path / "before", status=3)
         http.put("secret", b"again")
         backup("history", "--since", tmp_path / "history")

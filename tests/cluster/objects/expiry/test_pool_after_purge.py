@@ -17,13 +17,13 @@ def test_a_pool_takes_the_place_of_purged_keys(tmp_path):
         etag = site.ask("PUT", "objects/cams/gate", b"the prefix is open again").headers["ETag"]
         for key in ("gate", "yard"):
             site.cli("purge", f"cams/{key}")
-        site.cli("backup", tmp_path / "before")
+        site.cli("backup", "--no-history", tmp_path / "before")
         site.cli("pool", "put", "cams", "--shards", 1)
 
         times = [site.put("cams/gate", b"%d" % number) for number in range(3)]
         assert site.ask("PUT", "objects/cams/gate", b"stale", If_Match=etag).status == 412
         assert "full" in site.cli("backup", "--since", tmp_path / "before", tmp_path / "increment", status=FAILURE).stderr
-        site.cli("backup", tmp_path / "cut")
+        site.cli("backup", "--no-history", tmp_path / "cut")
         present.cli("restore", tmp_path / "cut")
         assert present.values("cams/") == site.values("cams/") != {}
         assert present.ask("GET", "objects/cams/yard").code == "not_found"

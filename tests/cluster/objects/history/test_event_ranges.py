@@ -89,7 +89,7 @@ def test_a_restored_history_has_the_same_ranges(site, tmp_path):
 
 @pytest.mark.deep
 def test_the_export_of_a_key_has_the_version_of_a_restored_cut(site, tmp_path):
-    site.cli("backup", tmp_path / "backup")
+    site.cli("backup", "--no-history", tmp_path / "backup")
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "backup")
         assert exported(restored, "plain/live", "--from", "-1d") == [-2]

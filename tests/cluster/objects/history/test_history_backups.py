@@ -50,7 +50,7 @@ def test_a_chain_that_replaces_the_root_pool_needs_an_empty_store(tmp_path):
     with hasty() as source, Site() as early, Site() as empty:
         source.ok("PUT", "pools/%2F", {"retention": {"count": 1}})
         source.put("old", b"x")
-        source.cli("backup", tmp_path)
+        source.cli("backup", "--no-history", tmp_path)
         source.delete("old")
         source.put("new", b"x")
         wait_until_forgotten(source, "old")
@@ -83,7 +83,7 @@ def test_a_store_restored_from_a_cut_passes_on_all_its_versions(tmp_path):
         pool(first, "farm", shards=2, affinity="farm/([0-9])/.*")
         for group in 7, 2, 5, 7:
             first.ok("POST", "batch", {"operations": [{"op": "put", "key": f"farm/{group}/{n}", "data": "eA=="} for n in range(400)]})
-        first.cli("backup", tmp_path / "cut")
+        first.cli("backup", "--no-history", tmp_path / "cut")
         first.put("farm/7/0", b"incremental")
         first.cli("backup", "--since", tmp_path / "cut", tmp_path / "cut")
         second.cli("restore", tmp_path / "cut")
@@ -144,26 +144,26 @@ def test_idle_lambdas_commit_nothing_while_a_backup_holds_retention(tmp_path):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
-def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(options):
+@pytest.mark.parametrize("whole", [False, True], ids=["cut", "history"])
+def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(whole):
     with hasty("--volatile-bytes", "200MB") as source, Site() as target:
         pool(source, "video", kind="volatile")
-        keys = [f"video/{number}" for number in range(3 if options else 30)]
-        for number in range(66 if options else 30):  # a stalled backup can have read two pages of 8 MiB, and 36 MiB in sockets
+        keys = [f"video/{number}" for number in range(3 if whole else 30)]
+        for number in range(66 if whole else 30):  # a stalled backup can have read two pages of 8 MiB, and 36 MiB in sockets
             source.put(keys[number % len(keys)], FRAME)
         for key in keys:
-            source.put(key, b"last" if options else b"last" + FRAME)
+            source.put(key, b"last" if whole else b"last" + FRAME)
         before = source.values("video/")
-        with stalled_backup(source, *options) as backup:
+        with stalled_backup(source, *["--no-history"] * (not whole)) as backup:
             after = source.put(keys[-1], b"x")
             wait_for(lambda: source.put(keys[-1], FRAME) and source.ask("GET", f"objects/{keys[-1]}?at={after}").status == 410, what="nothing is dropped")
             stream = backup.stdout.read()
-            assert (backup.wait(), b"could not hold" in backup.stderr.read()) == (0, bool(options))
+            assert (backup.wait(), b"could not hold" in backup.stderr.read()) == (0, whole)
         for _ in range(2):
             target.cli("restore", "-", input=stream)
         assert target.values("video/") == before
         assert all(base64.b64decode(value).startswith(b"last") for _, _, value in history(target, keys[0]))
-        if options:  # the same into a persistent pool, across a restart, and on into the next backup
+        if whole:  # the same into a persistent pool, across a restart, and on into the next backup
             with Site() as stored, Site() as last:
                 pool(stored, "video")
                 stored.cli("restore", "-", input=stream)
@@ -180,7 +180,7 @@ def test_a_shard_that_loses_its_memory_during_a_backup_costs_no_other_shard():
         for number in range(30):
             source.put(f"video/{number}", FRAME)
             source.put(f"live/{number}", b"x")
-        with stalled_backup(source) as backup:
+        with stalled_backup(source, "--no-history") as backup:
             restart(source)
             left = source.values("live/")
             stream = backup.stdout.read()
@@ -194,7 +194,7 @@ def test_finished_and_refused_backups_leave_room_for_holds(tmp_path):
     with Site() as site:
         pool(site, "cam", retention={"count": 1})
         site.put("cam/gate", b"x")
-        since = json.loads(site.cli("backup", "--json", tmp_path).stdout)["next"]
+        since = json.loads(site.cli("backup", "--no-history", "--json", tmp_path).stdout)["next"]
         site.cli("purge", "cam/gate")
         for _ in range(65):
             assert [site.ask("GET", f"backup?{query}").status for query in ("history=true", f"since={since}")] == [200, 410]

@@ -35,4 +35,4 @@ def test_a_corrupt_value_costs_only_itself(tmp_path, size):
             with pytest.warns(RuntimeWarning, match="version 2 of farm/k"), sluice.Client(source.url) as client, client.watch("farm/k", start=start) as watch:
                 assert [watch.poll(90).value for _ in times] == [b"first", None, b"third"]
             assert [each.get("lost") for each in watched(source, "farm/k", start, 3, "--data")[0]] == [None, True, None]
-            assert json.loads(source.cli("backup", "--json", "--at", times[1], tmp_path, status=1).stdout)["unreadable"] == "1"
+            assert json.loads(source.cli("backup", "--no-history", "--json", "--at", times[1], tmp_path, status=1).stdout)["unreadable"] == "1"

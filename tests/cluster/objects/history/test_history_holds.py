@@ -5,7 +5,7 @@ import random
 import struct
 
 import pytest
-from history_kit import hasty, history, pool, restart, retained, stalled_backup, use_programs, wait_until_forgotten, wait_until_trimmed
+from history_kit import hasty, history, pool, restart, retained, stalled_backup, wait_until_forgotten, wait_until_trimmed
 from mirror_sites import Site
 from waiting import wait_for
 
@@ -63,7 +63,7 @@ def stream(site, *options):
     return site.cli("backup", *options, "-", text=False).stdout
 
 
-@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
 def test_holds_come_back_with_their_versions(source, options):
     backup = stream(source, *options)
     with hasty() as target:
@@ -72,12 +72,12 @@ def test_holds_come_back_with_their_versions(source, options):
         assert target.ok("GET", "holds") == source.ok("GET", "holds")
         check(target, source.holds, source.written)
         assert all(target.values("", at) == source.values("", at) for at in (*source.holds, None))
-        wait_for(lambda: not options or retained(target, KEYS) == retained(source, KEYS))
+        wait_for(lambda: "--no-history" in options or retained(target, KEYS) == retained(source, KEYS))
         assert "a hold keeps" in target.cli("purge", "three/busy", status=range(1, 9)).stderr
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
 def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(source, options):
     with hasty() as target:
         pool(target, "live", retention={"count": 50})
@@ -88,7 +88,7 @@ def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(sou
         wait_until_trimmed(target, {"last/busy": 1, "three/busy": 3, "three/quiet": 3})
         restart(target)
         check(target, source.holds, written)
-        for again in (), ("--history",):
+        for again in ("--no-history",), ():
             with Site() as third:
                 third.cli("restore", "-", input=stream(target, *again))
                 check(third, source.holds, written)
@@ -100,15 +100,12 @@ def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(sou
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("release", ["a977242", "67483e2b"], indirect=True)
-def test_holds_that_are_left_out_are_listed(source, release):
-    with Site() as target, use_programs(Site(), release.build) as old:
+def test_holds_that_are_left_out_are_listed(source):
+    with Site() as target:
         assert "the hold hold0: --no-holds" in target.cli("restore", "--no-holds", "-", input=stream(source, "--history")).stderr
         assert retained(target, KEYS) == retained(source, KEYS)
-        assert "the hold hold1: it needs cluster level 5" in old.cli("restore", "-", input=stream(source)).stderr
-        for site in target, old:
-            assert site.ok("GET", "holds")["holds"] == []
-            check(site, [], source.written)
+        assert target.ok("GET", "holds")["holds"] == []
+        check(target, [], source.written)
 
 
 def test_a_backup_with_holds_resumes_from_every_mark(source):
@@ -118,7 +115,7 @@ def test_a_backup_with_holds_resumes_from_every_mark(source):
             (kind,), (size,) = struct.unpack_from("<H", rest, 6), struct.unpack_from("<I", rest, 32)
             yield kind, rest[64:64 + size]
             rest = rest[64 + size:]
-    whole, mark = list(blocks("notes=true&site=true")), 3
+    whole, mark = list(blocks("history=false")), 3
     for index, (kind, body) in enumerate(whole):
         if kind == mark:
             assert [each for each in blocks(f"cursor={body.decode()}") if each[0] != mark] == [each for each in whole[index:] if each[0] != mark]
@@ -133,7 +130,7 @@ def test_a_chain_has_the_holds_of_its_last_backup(tmp_path, way):
         hold(site, "removed")
         site.put("last/gone", b"y")
         site.delete("last/gone")
-        site.cli("backup", tmp_path)
+        site.cli("backup", "--no-history", tmp_path)
         if way == "steps":
             target.cli("restore", tmp_path)
         site.cli("hold", "rm", "removed")
@@ -153,7 +150,7 @@ def test_removing_a_hold_interrupts_a_backup():
         for number in range(30):
             site.put(f"frames/{number}", bytes(1_000_000))
         hold(site, "audit")
-        with stalled_backup(site) as backup:
+        with stalled_backup(site, "--no-history") as backup:
             site.cli("hold", "rm", "audit")
             backup.stdout.read()
             assert backup.wait() != 0 and b"a hold was removed" in backup.stderr.read()
@@ -171,7 +168,7 @@ def test_a_hold_keeps_a_large_object_and_many_keys(tmp_path):
                 at = hold(site, "audit")
             site.put("herd/film", b"x")
         wait_for(lambda: len(site.ok("GET", "history/herd/film")["versions"]) == 2)
-        for options in (), ("--history",):
+        for options in ("--no-history",), ():
             site.cli("backup", *options, tmp_path)
             with Site() as target:
                 target.cli("restore", tmp_path)

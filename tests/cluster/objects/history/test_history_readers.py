@@ -89,19 +89,15 @@ def test_a_backup_and_a_mirror_have_all_retained_versions(farm, tmp_path):
 
 @pytest.mark.deep
 def test_a_backup_of_a_time_that_some_pools_have_passed_has_the_others(farm, tmp_path):
-    assert 'pool "farm/cam" may lack' in farm.cli("backup", "--at", farm.times[2], tmp_path, status=3).stderr
-    assert farm.ask("GET", f"backup?at={farm.times[2]}").status == 410
+    assert 'pool "farm/cam" may lack' in farm.cli("backup", "--no-history", "--at", farm.times[2], tmp_path, status=3).stderr
     with Site() as target:
         target.cli("restore", tmp_path, status=3)
         assert history(target, "farm/cam/stills/a") == history(farm, "farm/cam/stills/a")[1:2]
 
 
 @pytest.mark.deep
-def test_the_previous_release_gets_all_retained_versions(farm, released_4, tmp_path):
-    farm.cli("backup", "--history", tmp_path, build=released_4)
+def test_the_previous_release_gets_all_retained_versions(farm, released_4):
     with use_programs(Site(), released_4) as old:
-        old.cli("restore", tmp_path, build=released_4)
-        assert retained(old) == retained(farm)
         for direction in "to", "from":
             with Mirror("farm", farm, old, direction) as mirror:
                 mirror.into = f"{direction}/"

@@ -1,27 +1,10 @@
 """Released programs get all that a current store retains, or an error."""
 
 import pytest
-from history_kit import KEPT, fill, hasty, pool, retained, use_programs, wait_until_forgotten, wait_until_trimmed
+from history_kit import hasty, pool, use_programs, wait_until_forgotten
 from mirror_sites import Mirror, Site
-from sluice_cli import FAILURE
 
 pytestmark = pytest.mark.deep
-
-
-def test_a_released_cli_makes_no_increment_across_a_gap(released, released_4, tmp_path):
-    builds = {tmp_path / "3": released, tmp_path / "4": released_4}
-    with hasty() as source:
-        fill(source)
-        for folder, build in builds.items():
-            source.cli("backup", "--history", folder, build=build)
-            with Site() as target:
-                target.cli("restore", folder, build=build)
-                assert retained(target) == retained(source)
-        for _ in range(3):
-            source.put("farm/cam/gate", b"later")
-        wait_until_trimmed(source, KEPT)
-        for folder, build in builds.items():
-            assert '"farm/cam"' in source.cli("backup", "--since", folder, folder, build=build, status=FAILURE).stderr
 
 
 @pytest.mark.parametrize("direction", ["to", "from"])

@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from history_kit import hasty, pool, retained, use_programs, wait_until_trimmed
+from history_kit import hasty, pool, retained, wait_until_trimmed
 from mirror_sites import Site
 from sluice_cli import FAILURE, start_cli
 from waiting import wait_for
@@ -51,11 +51,3 @@ def test_a_write_during_the_restore_stays(chain):
         errors = restore.communicate(stream[note:])[1]
         assert "mine" in target.values("cam/")
         assert restore.returncode != 0 and b"cam/mine" in errors
-
-
-def test_a_gateway_that_cannot_check_the_store_keeps_its_pool(chain, released):
-    with use_programs(Site(), released) as target:
-        pool(target, "cam")
-        target.put("cam/mine", b"x")
-        assert 'replaces the pool "cam"' in target.cli("restore", *chain[0], status=FAILURE).stderr
-        assert set(target.values("")) == {"cam/mine"}

@@ -15,8 +15,8 @@ pytestmark = pytest.mark.deep
 def test_a_new_backup_and_a_new_copy_have_what_level_4_left_out(released_4, tmp_path):
     with use_programs(hasty(), released_4) as source, Site() as target, Mirror("farm", source, target, "to") as mirror:
         fill(source)
-        done = source.cli("backup", "--history", "--json", tmp_path)
-        assert json.loads(done.stdout)["cut_ns"] != "0" and "notes" not in done.stdout and "below cluster level 5" in done.stderr
+        done = source.cli("backup", "--history", "--json", tmp_path, build=released_4)
+        assert json.loads(done.stdout)["cut_ns"] != "0" and "notes" not in done.stdout
         pool(target, "copy/farm")
         mirror.add()
         assert len(mirror.times()["cow"]) < 8 and "pools" not in mirror.status()["start"]

@@ -50,7 +50,7 @@ def restore(target, folder, way):
     target.cli("restore", joined)
 
 
-@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
 def test_a_key_that_retention_removed_altogether_is_gone_in_all_shards(tmp_path, options):
     with hasty() as source, Site() as target, Site() as second:
         pool(source, "p", shards=3)
@@ -155,25 +155,12 @@ def test_a_backup_of_this_release_cuts_no_pool_on_suspicion(tmp_path):
     with Site() as source, Site() as target:
         pool(source, "p", retention={"count": 1})
         at = put(source, "other")
-        source.cli("backup", tmp_path)
+        source.cli("backup", "--no-history", tmp_path)
         target.cli("restore", tmp_path)
         assert target.ask("GET", f"objects?prefix=p/&at={at}").status == 200
 
 
-@pytest.mark.deep
-def test_a_restore_through_an_earlier_gateway_says_that_it_leaves_the_notes_out(tmp_path, released_6):
-    target = Site()
-    target.gateway.command[0] = str(released_6 / "sluice-gateway")
-    with hasty() as source, target:
-        pool(source, "p")
-        let_vanish(source, "p", "p/k")
-        put(source, "p/stays")
-        source.cli("backup", "--history", tmp_path)
-        assert "the record of keys that retention had removed" in target.cli("restore", tmp_path).stderr
-        assert history(target, "p/stays") == history(source, "p/stays")
-
-
-@pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
 def test_a_key_that_was_only_deleted_is_not_absent_before_its_delete(tmp_path, options):
     with Site() as source, Site() as target:
         pool(source, "p", shards=2)
@@ -182,7 +169,7 @@ def test_a_key_that_was_only_deleted_is_not_absent_before_its_delete(tmp_path, o
         source.cli("backup", *options, tmp_path)
         target.cli("restore", tmp_path)
         reads = f"objects/p/k?at={at}", f"objects?prefix=p/&at={at}"
-        assert set(statuses(target, reads).values()) == {200 if options else 410}
+        assert set(statuses(target, reads).values()) == {410 if "--no-history" in options else 200}
 
 
 def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
@@ -408,7 +395,7 @@ def test_a_history_or_aggregate_that_starts_before_the_restored_versions_is_gone
         pool(source, "p")
         first, _, last = (put(source, "p/k") for _ in range(3))
         put(source, "p/once")
-        source.cli("backup", tmp_path)
+        source.cli("backup", "--no-history", tmp_path)
         target.cli("restore", tmp_path)
         put(target, "p/new")
         end = put(target, "p/k")

@@ -157,7 +157,7 @@ def test_the_released_gateway_never_shows_an_empty_value(cluster, released):
     with Gateway(cluster, programs=released) as old:
         assert old.http().get("ready/made").status == 413
         assert [old.http().call("PUT", "/v1/objects/copied?copy=ready/made").status, old.http().get("copied").status] == [400, 404]
-        assert run_cli("backup", "--no-lambdas", "--timeout", 1, "-", url=old.url, status=None, text=False).returncode != 0
+        assert run_cli("backup", "--timeout", 1, "-", build=released, url=old.url, status=None, text=False).returncode != 0
 
 
 def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster, released):

@@ -49,7 +49,7 @@ def test_a_key_that_was_absent_at_a_hold_stays_absent_there(tmp_path, others):
             source.put(key, b"first")
         client.put_many((f"status/other/{number}", 0) for number in range(others))
         limit(source, "status", age="1ms")
-        source.cli("backup", tmp_path)
+        source.cli("backup", "--no-history", tmp_path)
         for key in keys[:2]:
             source.delete(key)
             wait_until_forgotten(source, key)

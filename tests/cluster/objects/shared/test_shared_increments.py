@@ -67,7 +67,7 @@ def test_a_restore_into_a_gap_has_no_outdated_value_and_can_continue(source, tmp
     keys = ("status/quiet", "status/lost", "status/later", "cows/k")
     write(source, *keys, rounds=1)
     limit(source, "status", count=2)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     at = write(source, "status/lost", "cows/k", rounds=1)[0]
     wanted = source.values("")
     write(source, "status/lost", "status/later", rounds=2)
@@ -109,7 +109,7 @@ def test_many_keys_vanish_and_a_hold_keeps_others(source, tmp_path):
     stay, vanish = [f"status/{number}" for number in range(4200)], [f"status/{number}x" for number in range(0, 4200, 400)]
     put_all(stay + vanish, b"old")
     limit(source, "status", age="1ms")
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     for key in vanish:
         source.delete(key)
     wait_until_forgotten(source, vanish[-1])
@@ -126,11 +126,11 @@ def test_many_keys_vanish_and_a_hold_keeps_others(source, tmp_path):
         assert target.ask("GET", f"objects/status/held?at={held}").body == b"v1"
 
 
-def trim_what_the_full_backup_has(site, folder):
+def trim_what_the_full_backup_has(site, folder, build=BUILD):
     """The shared pool has a limit in bytes throughout, which could have set any cutoff."""
     write(site, "status/quiet", "status/busy")
     limit(site, "status", bytes="1MB")
-    site.cli("backup", "--history", folder)
+    site.cli("backup", "--history", folder, build=build)
     write(site, "status/busy", rounds=2)
     limit(site, "status", bytes="1MB", count=1)
     wait_until_trimmed(site, {"status/quiet": 1, "status/busy": 1})
@@ -155,7 +155,7 @@ def test_a_loosened_limit_brings_no_version_back(source, tmp_path, between):
 @pytest.mark.deep
 def test_a_limit_that_was_loosened_at_level_6_brings_no_version_back(released_6, tmp_path):
     with use_programs(store(), released_6) as source:
-        trim_what_the_full_backup_has(source, tmp_path)
+        trim_what_the_full_backup_has(source, tmp_path, released_6)
         limit(source, "status", bytes="1MB")
         source.nodes[1].kill()
         use_programs(source, BUILD).nodes[1].start()
@@ -172,7 +172,7 @@ def test_a_loosened_limit_costs_one_copy_and_only_after_a_removal(source, tmp_pa
     source.put("photos/a", os.urandom(PHOTO_BYTES))
     write(source, "status/k", rounds=1)
     limit(source, "status", count=1)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     limit(source, "status", count=2)
     increment(source, tmp_path)
     write(source, "status/k")
@@ -194,23 +194,8 @@ def test_a_volatile_pool_is_replaced_after_a_gap(source, tmp_path):
     source.put("live/photo", os.urandom(PHOTO_BYTES))
     write(source, "live/status/k", rounds=1)
     limit(source, "live/status", count=1)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     write(source, "live/status/k")
     wait_until_trimmed(source, {"live/status/k": 1})
     source.cli("backup", "--since", tmp_path, tmp_path)
     assert max(tmp_path.glob("*.sluice")).stat().st_size > PHOTO_BYTES
-
-
-def test_level_6_still_gets_a_replacement_and_refuses_the_new_increment(source, released_6, tmp_path):
-    write(source, "status/k", rounds=1)
-    limit(source, "status", count=1)
-    for name in "old", "new":
-        source.cli("backup", tmp_path / name, build=released_6)
-    write(source, "status/k")
-    wait_until_trimmed(source, {"status/k": 1})
-    source.cli("backup", "--since", tmp_path / "old", tmp_path / "old", build=released_6)
-    increment(source, tmp_path / "new")
-    with store() as target:
-        assert "newer format" in target.cli("restore", tmp_path / "new", build=released_6, status=1).stderr
-        target.cli("restore", tmp_path / "old", build=released_6)
-        assert target.values("") == source.values("")

@@ -176,7 +176,7 @@ def test_a_listing_and_a_backup_of_the_past_lose_only_keys_of_the_shared_pools(e
     assert listed(f"cursor={cursor}") == ({"past/count/k": 2, "past/kept/k": 1, "past/z": 1}, lost)
     for query in ("prefix=past/", "prefix=past/ttl/&gaps=true"):
         refused(site.ask("GET", f"objects?at={at}&{query}"), 410, "no longer kept")
-    assert "may lack" in site.cli("backup", "--at", at, tmp_path, status=3).stderr
+    assert "may lack" in site.cli("backup", "--no-history", "--at", at, tmp_path, status=3).stderr
     with hasty("--root-shards", "1") as target:
         target.cli("restore", tmp_path, status=3)
         assert sorted(target.values("past/")) == ["a", "kept/k", "z"]

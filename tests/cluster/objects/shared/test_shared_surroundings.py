@@ -97,7 +97,7 @@ def test_a_restored_chain_lacks_what_retention_removed_after_its_first_backup(tm
         if waiting:  # then the restore starts retention last
             broken = tmp_path / "broken"
             broken.touch()
-            install_lambda(site, "live", (COPIER % "live" + f"    assert not __import__('os').path.exists('{broken}')").encode(), ".py", retry_ms=600_000)
+            install_lambda(site, "live", (COPIER % "live" + f"    assert not __import__('os').path.exists('{broken}')").encode(), ".py", retry_ms=600_000, isolation="inprocess")
             site.put("live/k", b"")
         site.cli("backup", "--since", tmp_path, tmp_path)
         (tmp_path / "broken").unlink(missing_ok=True)

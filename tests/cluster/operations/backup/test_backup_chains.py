@@ -18,7 +18,7 @@ def chain(tmp_path_factory):
     folder = tmp_path_factory.mktemp("chain")
     with Store() as store:
         store.put("plan", "first")
-        store.backup(folder)
+        store.backup("--no-history", folder)
         good = store.put("plan", "good")["time_ns"]
         store.put("plan", "mistake")
         store.put("litter", "mistake")
@@ -38,7 +38,7 @@ def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path
             assert "restored from a backup" in store.fails("backup", "--since", since, tmp_path)
         assert store.client.call("GET", f"/v1/backup?since={released_token}").status == 410
         assert not list(tmp_path.iterdir())
-        assert store.backup("--since", folder, "--or-full", tmp_path)["kind"] == "cut"
+        assert store.backup("--since", folder, "--or-full", tmp_path)["kind"] == "history"
         assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "since"
 
 
@@ -139,7 +139,7 @@ def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, 
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("options", [("--history",), ()], ids=["history", "full"])
+@pytest.mark.parametrize("options", [(), ("--no-history",)], ids=["history", "full"])
 def test_a_backup_of_a_restored_store_begins_after_the_cutoff_of_retention(options, tmp_path):
     first, second = tmp_path / "first", tmp_path / "second"
     with Store() as store:

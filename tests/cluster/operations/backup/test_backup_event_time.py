@@ -70,7 +70,7 @@ def test_a_restored_current_value_is_the_reading_from_its_event_time_on(stores, 
         client.put_many([(key, 1, PAST) for key in ("imported/timed", "imported/plain")])
     report(source, "deleted/k", PAST, last)
     deleted = source.delete("deleted/k")
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     assert target.cli("restore", tmp_path).stdout == "8 versions are restored\n"
     now = target.now()
 
@@ -96,7 +96,7 @@ def test_a_current_value_that_an_earlier_version_overtakes_is_never_the_wrong_re
     report(source, "swapped/k", PAST + SECOND, PAST)
     report(source, "jumped/k", now + 1000 * HOUR, None)
     report(source, "fast/k", now + HOUR // 4, now + HOUR, None)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     now = target.now()
     for key, at in ("jumped/k", now + 1001 * HOUR), ("fast/k", now + HOUR // 3), ("fast/k", now + 9 * HOUR):
@@ -114,7 +114,7 @@ def test_a_restored_join_reads_a_quiet_sensor(stores, tmp_path):
     for state, at in ("open", PAST), ("shut", PAST + SECOND):
         source.put("doors/gate", state, Sluice_Object_Time=str(at))
     install_lambda(source, "join", JOIN, ".py")
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     target.put("cams/gate", "new")
     wait_for(lambda: target.ask("GET", "objects/pairs/new").status == 200)
@@ -133,7 +133,7 @@ def test_readings_survive_retention_a_chain_a_restart_and_a_second_backup(stores
     source.delete("aged/gone")
     wait_until_forgotten(source, "aged/gone")
     report(source, "aged/k", PAST)
-    source.cli("backup", tmp_path / "first")
+    source.cli("backup", "--no-history", tmp_path / "first")
     for key in keys[1:]:
         report(source, key, PAST + 3, PAST + 4)
     wait_until_trimmed(source, {"short/k": 1})
@@ -144,7 +144,7 @@ def test_readings_survive_retention_a_chain_a_restart_and_a_second_backup(stores
     target.wait_ready(60)
     assert listing(target, "quiet/", PAST + 2) == listing(source, "quiet/", PAST + 2) != []
     assert listing(target, "aged/", PAST + 2) == 410
-    target.cli("backup", tmp_path / "second")
+    target.cli("backup", "--no-history", tmp_path / "second")
     with Site() as second:
         second.cli("restore", tmp_path / "second")
         for site in target, second:
@@ -156,7 +156,7 @@ def test_readings_survive_retention_a_chain_a_restart_and_a_second_backup(stores
 def test_a_mirror_of_a_restored_store_has_its_readings(stores, tmp_path):
     source, target = stores
     report(source, "doors/gate", PAST, PAST + SECOND)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     with Mirror("doors", target, source, "to") as mirror:
         mirror.add()
@@ -172,18 +172,9 @@ def test_a_released_backup_cannot_tell_but_an_upgraded_store_can(release, tmp_pa
         use_programs(source, BUILD).start(wait=False)
         source.wait_for(lambda: source.status()["level"] == LEVEL, 30, "the level does not rise")
         source.wait_ready()
-        source.cli("backup", tmp_path / "new")
+        source.cli("backup", "--no-history", tmp_path / "new")
         wanted = reading(source, "doors/gate", PAST + HOUR)
     for name, answer in ("old", 410), ("new", wanted):
         with Site() as target:
             target.cli("restore", tmp_path / name)
             assert reading(target, "doors/gate", PAST + HOUR) == answer
-
-
-def test_level_6_restores_a_backup_with_orders(released_6, tmp_path):
-    with Site() as source, use_programs(Site(), released_6) as target:
-        report(source, "doors/gate", PAST, PAST + SECOND)
-        source.cli("backup", tmp_path)
-        for build in released_6, BUILD:
-            target.cli("restore", tmp_path, build=build)
-        assert target.values("doors/") == source.values("doors/")

@@ -8,7 +8,7 @@ import time
 import pytest
 import sluice
 from backup_tools import blocks
-from history_kit import hasty, pool, use_programs, wait_until_trimmed
+from history_kit import hasty, pool, wait_until_trimmed
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
 from reading_kit import check_present, listing, read, reading, report, restored
@@ -55,7 +55,7 @@ def test_a_backup_has_one_more_version_for_a_key_that_needs_it(stores, tmp_path)
     report(source, "late/hidden", now, PAST)
     assert source.ask("DELETE", "objects/late/hidden", Sluice_Object_Time=str(PAST + 1)).status < 300
     report(source, "swapped/k", PAST, PAST + 9, PAST + 5, PAST + 2)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     assert restored(target, tmp_path) == 8 + 6
 
     check_present(source, target, [f"late/{key}" for key in ("ordered", "once", "plain", "flushed", "only", "deleted", "hidden")] + ["swapped/k"])
@@ -82,7 +82,7 @@ def test_a_reading_that_led_its_commit_hides_the_times_before_it(stores, tmp_pat
     ahead = source.now() + SECOND
     report(source, "fast/k", ahead - 10, ahead, ahead - 20)
     wait_for(lambda: source.now() > ahead)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     assert [reading(target, "fast/k", at) for at in (ahead - 5, ahead)] == [410, reading(source, "fast/k", ahead)]
 
@@ -94,7 +94,7 @@ def test_readings_stay_with_their_keys_across_pages(stores, tmp_path):
         client.put("swapped/0", 0)  # makes a page's limit fall within a key
         for at in 9, 5, 7:
             client.put_many([(key, at, at) for key in keys])
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     assert restored(target, tmp_path) == 2 * len(keys) + 1
     assert target.values("swapped/") == source.values("swapped/")
     assert listing(target, "swapped/", 9) == [(key, "9") for key in keys]
@@ -107,7 +107,7 @@ def test_a_join_reads_a_door_after_its_bridge_has_flushed_a_queue(stores, tmp_pa
         source.put("late/door", state, Sluice_Object_Time=str(source.now()))
     report(source, "late/door", PAST, PAST + 1, PAST + 2)
     install_lambda(source, "join", JOIN, ".py")
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     target.put("cams/gate", "new")
     wait_for(lambda: target.ask("GET", "objects/pairs/new").status == 200)
@@ -124,7 +124,7 @@ def test_a_restore_names_the_joins_that_lack_a_reading(stores, tmp_path):
     wait_until_trimmed(source, {"late/door": 2})
     install_lambda(source, "doors", JOIN, "py", wait_for=["late/"])
     install_lambda(source, "others", JOIN, "py", wait_for=["late/a/"])
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     said = target.cli("restore", tmp_path).stderr
     assert 'under "late/": the lambda doors gets 410' in said and "others" not in said
     assert reading(target, "late/door", target.now()) == reading(source, "late/door", source.now()) == 410
@@ -141,7 +141,7 @@ def test_readings_survive_retention_a_chain_a_restart_a_mirror_and_a_second_back
     report(source, "late/only", PAST, PAST + 1)
     keys.append("late/only")
     wait_until_trimmed(source, {"counted/kept": 4, "counted/lost": 4})
-    source.cli("backup", tmp_path / "first")
+    source.cli("backup", "--no-history", tmp_path / "first")
     report(source, "late/more", PAST + 2)
     report(source, "late/recovered", source.now(), PAST + 2)
     source.cli("backup", "--since", tmp_path / "first", tmp_path / "first")
@@ -153,7 +153,7 @@ def test_readings_survive_retention_a_chain_a_restart_a_mirror_and_a_second_back
     target.wait_ready(60)
     check_present(source, target, keys)
     assert reading(target, "counted/lost", target.now()) == 410
-    for options in (), ("--history",):
+    for options in ("--no-history",), ():
         target.cli("backup", *options, tmp_path / f"second{len(options)}")
         with Site() as second:
             second.cli("restore", tmp_path / f"second{len(options)}")
@@ -178,7 +178,7 @@ def test_one_change_after_a_hold_gives_no_wrong_reading(stores, tmp_path, kind):
             client.withdraw("k", PAST, PAST + 1)
         else:
             client.put_many([("k", 1, PAST)], replace=kind == "replace")
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     for at in PAST, PAST + 10 * SECOND, target.now():
         assert reading(target, "k", at) in (410, reading(source, "k", at))
@@ -213,7 +213,7 @@ def test_holds_cost_no_key_its_reading(tmp_path, kind):
     with hasty("--root-shards", "1") as source, hasty("--root-shards", "1") as target:
         pool(source, "late", lateness="1h", kind=kind)
         keys, held = write_around_holds(source)
-        source.cli("backup", tmp_path)
+        source.cli("backup", "--no-history", tmp_path)
         source.cli("backup", "--verify", tmp_path)
         for _ in range(2):
             target.cli("restore", tmp_path)
@@ -235,7 +235,7 @@ def test_readings_behind_holds_reach_a_replica_that_has_lost_its_memory(tmp_path
         pool(source, "late", lateness="1h", kind="volatile")
         pool(target, "late", lateness="1h", kind="volatile", replicas=3)
         keys, _ = write_around_holds(source)
-        source.cli("backup", tmp_path)
+        source.cli("backup", "--no-history", tmp_path)
         target.cli("restore", tmp_path)
         target.wait_for_preferred_leaders()
         number = target.leader_of(keys[0])
@@ -250,9 +250,9 @@ def test_readings_behind_holds_reach_a_replica_that_has_lost_its_memory(tmp_path
 def test_readings_behind_holds_last_until_a_policy_removes_them(stores, tmp_path):
     source, target = stores
     keys, _ = write_around_holds(source)
-    source.cli("backup", tmp_path / "first")
+    source.cli("backup", "--no-history", tmp_path / "first")
     target.cli("restore", tmp_path / "first")
-    for options in (), ("--history",):
+    for options in ("--no-history",), ():
         target.cli("backup", *options, tmp_path / f"second{len(options)}")
         with Site() as second:
             second.cli("restore", tmp_path / f"second{len(options)}")
@@ -328,7 +328,7 @@ def test_random_histories_have_their_readings_and_no_wrong_past(stores, tmp_path
                 assert read(target, key, query) in (410, read(source, key, query)), (key, query, json.dumps(source.ok("GET", f"history/{key}")))
 
     write(8)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     compare()
     check_present(source, target, [key for key in keys if key.startswith("late/") or not repeats_held_time(source, key, held)])
@@ -347,26 +347,17 @@ def test_a_broken_stream_resumes_within_a_page_that_has_a_large_value(stores, tm
     for key in keys:
         report(source, key, None, PAST, PAST + 1)
     source.put("late/large", bytes(65 << 20))
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     check_present(source, target, keys)
 
     def stream(query):
         return [(kind, block[64:]) for kind, block in blocks(memoryview(source.ask("GET", f"backup?{query}").body))]
 
-    whole = stream("whole_site=true")
+    whole = stream("history=false")
     first, last = (index for index, (kind, _) in enumerate(whole) if kind == RECORDS)
     for index in first + 1, last - 1:
         assert whole[index][0] == MARK
-        rest = stream(f"whole_site=true&cursor={bytes(whole[index][1]).decode()}")
+        rest = stream(f"cursor={bytes(whole[index][1]).decode()}")
         assert [bytes(body) for kind, body in rest if kind == RECORDS] == [bytes(whole[last][1])]
         assert len(rest) == len(whole) - index - 1
-
-
-def test_level_6_restores_the_current_values(released_6, tmp_path):
-    with Site() as source, use_programs(Site(), released_6) as target:
-        times = report(source, "swapped/k", PAST + 9, PAST + 5, PAST + 2)
-        source.cli("backup", tmp_path)
-        target.cli("restore", tmp_path, build=released_6)
-        assert target.values("swapped/") == source.values("swapped/")
-        assert read(target, "swapped/k", f"at={times[1]}") == 410

@@ -99,7 +99,7 @@ class Site:
 
     def back_up(self):
         kind = self.draw.choice(["full", "history"] + ["since"] * 8 if self.continuable else ["full", "history"])
-        options = {"full": [], "history": ["--history"], "since": ["--since", self.folder]}[kind]
+        options = {"full": ["--no-history"], "history": [], "since": ["--since", self.folder]}[kind]
         before = set(self.folder.glob("*.sluice"))
         done = self.store.run("backup", *options, self.folder)
         self.continuable = done.returncode == 0

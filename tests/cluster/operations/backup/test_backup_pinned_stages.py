@@ -53,9 +53,9 @@ def test_a_later_stage_keeps_its_pins_for_old_origins_alone(tmp_path, kind):
             source.put(key, value)
         install(source, tmp_path, kind)
         source.put("in/new", "")
-        source.backup(tmp_path / "one")
+        source.backup("--no-history", tmp_path / "one")
         between.works("restore", tmp_path / "one")
-        between.backup(tmp_path / "two")
+        between.backup("--no-history", tmp_path / "two")
         (tmp_path / "broken").unlink()
         target.works("restore", tmp_path / "two")
         for store in source, between, target:

@@ -75,7 +75,7 @@ def test_a_backfill_gets_its_replaced_model_and_no_other_history(store, target, 
     store.put_pool("models", shards=2)
     replace_models(store, ["model", "models/b", "models/c"])
     start_backfill(store, tmp_path, {"model": 2, "models/b": 3, "models/c": "latest"})
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     for unneeded in b"an old frame", b"m1 of model", b"m2 of models/b", b"m3 of models/c":
         assert unneeded not in stream_of(tmp_path / "b")
     store.put("model", "m5")
@@ -85,7 +85,7 @@ def test_a_backfill_gets_its_replaced_model_and_no_other_history(store, target, 
     assert [target.client.get(key).body for key in ("model", "models/b")] == [b"m5", b"m4 of models/b"]
 
 
-@pytest.mark.parametrize("options", [[], ["--history"]])
+@pytest.mark.parametrize("options", [["--no-history"], []])
 def test_a_restore_names_what_a_later_backfill_needs_from_before_its_chain(store, target, tmp_path, options):
     replace_models(store)
     store.put("in/a", "replaced")
@@ -94,7 +94,7 @@ def test_a_restore_names_what_a_later_backfill_needs_from_before_its_chain(store
     start_backfill(store, tmp_path, {"model": 2})
     store.backup("--since", tmp_path / "b", tmp_path / "b")
     said = target.cli("restore", tmp_path / "b").stderr
-    assert [each in said for each in ('version 2 of "model", which', 'version 1 of "in/a", which')] == [not options] * 2, said
+    assert [each in said for each in ('version 2 of "model", which', 'version 1 of "in/a", which')] == ["--no-history" in options] * 2, said
 
 
 def test_a_finished_backfill_adds_nothing(store, tmp_path):
@@ -102,7 +102,7 @@ def test_a_finished_backfill_adds_nothing(store, tmp_path):
     start_backfill(store, tmp_path, {"model": 2})
     (tmp_path / "broken").unlink()
     assert result(store) == "m2"
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert b"m2 of model" not in stream_of(tmp_path / "b")
 
 
@@ -116,7 +116,7 @@ def test_a_pin_is_kept_in_unusual_stores_too(store, target, tmp_path, kind):
     if kind == "deleted":
         assert store.client.call("DELETE", "/v1/objects/model").status == 200
     start_backfill(store, tmp_path, {key: 2})
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert finish(target, tmp_path) == "m2"
     assert target.client.get(key).status == store.client.get(key).status
 
@@ -125,7 +125,7 @@ def test_a_parked_event_gets_its_replaced_model(store, target, tmp_path):
     replace_models(store)
     start_backfill(store, tmp_path, {"model": 2}, retry_ms=1)
     store.wait_for(lambda: status(store)["parked_events"], 60, "nothing is parked")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert b"an old frame" not in stream_of(tmp_path / "b")
     (tmp_path / "broken").unlink()
     target.works("restore", tmp_path / "b")
@@ -133,11 +133,11 @@ def test_a_parked_event_gets_its_replaced_model(store, target, tmp_path):
     assert result(target) == "m2"
 
 
-@pytest.mark.parametrize("options", [[], ["--history"]])
+@pytest.mark.parametrize("options", [["--no-history"], []])
 def test_the_restored_store_passes_the_pin_on(store, target, tmp_path, options):
     replace_models(store)
     start_backfill(store, tmp_path, {"model": 2})
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     for _ in range(2):
         target.works("restore", tmp_path / "b")
     target.backup(*options, tmp_path / "second")
@@ -158,10 +158,10 @@ def test_a_stream_resumes_among_pinned_versions(store, target, tmp_path):
     assert store.client.put("model", b"xl" + bytes(65 << 20)).status == 200
     replace_models(store, ["model", key])
     start_backfill(store, tmp_path, {"model": 2, key: 1})
-    whole = stream("whole_site=true&lambdas=true")
+    whole = stream("history=false")
     assert b"an old frame" not in records(whole)
     marks = [index for index, (kind, _) in enumerate(whole) if kind == MARK]
     for index in marks[:2] + marks[-8:]:
         assert records(stream(f"cursor={bytes(whole[index][1]).decode()}")) == records(whole[index:])
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert finish(target, tmp_path) == "xlm1"

@@ -1,4 +1,4 @@
-"""A backup over REST or gRPC can have all that the CLI's backup has."""
+"""A backup over REST or gRPC has all that the CLI's backup has."""
 
 import json
 
@@ -12,12 +12,13 @@ from token_tools import channel, secured
 from waiting import wait_for
 
 BEGIN, MARK = 1, 3
-EVERYTHING = {"whole_site": True, "lambdas": True, "tokens": True, "mirrors": True}
 TRANSPORTS = ["rest", "grpc"]
 
 
 def request(caller, **fields):
-    return caller.call("GET", "/v1/backup?" + "&".join(f"{name}={'true' if value is True else value}" for name, value in fields.items()))
+    """gRPC's no_PART is PART=false here."""
+    query = (f"{name[3:]}=false" if name.startswith("no_") else f"{name}={'true' if value is True else value}" for name, value in fields.items())
+    return caller.call("GET", "/v1/backup?" + "&".join(query))
 
 
 def download(caller, transport, **fields):
@@ -49,6 +50,8 @@ def source():
         site.put("farm/gate", b"open")
         site.ok("PUT", "holds/audit", {})
         site.put("farm/gate", b"shut")
+        for value in b"600", b"601":
+            site.put("farm/scale", value)
         site.ok("PUT", "quotas/farm", {"objects": 9})
         gate.reader = gate.root.create("read")
         gate.writer = gate.root.create("write:copy/")
@@ -62,10 +65,11 @@ def source():
 
 @pytest.mark.parametrize("transport", TRANSPORTS)
 def test_a_restore_brings_back_the_whole_site(source, transport, tmp_path):
-    (tmp_path / "site.sluice").write_bytes(download(source.root, transport, **EVERYTHING))
+    (tmp_path / "site.sluice").write_bytes(download(source.root, transport))
     with Site() as target, secured(target) as gate:
         assert "restored 1 hold, 1 quota, 2 tokens and 1 paused mirror" in gate.root.cli("restore", tmp_path).stderr
         assert target.http().get("farm/gate", "?at=" + target.ok("GET", "holds/audit")["at_ns"]).body == b"open"
+        assert target.http().get("farm/scale", "?version=1").body == b"600"
         assert target.ok("GET", "quotas/farm")["objects"] == 9
         source.reader.at(gate).wait_for_status(200, "/v1/objects/farm/gate")
         target.cli("lambda", "enable", "relay")
@@ -73,33 +77,32 @@ def test_a_restore_brings_back_the_whole_site(source, transport, tmp_path):
 
 
 @pytest.mark.parametrize(("role", "options", "fields"), [
-    ("root", ["--tokens", "--mirrors"], EVERYTHING),
-    ("root", [], {"whole_site": True, "lambdas": True}),
-    ("reader", ["--no-lambdas"], {"whole_site": True}),
-], ids=["secrets", "default", "reader"])
+    ("root", [], {}),
+    ("root", ["--history", "--tokens", "--mirrors"], {"whole_site": True, "history": True, "lambdas": True, "tokens": True, "mirrors": True}),
+    ("root", ["--no-history", "--no-lambdas", "--no-tokens", "--no-mirrors"], {"no_history": True, "no_lambdas": True, "no_tokens": True, "no_mirrors": True}),
+    ("reader", [], {}),
+], ids=["default", "named", "least", "reader"])
 def test_it_describes_the_site_as_the_command_does(source, tmp_path, role, options, fields):
     caller = getattr(source, role)
     caller.cli("backup", *options, tmp_path)
     for transport in TRANSPORTS:
         stream = download(caller, transport, **fields)
         assert settled(content_of(stream)) == settled(content_of(stream_of(tmp_path)))
-        assert (source.writer.token.encode() in stream) == (b'"verifier"' in stream) == ("tokens" in fields)
+        assert (source.writer.token.encode() in stream) == (b'"verifier"' in stream) == (role == "root" and "no_tokens" not in fields)
 
 
 @pytest.mark.parametrize("transport", TRANSPORTS)
-def test_the_default_is_unchanged_and_a_whole_site_resumes(source, transport):
-    assert set(content_of(download(source.root, transport, history=True))) == {"pools"}
-    whole = list(blocks(download(source.root, transport, **EVERYTHING)))
+def test_a_stream_resumes(source, transport):
+    whole = list(blocks(download(source.root, transport)))
     first = next(index for index, (kind, _) in enumerate(whole) if kind == MARK)
-    rest = download(source.root, transport, cursor=whole[first][1][64:].decode(), **EVERYTHING)
+    rest = download(source.root, transport, cursor=whole[first][1][64:].decode())
     assert [block for kind, block in blocks(rest) if kind != MARK] == [block for kind, block in whole[first:] if kind != MARK]
 
 
-def test_secrets_need_an_admin_and_tokens_need_the_whole_site(source):
+def test_secrets_need_an_admin(source):
     for caller, fields, status, code, words in [
-        (source.reader, {"whole_site": True, "tokens": True}, 403, CODE.PERMISSION_DENIED, "with tokens needs the admin role"),
-        (source.reader, {"whole_site": True, "mirrors": True}, 403, CODE.PERMISSION_DENIED, "with mirrors needs the admin role"),
-        (source.root, {"tokens": True}, 400, CODE.INVALID_ARGUMENT, "needs whole_site"),
+        (source.reader, {"tokens": True}, 403, CODE.PERMISSION_DENIED, "with tokens needs the admin role"),
+        (source.reader, {"mirrors": True}, 403, CODE.PERMISSION_DENIED, "with mirrors needs the admin role"),
     ]:
         response = request(caller, **fields)
         assert response.status == status and words in response.json["detail"]
@@ -114,7 +117,7 @@ def test_this_gateway_backs_up_the_whole_site_of_released_nodes(release, tmp_pat
         old.put("farm/gate", "open")
         old.works("hold", "put", "audit")
         old.put("farm/gate", "shut")
-        response = old.client.call("GET", "/v1/backup?whole_site=true&lambdas=true&tokens=true&mirrors=true&history=true")
+        response = old.client.call("GET", "/v1/backup")
         assert response.status == 200, response.body
     (tmp_path / "site.sluice").write_bytes(response.body)
     with Site() as target:

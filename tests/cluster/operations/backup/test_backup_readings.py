@@ -85,7 +85,7 @@ def test_a_key_has_the_readings_that_its_last_version_cannot_carry(stores, tmp_p
     source, target = stores
     report(source, "late/before", *[None] * 5)
     write(source, source.now())
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     source.cli("backup", "--verify", tmp_path)
     target.cli("restore", tmp_path)
     now = target.now()
@@ -99,7 +99,7 @@ def test_a_volatile_pool_has_its_forecast(stores, tmp_path):
     pool(source, "memory", lateness="1h", kind="volatile")
     now = source.now()
     report(source, "memory/k", now - 1, now, now + HOUR, now + 2 * HOUR)
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     assert restored(target, tmp_path) == 3
     check_future(source, target, ["memory/k"])
 
@@ -109,7 +109,7 @@ def test_one_reading_in_a_wrong_year_costs_no_history(stores, tmp_path):
     report(source, "late/k", source.now() + 3650 * DAY)
     for _ in range(20):
         report(source, "late/k", source.now())
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     assert restored(target, tmp_path) == 2
     check_future(source, target, ["late/k"])
 
@@ -120,7 +120,7 @@ def test_a_backup_names_the_key_for_which_it_has_a_whole_pool(stores, tmp_path):
     forecast(source, source.now())
     report(source, "late/busy/k", None, None)
     wait_until_trimmed(source, {"late/busy/k": 1})
-    said = source.cli("backup", tmp_path).stderr
+    said = source.cli("backup", "--no-history", tmp_path).stderr
     assert 'the pool "late" comes with older versions, which reads of "late/k" by event time need' in said
     target.cli("restore", tmp_path)
     check_future(source, target, ["late/k", "late/busy/k"])
@@ -135,7 +135,7 @@ def test_a_held_version_does_not_hide_that_a_forecast_is_gone(stores, tmp_path, 
     source.ok("PUT", "holds/audit", {})
     report(source, "short/k", source.now())
     wait_until_trimmed(source, {"short/k": 1})
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     assert reading(target, "short/k", now + 3 * HOUR) == reading(source, "short/k", now + 3 * HOUR) == 410
 
@@ -146,7 +146,7 @@ def test_a_join_reads_a_forecast_after_a_chain(stores, tmp_path):
     pool(source, "late", lateness="1s", shards=2)
     report(source, "late/k", None, source.now() + HOUR)
     install_lambda(source, "join", JOIN, "py", wait_for=["late/"])
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     report(source, "late/k", source.now() + 2 * HOUR)
     source.cli("backup", "--since", tmp_path, tmp_path)
     assert "gets 410" not in target.cli("restore", tmp_path).stderr
@@ -164,7 +164,7 @@ def test_a_stream_resumes_within_a_search(stores):
             client.put_many([(f"late/{number}", 0, at) for number in range(1100)])
 
     def stream(query):
-        return [(kind, bytes(block[64:])) for kind, block in blocks(memoryview(source.ask("GET", f"backup?whole_site=true{query}").body))]
+        return [(kind, bytes(block[64:])) for kind, block in blocks(memoryview(source.ask("GET", f"backup?history=false{query}").body))]
 
     whole = stream("")
     records = [body for kind, body in whole if kind == RECORDS]
@@ -201,6 +201,6 @@ def test_random_keys_have_all_readings_from_the_backup_on(stores, tmp_path, hold
                 pass
             if step in (180, 260)[:holds]:
                 source.ok("PUT", f"holds/h{step}", {})
-    source.cli("backup", tmp_path)
+    source.cli("backup", "--no-history", tmp_path)
     target.cli("restore", tmp_path)
     check_future(source, target, keys)

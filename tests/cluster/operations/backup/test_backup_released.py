@@ -1,12 +1,10 @@
 """Backups that the released programs wrote, and the released CLI against this store."""
 
-import json
 import signal
 
 import pytest
 from backup_tools import Store, stream_of
 from harness import BUILD
-from mixed import LEVEL, Mixed
 
 
 def upgrade(store):
@@ -24,9 +22,8 @@ def test_a_released_chain_continues_after_an_upgrade(released, tmp_path):
     with Store(released) as store:
         store.put("a", "released")
         store.backup(tmp_path)
-        store.build = BUILD  # this CLI, the released gateway
         store.put("b", "mixed")
-        assert b"has no lambdas" in store.run("backup", "--since", tmp_path, tmp_path).stderr
+        store.backup("--since", tmp_path, tmp_path)
         upgrade(store)
         store.put("a", "upgraded")
         assert store.backup("--since", tmp_path, tmp_path)["kind"] == "since"
@@ -34,24 +31,6 @@ def test_a_released_chain_continues_after_an_upgrade(released, tmp_path):
     with Store() as target:
         target.works("restore", tmp_path)
         assert target.contents() == {"a": "upgraded", "b": "mixed"}
-
-
-@pytest.mark.deep
-def test_either_cli_restores_into_either_store(released, tmp_path):
-    with Store() as store:
-        store.build = released
-        store.put("a", "1")
-        store.backup(tmp_path)
-        store.put("a", "2")
-        store.backup("--since", tmp_path, tmp_path)
-    for server, cli in (BUILD, released), (released, BUILD):
-        with Store(server) as target:
-            target.build = cli
-            for _ in range(2):
-                target.works("restore", tmp_path)
-            assert target.contents() == {"a": "2"}
-            if server == BUILD:
-                assert "restored from a backup" in target.fails("backup", "--since", tmp_path, tmp_path)
 
 
 @pytest.mark.deep
@@ -95,36 +74,15 @@ def test_a_released_chain_across_a_restore_neither_verifies_nor_starts_to_restor
         assert target.contents() == {"plan": "good"}
 
 
-@pytest.mark.long
-def test_level_5_reads_the_backups_of_a_partial_upgrade_and_the_chain_continues(released_5, tmp_path):
-    def relay_and_back_up(value, cli):
-        site.cli("put", "in/a", input=value)
-        site.wait_for(lambda: site.http().get("out/a").body == value.encode(), 60, "the lambda does not run")
-        assert "no lambdas" not in site.cli("backup", *(["--history"] if value == "1" else ["--since", tmp_path]), tmp_path, build=cli).stderr
-
-    def restored(server, cli):
-        with Store(server) as target:
-            target.build = cli
-            target.works("restore", tmp_path)
-            target.works("lambda", "get", "relay")
-            return target.contents()["out/a"]
-
-    site = Mixed(BUILD, released_5, nodes=2)
-    site.nodes[2].command[0] = str(released_5 / "sluiced")
-    with site:
-        site.cli("lambda", "put", released_5 / "lambdas/relay.so", "--config", json.dumps({"from": "in/", "to": "out/"}))
-        relay_and_back_up("1", BUILD)
-        site.gateway.kill(signal.SIGTERM)
-        site.gateway.command[0] = str(BUILD / "sluice-gateway")
-        site.gateway.start()
-        site.wait_ready()
-        relay_and_back_up("2", BUILD)
-        site.replace(2, BUILD / "sluiced", LEVEL)
-        site.wait_level(LEVEL)
-        relay_and_back_up("3", released_5)
-        assert restored(released_5, released_5) == "3"
-        relay_and_back_up("4", BUILD)
-    assert restored(BUILD, BUILD) == "4"
-    with Store(released_5) as target:
-        assert "newer format" in target.fails("restore", tmp_path)
-        assert target.contents() == {}
+def test_the_cli_and_the_gateway_of_the_last_release_work_with_these(released_7, tmp_path):
+    for name, gateway, cli in ("old-cli", BUILD, released_7), ("old-gateway", released_7, BUILD):
+        source, target = Store(), Store()
+        for store in source, target:
+            store.gateway.command[0] = str(gateway / "sluice-gateway")
+            store.build = cli
+        with source, target:
+            for value in "1", "2":
+                source.put("a", value)
+                source.works("backup", "--keep", "2", tmp_path / name)
+            target.works("restore", tmp_path / name)
+            assert [target.client.get("a", f"?version={number}").body for number in (1, 2)] == [b"1", b"2"]

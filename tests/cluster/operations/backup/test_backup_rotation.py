@@ -12,7 +12,7 @@ def kinds(folder):
     return [each.stem.rpartition("-")[2] for each in sorted(folder.glob("*.sluice"))]
 
 
-def test_it_keeps_whole_chains_and_never_gives_the_last_one_up_for_an_empty_store(tmp_path):
+def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
     folder = tmp_path / "backups"
     with Store() as store:
         for number, (period, expected) in enumerate([("7d", "h"), ("7d", "hs"), ("1ms", "hsh"), ("7d", "hshs"), ("1ms", "hsh")]):
@@ -34,7 +34,31 @@ def test_it_keeps_whole_chains_and_never_gives_the_last_one_up_for_an_empty_stor
         assert store.run("backup", "--keep", "1", "--full-every", "1ms", "--timeout", "1s", folder).returncode == 5
         assert sorted(folder.glob("*.sluice")) == kept
     with Store() as replacement:
+        for options in [], ["--keep", "1"], ["--since", folder, "--or-full"]:
+            assert f'"sluice restore {folder}" first' in replacement.fails("backup", *options, folder)
+        assert sorted(folder.glob("*.sluice")) == kept and not list(folder.glob(".partial-[!1]*"))
+        replacement.works("restore", folder)
+        assert replacement.contents() == {"gate": "4"}
         replacement.works("backup", "--keep", "1", folder)
         assert kinds(folder) == ["history", "since", "since", "history"]
-        replacement.works("restore", *kept)
-        assert replacement.contents() == {"gate": "4"}
+        replacement.works("backup", "--keep", "1", "--full-every", "1ms", folder)
+        assert kinds(folder) == ["history"]
+
+
+def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
+    folder = tmp_path / "backups"
+    with Store() as first, Store() as second, Store() as copy:
+        first.put("gate", "first")
+        first.backup(folder)
+        [foreign] = folder.glob("*.sluice")
+        second.put("gate", "second")
+        second.backup(tmp_path / "own")
+        for each in (tmp_path / "own").iterdir():
+            each.rename(folder / each.name)
+        for _ in range(2):
+            second.works("backup", "--keep", "1", "--full-every", "1ms", folder)
+        assert foreign.exists() and kinds(folder) == ["history"] * 2
+        assert f"{foreign} is of another store" in copy.cli("restore", folder).stderr
+
+        second.backup(folder)
+        assert "another store" in copy.fails("backup", folder), "the original lives on"

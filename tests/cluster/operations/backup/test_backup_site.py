@@ -5,6 +5,7 @@ import time
 
 import pytest
 from backup_tools import Store, stream_of
+from harness import BUILD
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
 from nginx import Nginx
@@ -121,27 +122,28 @@ def test_a_backup_names_a_missing_parent_folder(tmp_path):
         assert "its parent folder first" in source.cli("backup", tmp_path / "absent/farm", status=1).stderr
 
 
-def test_tokens_enter_a_backup_only_on_request_and_stay_revoked(tmp_path):
+def test_tokens_come_back_by_name_and_stay_revoked(tmp_path):
     with Site() as source, secured(source) as old, Site() as target, secured(target) as new:
         team = old.root.create("admin:farm/", expires_in="30d")
         barn, dropped, revoked = team.create("write:farm/barn/"), old.root.create("read"), old.root.create("read")
         old.root.ticket(prefix="farm/")
         record = old.root.get(f"_sluice/tokens/{barn.id}").json
-        old.root.cli("backup", tmp_path)
+        old.root.cli("backup", "--no-tokens", tmp_path)
         assert record["verifier"].encode() not in stream_of(tmp_path)
-        assert "4 stored tokens: the backup was made without --tokens" in new.root.cli("restore", tmp_path).stderr
+        assert "4 stored tokens: the backup was made without them" in new.root.cli("restore", tmp_path).stderr
         assert "there is no backup" in dropped.cli("backup", "--tokens", tmp_path, code=1).stderr
 
-        old.root.cli("backup", "--tokens", "--since", tmp_path, tmp_path)
+        old.root.cli("backup", "--since", tmp_path, tmp_path)
         assert barn.token.rpartition("_")[2].encode() not in stream_of(tmp_path)
-        assert "--tokens FILE" in target.cli("restore", tmp_path, status=1).stderr
+        assert "--tokens FILE" in target.cli("restore", tmp_path).stderr
         assert "4 stored tokens: --no-tokens" in new.root.cli("restore", "--no-tokens", tmp_path).stderr
-        new.root.cli("restore", tmp_path)
+        said = new.root.cli("restore", tmp_path).stderr
+        assert all(f"restored the token {each.id}" in said for each in (team, barn, dropped, revoked)) and "write:farm/barn/" in said
         wait_for(lambda: new.root.listed() == old.root.listed())
 
         assert old.root.revoke(dropped).status == new.root.revoke(revoked).status == 200
         old.root.cli("token", "expire", team.id, "--in", "1h")
-        old.root.cli("backup", "--tokens", "--since", tmp_path, tmp_path)
+        old.root.cli("backup", "--since", tmp_path, tmp_path)
         assert f"the token {revoked.id}: this store has revoked it" in new.root.cli("restore", tmp_path).stderr
         wait_for(lambda: new.root.listed() == {each.id: old.root.listed()[each.id] for each in (team, barn)})
         assert [barn.at(new).put(key).status for key in ("farm/barn/gate", "farm/gate")] == [201, 403]
@@ -163,11 +165,11 @@ def test_a_mirror_comes_back_paused_and_takes_over_when_it_is_resumed(tmp_path):
             wait_for(lambda: key in centre.values("farm/") and key in site.values("models/"), show=lambda: site.ok("GET", "mirrors"))
 
         exchange(edge, "before")
-        edge.cli("backup", tmp_path)
-        assert "the mirror farm: the backup was made without --mirrors" in restored.cli("restore", tmp_path).stderr
+        edge.cli("backup", "--no-mirrors", tmp_path)
+        assert "the mirror farm: the backup was made without mirrors" in restored.cli("restore", tmp_path).stderr
         assert token.encode() not in stream_of(tmp_path) and restored.ok("GET", "mirrors")["mirrors"] == []
         assert gate.root.create("read").call("GET", "/v1/backup?mirrors=true").status == 403
-        edge.cli("backup", "--mirrors", "--since", tmp_path, tmp_path)
+        edge.cli("backup", "--since", tmp_path, tmp_path)
         assert not any(token in manifest.read_text() for manifest in tmp_path.glob("*.json"))
         restored.cli("restore", tmp_path)
         restored.cli("mirror", "rm", "farm")
@@ -214,9 +216,12 @@ def test_the_site_of_a_released_cluster_is_restored_or_listed(release, tmp_path)
             old.works("quota", "put", "farm", "--objects", 5)
             old.works("mirror", "add", "up", "--prefix", "barn/", "--into", "copy/", "--to", old.url)
         old.backup(tmp_path / "own")
-        old.cli("backup", tmp_path / "cut")
-        old.cli("backup", "--history", "--tokens", "--mirrors", tmp_path / "history")
-        old.works("backup", "--verify", tmp_path / "history")
+        old.gateway.kill()
+        old.gateway.command[0] = str(BUILD / "sluice-gateway")
+        old.gateway.start()
+        old.wait_for(lambda: old.http().call("GET", "/readyz").status == 200, 30, "the gateway is not ready")
+        old.cli("backup", "--no-history", tmp_path / "cut")
+        old.cli("backup", tmp_path / "history")
     whole = release.level >= 5
     for name, listed in ("own", "any quotas: the backup does not record them"), ("cut", "the hold audit: the backup lacks"), ("history", "restored 1 hold,"):
         with Site() as target:

@@ -77,7 +77,7 @@ def target():
         yield running
 
 
-@pytest.mark.parametrize("options", [[], pytest.param(["--history"], marks=pytest.mark.long)])
+@pytest.mark.parametrize("options", [["--no-history"], pytest.param([], marks=pytest.mark.long)])
 def test_a_backlog_runs_in_order_at_its_own_cuts(store, target, tmp_path, options):
     store.put_pool("in", shards=1)
     target.put_pool("in", shards=3)
@@ -119,7 +119,7 @@ def test_a_run_with_unsent_effects_is_finished(store, target, tmp_path, options)
     install(store, tmp_path, "copy", *options, extra=draw + 'context.put("first", value); context.put("second", value)')
     store.put("in/a", "1")
     store.wait_for(lambda: values(store, "second"), 30, "no run")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     target.works("quota", "put", "out", "--objects", "100000")
     assert "queued 1 waiting event for" in restore(target, tmp_path / "b")
     (drawn,) = values(store, "first")
@@ -156,7 +156,7 @@ def test_a_later_backup_replaces_the_backlog_and_a_restored_one_is_backed_up(sto
     install(store, tmp_path, "copy", extra='assert value != "bad"')
     disable(store, "copy")
     store.put("in/a", "1")
-    store.backup(chain)
+    store.backup("--no-history", chain)
     restore(target, chain)
     store.works("lambda", "enable", "copy")
     await_value(store, "out/a", "1")
@@ -165,7 +165,7 @@ def test_a_later_backup_replaces_the_backlog_and_a_restored_one_is_backed_up(sto
         store.put("in/a", value)
     store.backup("--since", chain, chain)
     restore(target, chain)
-    target.backup(tmp_path / "again")
+    target.backup("--no-history", tmp_path / "again")
     with Store() as third:
         restore(third, tmp_path / "again")
         for each in target, third:
@@ -183,7 +183,7 @@ def test_an_event_that_waits_for_a_join_runs(store, target, tmp_path):
     store.put("sensor/t", "before")
     store.put("in/a", "")
     store.put("sensor/t", "after")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert "queued 1 waiting event" in restore(target, tmp_path / "b")
     await_value(target, "out/a", "before")
 
@@ -196,7 +196,7 @@ def test_a_long_backlog_is_read_from_disk(store, target, tmp_path):
         store.put("in/a", str(number))
     store.nodes[1].kill()
     store.nodes[1].start()
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert "queued 1100 waiting events" in restore(target, tmp_path / "b")
     target.works("lambda", "enable", "copy")
     await_value(target, "out/a", "1099")
@@ -213,7 +213,7 @@ def test_events_that_have_passed_lagging_keys_do_not_wait(store, target, tmp_pat
         store.put(f"in/fast{number}", "1")
         await_value(store, f"out/fast{number}", "1")
         time.sleep(0.1)  # checkpoints begin after a second
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert "queued 40 waiting events" in restore(target, tmp_path / "b")
 
 
@@ -253,9 +253,9 @@ def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(store, targ
     disable(store, "right")
     store.put("in/a", "3")  # one is still to be written
     await_value(store, "left/a", "3")
-    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
     assert "fan-in" not in restore(target, tmp_path / "b")
-    target.backup(tmp_path / "again")
+    target.backup("--no-history", tmp_path / "again")
     with Store() as third:
         restore(third, tmp_path / "again")
         for each in target, third:
@@ -292,7 +292,7 @@ def test_unfinished_lists_get_their_own_results_after_a_restore(store, target, t
     store.put("in/a", "0")
     store.put("in/a", "3")  # its list waits, and its results are still to be written
     await_handled(store, "detect", 4)
-    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
     assert "fan-in" not in restore(target, tmp_path / "b")
     for name in "classify", "join":
         target.works("lambda", "enable", name)
@@ -307,7 +307,7 @@ def test_the_timeout_of_a_fan_in_runs_after_a_restore(store, target, tmp_path):
     for value in "12":
         store.put("in/a", value)
     await_handled(store, "join", 4)
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     restore(target, tmp_path / "b")
     target.wait_for(lambda: sorted(values(target, "out/a")) == ["11-", "22-"], 60, "the timeouts do not run")
 
@@ -318,7 +318,7 @@ def test_the_time_until_a_restore_does_not_count_toward_a_fan_ins_timeout(store,
     disable(store, "right")
     store.put("in/a", "1")
     await_handled(store, "join", 2)
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     await_value(store, "out/a", "11-")
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "right")
@@ -337,9 +337,9 @@ def test_an_origins_cut_does_not_depend_on_event_times(store, target, tmp_path):
         for value in "123":
             client.put("in/a", value, event_time=1.7e9)
     await_value(store, "side/a", "3")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     restore(target, tmp_path / "b")
-    target.backup(tmp_path / "again")
+    target.backup("--no-history", tmp_path / "again")
     with Store() as third:
         restore(third, tmp_path / "again")
         for each in target, third:
@@ -358,7 +358,7 @@ def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_p
             'assert [each.version for each in context.list("side/")] == [int(name)]')
     disable(store, "one")
     if kind == "chain":
-        store.backup(backup)
+        store.backup("--no-history", backup)
     with sluice.Client(store.url) as client:
         for value in "123":
             client.put("in/a", value, event_time=1.7e9)
@@ -367,7 +367,7 @@ def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_p
     store.wait_for(lambda: len(status(store, "two")["parked_events"]) == 3, 30, "they are not parked")
     if kind == "cold":
         restart(store)
-    store.backup(*{"chain": ["--since", backup], "cold": ["--history"], "plain": []}[kind], backup)
+    store.backup(*{"chain": ["--since", backup], "cold": [], "plain": ["--no-history"]}[kind], backup)
     broken.unlink()
     restore(target, backup)
     if kind == "cold":
@@ -397,7 +397,7 @@ def test_a_plain_backup_has_the_origins_of_objects_that_are_newer_than_a_parked_
     time.sleep(1)
     if cold:
         restart(store)
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     broken.unlink()
     restore(target, tmp_path / "b")
     assert all(target.client.get(key).body == value for key, value in later.items())
@@ -419,7 +419,7 @@ def test_an_origins_cut_has_no_limit_of_side_results(store, target, tmp_path):
         store.wait_for(lambda n=n: store.client.get("many/999", f"?version={n + 1}").status == 200, 300, "the writes stall")
     for name in names:
         await_value(store, f"side/{name}", name)
-    assert "lacks" not in store.cli("backup", "--timeout", "60", tmp_path / "b").stderr
+    assert "lacks" not in store.cli("backup", "--no-history", "--timeout", "60", tmp_path / "b").stderr
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "one")
     await_handled(target, "two", len(names))
@@ -441,7 +441,7 @@ def test_a_parked_event_does_not_change_what_a_backup_has_of_later_writes(store,
         store.wait_for(lambda: store.client.get("brief/a").status == 404, 30, "nothing expires")
         restart(store)
         client.put("memory/a", "1")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     restore(target, tmp_path / "b")
     assert target.contents() == store.contents()
 
@@ -460,7 +460,7 @@ def test_a_replay_completes_fan_ins_that_began_in_one_batch_before_the_backlog_l
     for pool in "/", "in":
         store.works("pool", "set", "--yes", pool, "--backlog-age", "1s")
     time.sleep(1)
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     broken.unlink()
     restore(target, tmp_path / "b")
     target.works("lambda", "replay", "right")
@@ -496,7 +496,7 @@ def test_a_waiting_stage_reads_its_origins_cut(store, target, tmp_path):
         store.put("in/a", value)
     store.works("lambda", "enable", "one")
     await_value(store, "mid/a", "3")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "two")
     await_handled(target, "two", 3)
@@ -520,7 +520,7 @@ def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
     store.put("in/b2", "4")  # shares its output with in/b
     await_value(store, "out/a", "1m")
     await_value(store, "out/b", "4m")
-    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
     broken.unlink()
     assert "queued 4 waiting events" in restore(target, tmp_path / "b")
     await_handled(target, "copy", 4)
@@ -540,7 +540,7 @@ def test_a_backfill_that_waits_for_another_continues_too(store, target, tmp_path
         for version in 3, 1:
             at = str(client.head("in/a", version=version).time_ns)
             client.put_lambda(tmp_path / "copy.py", isolation="inprocess", retry_ms=600_000, **{"from": at, "to": at})
-    store.cli("backup", tmp_path / "b")
+    store.cli("backup", "--no-history", tmp_path / "b")
     broken.unlink()
     assert "queued 2 waiting events" in restore(target, tmp_path / "b")
     await_handled(target, "copy", 2)
@@ -565,7 +565,7 @@ def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options
                 number += 1
                 assert all(client.put(f"in/{key}", str(number).encode()).status < 300 for key in "abc")
                 if backup is None and number % 20 == 0:
-                    backup = threads.submit(source.cli, "backup", tmp_path / str(index))
+                    backup = threads.submit(source.cli, "backup", "--no-history", tmp_path / str(index))
             backup.result()
     for index in range(4):
         with Store() as target:
@@ -595,7 +595,7 @@ def test_an_overdue_window_gets_the_results_of_waiting_events(store, target, tmp
         assert store.client.call("PUT", "/v1/objects/in/a", str(n), Sluice_Object_Time=str(start * 10**9 + n)).status < 300
     await_value(store, "out/a", "1")
     store.wait_for(lambda: time.time() > start + 6, 30, "the window does not close")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     broken.unlink()
     restore(target, tmp_path / "b")
     assert target.wait_for(lambda: values(target, "sum"), 60, "the window does not run") == ["3"]
@@ -609,14 +609,14 @@ def test_parked_events_and_unreadable_pools_add_no_history(store, target, tmp_pa
     store.wait_for(lambda: status(store, "parks")["parked_events"], 30, "nothing is parked")
     store.put("cams/a", "old frame")
     store.put("cams/a", "")
-    assert "--history: 1" in store.cli("backup", tmp_path / "parked").stderr
+    assert "with history: 1" in store.cli("backup", "--no-history", tmp_path / "parked").stderr
     assert b"old frame" not in stream_of(tmp_path / "parked")
     store.works("lambda", "rm", "parks")
     install(store, tmp_path, "copy", "--read", "in/", "--write", "out/")
     disable(store, "copy")
     for key, value in ("in/a", "1"), ("in/a", "2"), ("cams/a", "old frame" * 1000), ("cams/a", ""):
         store.put(key, value)
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     assert b"old frame" not in stream_of(tmp_path / "b")
     assert "queued 2 waiting events" in restore(target, tmp_path / "b")
 
@@ -633,9 +633,9 @@ def test_a_plain_backup_stays_within_the_backlog_limits(store, target, tmp_path,
     time.sleep(5 + max(0, committed - time.time_ns()) / 1e9)  # a new cluster's timestamps can lead the clock
     for key, value in ("cams/a", ""), ("in/a", "2"), ("in/a", "3"):
         store.put(key, value)
-    assert "need --history" in store.cli("backup", tmp_path / "b").stderr
+    assert "need a backup with history" in store.cli("backup", tmp_path / "b").stderr
     assert b"old frame" not in stream_of(tmp_path / "b")
-    assert "need --history" in restore(target, tmp_path / "b")
+    assert "need a backup with history" in restore(target, tmp_path / "b")
     target.works("lambda", "enable", "copy")
     await_value(target, "out/a", "3")
     assert values(target, "out/a") == ["2", "3"]
@@ -659,7 +659,7 @@ def test_a_gap_in_one_prefix_does_not_add_the_history_of_its_neighbors(target, t
         store.put("short/a", "2")
         store.wait_for(lambda: values(store, "short/a")[0] is None, 60, "retention keeps the version")
         store.put("in/a", "2")
-        assert "need --history" in store.cli("backup", tmp_path / "b").stderr
+        assert "need a backup with history" in store.cli("backup", tmp_path / "b").stderr
     assert b"old frame" not in stream_of(tmp_path / "b")
     assert "queued 1 waiting event" in restore(target, tmp_path / "b")
 
@@ -672,7 +672,7 @@ def test_a_backlog_of_large_values_is_read_from_disk(store, tmp_path):
         assert store.client.put("in/a", os.urandom(size)).status < 300
     store.nodes[1].kill(signal.SIGTERM)
     store.nodes[1].start()
-    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
     assert stream_of(tmp_path / "b").count(b'"lambda":"copy"') == 12
 
 
@@ -685,7 +685,7 @@ def test_backups_find_the_backlog_while_its_leader_fails(tmp_path):
         assert all(source.client.put("in/a", b"").status < 300 for _ in range(200))
         leader = source.nodes[source.leader_of("in/a")]
         for index in range(6):
-            backup = threads.submit(source.cli, "backup", "--timeout", "30", tmp_path / str(index))
+            backup = threads.submit(source.cli, "backup", "--no-history", "--timeout", "30", tmp_path / str(index))
             if index == 2:
                 time.sleep(0.05)
                 leader.kill()
@@ -703,7 +703,7 @@ def test_an_idle_lambda_has_no_old_backlog(store, tmp_path):
     for number in range(20):
         store.put(f"cams/{number}", "")
     time.sleep(3)
-    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
 
 
 @pytest.mark.long
@@ -713,7 +713,7 @@ def test_the_search_of_a_huge_backlog_stops(store, tmp_path):
     disable(store, "copy")
     batch = json.dumps({"operations": [{"op": "put", "key": f"in/{n}"} for n in range(1000)]})
     assert all(store.client.call("POST", "/v1/batch", batch).status == 200 for _ in range(103))
-    assert "first 100,000" in store.cli("backup", "--timeout", "60", tmp_path / "b").stderr
+    assert "first 100,000" in store.cli("backup", "--no-history", "--timeout", "60", tmp_path / "b").stderr
     assert stream_of(tmp_path / "b").count(b'"lambda":"copy"') == 100000
 
 
@@ -726,7 +726,7 @@ def outbox_of(key, count=1):
 def test_queued_events_need_an_admin_and_malformed_ones_are_parked(store, tmp_path):
     store.put_pool("bell", kind="trigger")
     install(store, tmp_path, "copy")
-    store.backup(tmp_path / "b")
+    store.backup("--no-history", tmp_path / "b")
     at = int(json.loads(next(blocks(stream_of(tmp_path / "b")))[1][64:])["at_ns"])
     bad = [outbox_of(b"out/a", 1025), outbox_of(b""), outbox_of(b"k" * 2000), outbox_of(b"_sluice/x"), "zz", 7]
     events = [{"key": "in/a", "outbox": each} for each in bad] + [{"key": "bell/a", "outbox": outbox_of(b"out/b")}]
@@ -745,7 +745,7 @@ def test_queued_events_need_an_admin_and_malformed_ones_are_parked(store, tmp_pa
 
 
 @pytest.mark.long
-def test_only_a_reader_that_asks_gets_origins_also_after_it_resumes(store, tmp_path):
+def test_a_backup_with_lambdas_has_origins_also_after_it_resumes(store, tmp_path):
     def records(query):
         found = list(blocks(store.client.call("GET", "/v1/backup?" + query).body))
         return [block for kind, block in found if kind == 2], next(block[64:].decode() for kind, block in found if kind == 3)
@@ -753,7 +753,6 @@ def test_only_a_reader_that_asks_gets_origins_also_after_it_resumes(store, tmp_p
     install(store, tmp_path, "copy")
     store.put("in/a", "1")
     await_value(store, "out/a", "1")
-    for pipelines, version in ("false", 1), ("true", 8):
-        whole, mark = records(f"history=true&notes=true&site=true&lambdas=true&pipelines={pipelines}")
-        assert [block[4] for block in whole] == [version] and records(f"cursor={mark}")[0] == whole
-    assert store.client.call("GET", "/v1/backup?pipelines=true").status == 400
+    for lambdas, tagged in ("false", False), ("true", True):
+        whole, mark = records(f"lambdas={lambdas}")
+        assert [block[4] >= 8 for block in whole] == [tagged] and records(f"cursor={mark}")[0] == whole

@@ -1,31 +1,20 @@
-"""Backups and restores do not silently lose quotas, tokens, mirrors or mirrored keys."""
+"""Backups and restores do not silently lose tokens, mirrors or mirrored keys."""
 
 import pytest
 from backup_tools import Store
 from mirror_sites import Site
-from nginx import Nginx
-from sluice_cli import run_cli
 from token_tools import secured
 from waiting import wait_for
 
 
-def test_a_backup_warns_if_it_drops_the_secrets_of_its_chain(tmp_path):
+def test_a_backup_without_the_admin_role_names_what_it_lacks(tmp_path):
     with Site() as site, secured(site) as gate:
         token = gate.root.create("write:copy/").token
         site.ok("PUT", "mirrors/up", {"prefix": "farm", "into": "copy", "to": f"http://127.0.0.1:{gate.port}", "token": token})
-        gate.root.cli("backup", tmp_path)
-        both = ["--tokens", "--mirrors"]
-        for given, missed in ([], []), (both, []), (["--tokens"], ["--mirrors"]), ([], both), (both, []):
-            warnings = gate.root.cli("backup", *given, "--since", tmp_path, tmp_path).stderr
-            assert [option for option in both if f"add {option}" in warnings] == missed
-
-
-def test_a_backup_fails_if_it_cannot_list_the_quotas(tmp_path):
-    with Site() as site:
-        for response, status in (500, 1), (403, 0):
-            with Nginx(site.url, directives=f"location = /v1/quotas {{ return {response}; }}") as proxy:
-                run_cli("backup", tmp_path / str(response), url=proxy.url, status=status)
-            site.cli("backup", "--verify", tmp_path / str(response))
+        reader, parts = gate.root.create("read"), ["lambdas", "tokens", "mirrors"]
+        for caller, given, named in (gate.root, [], []), (reader, [], parts), (reader, ["--no-tokens", "--no-lambdas"], ["mirrors"]):
+            warnings = caller.cli("backup", *given, tmp_path).stderr
+            assert [part for part in parts if f"has no {part}" in warnings] == named
 
 
 @pytest.mark.parametrize("direction", ["to", pytest.param("from", marks=pytest.mark.deep)])
@@ -40,7 +29,7 @@ def test_a_target_keeps_the_keys_that_its_restored_source_lacks(tmp_path, direct
 
         owner.cli("mirror", "add", "up", "--prefix", "farm/", f"--{direction}", other.url, "--heartbeat", "100ms")
         edge.put("farm/before", b"x")
-        edge.cli("backup", "--mirrors", tmp_path)
+        edge.cli("backup", tmp_path)
         edge.put("farm/between", b"x")
         assert mirrored() == {"before", "between"}
         edge.stop()
@@ -64,7 +53,7 @@ def test_a_push_does_not_resume_into_a_release_that_would_delete_keys(released_4
     with Site() as edge, Store(released_4) as centre, Site() as restored:
         add = "mirror", "add", "up", "--prefix", "farm/", "--to", centre.url
         edge.cli(*add)
-        edge.cli("backup", "--mirrors", tmp_path)
+        edge.cli("backup", tmp_path)
         edge.put("farm/between", b"x")
         wait_for(centre.contents)
         restored.cli("restore", tmp_path)

@@ -42,7 +42,7 @@ def test_expectations_and_inputs_come_back(source, target, tmp_path, maker):
     if maker == "command":
         source.cli("backup", tmp_path)
     else:
-        (tmp_path / "site.sluice").write_bytes(source.http().call("GET", "/v1/backup?whole_site=true&lambdas=true").body)
+        (tmp_path / "site.sluice").write_bytes(source.http().call("GET", "/v1/backup").body)
     assert "restored 2 expectations and 3 inputs" in target.cli("restore", tmp_path).stderr
     with sluice.Client(source.url) as before, sluice.Client(target.url) as client:
         assert client.list_expectations() == before.list_expectations()

@@ -160,11 +160,11 @@ def test_a_backup_runs_at_its_local_time_and_makes_up_for_a_missed_one(cluster, 
 
     def text(seconds):
         at = datetime.datetime.now(zoneinfo.ZoneInfo("Asia/Kathmandu")) + datetime.timedelta(seconds=seconds)
-        return f"backups: {{nightly: {{to: backups, at: {at:%H:%M:%S}, time_zone: Asia/Kathmandu, keep: 2}}}}"
+        return f"backups: {{nightly: {{to: backups, at: {at:%H:%M:%S}, time_zone: Asia/Kathmandu, keep: 2, tokens: false}}}}"
 
     with supervise(cluster, tmp_path, text(3600), "--no-apply") as site:
         site.await_log("the next one is due")
-        assert len(backups()) == 1
+        assert len(backups()) == 1 and b'"tokens":0' in backups()[0].read_bytes()
         await_states(cluster, {"backups/nightly": "ok"})
         (tmp_path / "site.yaml").write_text(text(3))
         site.reload()
