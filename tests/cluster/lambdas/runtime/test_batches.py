@@ -76,11 +76,10 @@ from sluice_lambda import on_prefix
 def run(events, context):
     time.sleep(0.03)
     run = uuid.uuid4()
-    if STATEFUL:
-        total = int(context.state.get("total") or 0) + len(events)
-        context.state.put("total", str(total))
-        with context.for_event(events[-1]):
-            context.put("total", str(total))
+    total = int(context.state.get("total") or 0) + len(events)
+    context.state.put("total", str(total))
+    with context.for_event(events[-1]):
+        context.put("total", str(total))
     for event in events:
         with context.for_event(event):
             context.put(f"out/{event.key}/{event.version}/{run}/{len(events)}", b"")
@@ -134,19 +133,17 @@ def test_a_failed_batch_parks_only_the_faulty_event(cluster, tmp_path):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("stateful", [False, True])
-@pytest.mark.long_variants("False")
-def test_under_kills_and_upgrades_each_event_is_in_exactly_one_batch(tmp_path, stateful):
-    source = RANDOM.replace("STATEFUL", str(stateful))
+def test_under_kills_and_upgrades_each_event_is_in_exactly_one_batch(tmp_path):
+    """A batch with state has one commit. test_batch_origins.py covers those whose events commit apart."""
     with Cluster() as cluster:
         pool(cluster, "in")
-        upload(cluster, tmp_path, "model.py", source, "--batch", 32)
+        upload(cluster, tmp_path, "model.py", RANDOM, "--batch", 32)
         with Feeder(cluster, [f"in/{name}" for name in "abc"], 0.004):
             for options in ("--batch", 32), ("--order", "free"), ("--batch", 16, "--placement", "spread"):
                 count = len(objects(cluster, "out/"))
                 cluster.wait_for(lambda old=count: len(objects(cluster, "out/")) > old + 30, PATIENCE_S, "no progress")
                 kill_leader(cluster, "in/a")
-                upload(cluster, tmp_path, "model.py", source, "--reset", "all", *options)
+                upload(cluster, tmp_path, "model.py", RANDOM, "--reset", "all", *options)
         events = sorted([each["key"][3:], str(version)] for each in objects(cluster, "in/") for version in range(1, each["version"] + 1))
         cluster.wait_for(lambda: len(objects(cluster, "out/")) >= len(events), PATIENCE_S, "events are left")
         wait_idle(cluster, "model", 0)
@@ -155,4 +152,4 @@ def test_under_kills_and_upgrades_each_event_is_in_exactly_one_batch(tmp_path, s
         runs = collections.Counter((run, int(size)) for _, _, run, size in results)
         assert all(size == count for (_, size), count in runs.items())
         assert max(runs.values()) > 1
-        assert not stateful or int(value(cluster, "total")) == len(events)
+        assert int(value(cluster, "total")) == len(events)

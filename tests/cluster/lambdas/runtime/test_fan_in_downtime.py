@@ -31,8 +31,10 @@ FAN_INS = {
 
 @pytest.mark.deep
 @pytest.mark.alone
-def test_an_outage_longer_than_the_timeout_causes_none_and_prevents_none():
-    with Cluster(nodes=1) as cluster:
+@pytest.mark.parametrize(("nodes", "stopped"), [(1, [1]), (3, [2, 3])], ids=["restart", "no-quorum"])
+@pytest.mark.long_variants("no-quorum")
+def test_an_outage_longer_than_the_timeout_causes_none_and_prevents_none(nodes, stopped):
+    with Cluster(nodes=nodes) as cluster:
         for name, source in {"first": FIRST, "second": SECOND, **{name: REPORT + each for name, each in FAN_INS.items()}}.items():
             install_lambda(cluster, name, source)
         act(cluster, "second", "disable")
@@ -40,9 +42,11 @@ def test_an_outage_longer_than_the_timeout_causes_none_and_prevents_none():
         for name in "cow", "lost":
             put(cluster.http(), f"frames/{name}", b"")
         wait_for(lambda: all(len(state_keys(cluster, name)) == 2 for name in FAN_INS))
-        cluster.nodes[1].kill()
+        for node in stopped:
+            cluster.nodes[node].kill()
         time.sleep(TIMEOUT_S + 1)
-        cluster.nodes[1].start()
+        for node in stopped:
+            cluster.nodes[node].start()
         cluster.wait_ready()
         act(cluster, "second", "enable")
         for name in FAN_INS:
