@@ -142,7 +142,7 @@ def test_a_store_of_one_process_comes_back_by_itself():
             unused.wait_ready()
             level(unused)
             put(unused.http(), "farm/cow", b"moo", "cow")
-            assert upload_lambda(unused, "hostile", hostile()).status == 201
+            assert upload_lambda(unused, "hostile", hostile(), isolation="inprocess").status == 201
             unused.http().put("in/a", b"null")
             disabled(unused, "SIGSEGV")
             assert up.poll() is None and unused.http().get("farm/cow").body == b"moo"
