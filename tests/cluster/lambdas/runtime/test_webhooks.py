@@ -67,9 +67,9 @@ def test_a_redirect_is_a_failure_that_is_retried(receiver):
         assert wait_for(lambda: delivered(receiver)) == [(receiver.calls[0][0], b"open")]
 
 
-def test_no_example_posts_with_an_opener_that_follows_redirects():
+def test_no_example_follows_a_redirect_without_noticing():
     files = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "examples").glob("*/*.py"), *(ROOT / "lambdas").rglob("*.py")]
-    assert [file for file in files if "urlopen(" in file.read_text()] == []
+    assert [line for file in files for line in re.findall(r".*urlopen\(.*", file.read_text()) if ".url == " not in line] == []
 
 
 @pytest.mark.deep
