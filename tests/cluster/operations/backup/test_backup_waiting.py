@@ -383,7 +383,7 @@ def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_p
 
 @pytest.mark.deep
 @pytest.mark.parametrize(("store", "cold"), [(3, False), (1, True)], indirect=["store"])
-def test_a_plain_backup_has_the_origins_of_objects_that_are_newer_than_a_parked_event(store, target, tmp_path, cold):
+def test_a_backup_without_history_has_the_origins_of_objects_that_are_newer_than_a_parked_event(store, target, tmp_path, cold):
     broken = tmp_path / "broken"
     broken.touch()
     install(store, tmp_path, "one", target="mid", extra='context.put("side/a", "own")')
@@ -623,7 +623,7 @@ def test_parked_events_and_unreadable_pools_add_no_history(store, target, tmp_pa
 
 @pytest.mark.long
 @pytest.mark.parametrize("limit", [["in", "--backlog-age", "5s"], ["cams", "--backlog-bytes", "100000"]])
-def test_a_plain_backup_stays_within_the_backlog_limits(store, target, tmp_path, limit):
+def test_a_backup_without_history_stays_within_the_backlog_limits(store, target, tmp_path, limit):
     store.works("pool", "put", *limit)
     install(store, tmp_path, "copy")
     disable(store, "copy")
@@ -633,7 +633,7 @@ def test_a_plain_backup_stays_within_the_backlog_limits(store, target, tmp_path,
     time.sleep(5 + max(0, committed - time.time_ns()) / 1e9)  # a new cluster's timestamps can lead the clock
     for key, value in ("cams/a", ""), ("in/a", "2"), ("in/a", "3"):
         store.put(key, value)
-    assert "need a backup with history" in store.cli("backup", tmp_path / "b").stderr
+    assert "need a backup with history" in store.cli("backup", "--no-history", tmp_path / "b").stderr
     assert b"old frame" not in stream_of(tmp_path / "b")
     assert "need a backup with history" in restore(target, tmp_path / "b")
     target.works("lambda", "enable", "copy")
@@ -659,7 +659,7 @@ def test_a_gap_in_one_prefix_does_not_add_the_history_of_its_neighbors(target, t
         store.put("short/a", "2")
         store.wait_for(lambda: values(store, "short/a")[0] is None, 60, "retention keeps the version")
         store.put("in/a", "2")
-        assert "need a backup with history" in store.cli("backup", tmp_path / "b").stderr
+        assert "need a backup with history" in store.cli("backup", "--no-history", tmp_path / "b").stderr
     assert b"old frame" not in stream_of(tmp_path / "b")
     assert "queued 1 waiting event" in restore(target, tmp_path / "b")
 
