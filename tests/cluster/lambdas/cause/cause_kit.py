@@ -7,7 +7,7 @@ from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda
 
 WITNESS = """
-import json, time
+import contextlib, json, time
 from sluice_lambda import config, on_prefix
 C = config()
 
@@ -17,7 +17,7 @@ def run(events, context):
         raise RuntimeError("broken")
     time.sleep(C.get("sleep", 0))
     event = events[-1]
-    with context.for_event(event):
+    with context.for_event(event) if hasattr(context, "for_event") else contextlib.nullcontext():  # 0.6.0 lacks it
         told = json.dumps({"event": [event.key, event.version, event.time_ns, event.object_time_ns, event.deleted],
                            "origin": [event.origin_time_ns, event.origin_object_time_ns], "hops": event.hops + 1,
                            "events": len(events), "saw": {each.key: each.version for each in context.list(C["sees"])}})
