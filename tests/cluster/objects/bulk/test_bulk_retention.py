@@ -62,7 +62,7 @@ def test_the_removal_of_another_key_costs_an_import_nothing(cluster):
     cluster.cli("put", "other/old", input="1")
     cluster.cli("rm", "other/old")
     wait_until_gone(cluster, "other/old", 2)
-    cluster.cli("pool", "put", "other", "--shards", 1, "--policy", '{"retention": {"count": 20}}')
+    cluster.cli("pool", "put", "other", "--shards", 1, "--policy", '{"retention": {"count": 20, "age": 0}}')
     run_import(cluster, "other/new", range(10))
     assert_readable_by_event_time(cluster, "other/new")
     cluster.nodes[1].kill()
