@@ -43,7 +43,7 @@ def test_runs_that_share_state_with_a_waiting_run_wait_too(cluster: Cluster) -> 
     stall(cluster, events, 100, "'count'")
     status = lambda_status(cluster, "inflate")
     assert (status["failures"], status["parked"]) == (0, 0)
-    set_quota(http, "full", objects=events)
+    set_quota(http, "full", bytes=None, objects=events)
     wait_for_usage(http, "full", events * (100 + OVERHEAD), events)
     (count,) = http.call("GET", "/v1/objects?prefix=_sluice/state/inflate.").json["objects"]
     assert http.get(count["key"]).body == str(events).encode()
