@@ -84,7 +84,7 @@ def test_new_files_are_checked_and_only_source_needs_annotations(tree):
     git(tree, "add", "new.h", "tests/new.py")
     status, output = lint(tree)
     assert status == 1 and output.endswith("0 passed, 3 failed, 0 skipped\n")
-    for finding in (r"new\.h:2:.*cert-err34-c", r"scripts/new:2:.*F401", r"tests/new\.py:2:.*F401", r"scripts/new:3:.*no-untyped-def"):
+    for finding in (r"new\.h:2:.*bugprone-unchecked-string-to-number-conversion", r"scripts/new:2:.*F401", r"tests/new\.py:2:.*F401", r"scripts/new:3:.*no-untyped-def"):
         assert re.search(finding, output)
     assert not re.search(r"tests/new\.py.*no-untyped-def", output)
     assert lint(tree, "new.h")[1].endswith("0 passed, 1 failed, 0 skipped\n")
@@ -92,9 +92,9 @@ def test_new_files_are_checked_and_only_source_needs_annotations(tree):
 
 def test_the_quick_checks_and_the_analyzer_each_find_their_own_fault(tree):
     (tree / "scripts/new.c").write_text(BAD_HEADER + "int nothing(void) { int *none = NULL; return *none; }\n")
-    both = {"cert-err34-c", "clang-analyzer-core.NullDereference"}
+    both = {"bugprone-unchecked-string-to-number-conversion", "clang-analyzer-core.NullDereference"}
     found = [{check for check in both if check in lint(tree, *options)[1]} for options in (["--quick"], ["--analyzer"], [])]
-    assert found == [{"cert-err34-c"}, {"clang-analyzer-core.NullDereference"}, both]
+    assert found == [{"bugprone-unchecked-string-to-number-conversion"}, {"clang-analyzer-core.NullDereference"}, both]
 
 
 def test_a_fault_among_clean_files_fails_only_its_own_file(tree):
