@@ -5,7 +5,7 @@
 #include "tests/sim/sim.h"
 
 /* Decides by the seed whether the run has that pool, which then gets the last shard. True: `pool` is filled in. */
-bool sim_expiry_pool(bool allowed, struct map_pool *pool);
+bool sim_expiry_pool(bool allowed, struct map_pool *out);
 void sim_expiry_start(void);
 /* An entry of the group was chosen. */
 void sim_expiry_take(struct versions *versions, const struct entry *entry);

@@ -40,6 +40,7 @@ static void add(struct outputs *outputs, struct event item)
 {
     if (outputs->count == outputs->capacity) {
         outputs->capacity = outputs->capacity == 0 ? 256 : 2 * outputs->capacity;
+        /* NOLINTNEXTLINE(bugprone-suspicious-realloc-usage): a failure ends the program */
         outputs->items = realloc(outputs->items, outputs->capacity * sizeof(*outputs->items));
         ASSERT(outputs->items != NULL);
     }

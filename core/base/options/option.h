@@ -74,7 +74,7 @@ bool option_read_environment(const struct option_reader *self, char error[OPTION
 /* Reads an INI file; docs/reference/configuration.md gives its syntax. Logs warnings about ambiguous lines. */
 bool option_read_file(const struct option_reader *self, const char *path, char error[OPTION_ERROR_BYTES]);
 /* The same for `size` bytes in memory; `path` is for messages. */
-bool option_read_ini(const struct option_reader *self, const char *path, const char *text, size_t size,
+bool option_read_ini(const struct option_reader *reader, const char *path, const char *text, size_t size,
                      char error[OPTION_ERROR_BYTES]);
 
 /* --- For `parse` functions --------------------------------------------------------------------------------------- */

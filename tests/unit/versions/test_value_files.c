@@ -114,7 +114,7 @@ static struct store *open_after_crash(const struct twin *twin, char path[64])
     struct store *store = NULL;
     twin_directory(path);
     (void)snprintf(command, sizeof(command), "cp --sparse=never %s/* %s", twin->path, path);
-    cr_assert_eq(system(command), 0); /* NOLINT(cert-env33-c): the paths are the test's own */
+    cr_assert_eq(system(command), 0); /* NOLINT(bugprone-command-processor): the paths are the test's own */
     cr_assert_eq(store_open(&(struct store_options){.path = path}, &store, error, sizeof(error)), SLUICE_OK, "%s",
                  error);
     return store;

@@ -6,6 +6,7 @@
 static std::atomic<int> live;
 
 struct model {
+    // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the test's model ends at its first NUL
     explicit model(const sluice::load &file) : text(file.value().data()), version(file.version()) { live++; }
     model(const model &) = delete;
     ~model() { live--; }
