@@ -88,7 +88,7 @@ def check(store: Store, frames: list[sluice.Object], detector: Detector, files: 
         seen = decisions_for(store, frame).decode()
         written = [{"name": each["name"], "similarity": each["similarity"]} for each in seen["animals"]]
         running.expect_equal(f"the model and the animals of frame {frame.version}", (seen["model"], written), (version if found else None, direct))
-    print(f"Direct runs of the networks give exactly the same boxes, scores and similarities ({len(frames)} frames).")
+    print(f"Direct runs of the networks give the same boxes, scores and similarities ({len(frames)} frames).")
 
 
 def run(store: Store, options: argparse.Namespace) -> None:

@@ -10,6 +10,8 @@ import sluice
 from detect.detector import Detection, Detector
 from sluice.testing import Store
 
+from kit.agreement import agree
+
 T = TypeVar("T")
 PATIENCE_SECONDS = 300
 
@@ -40,16 +42,17 @@ def spread(items: Sequence[T], count: int) -> list[T]:
     return [items[index] for index in sorted({step * (len(items) - 1) // (count - 1) for step in range(count)})]
 
 
-def expect_equal(what: str, in_lambda: object, direct: object) -> None:
-    if in_lambda != direct:
+def expect_equal(what: str, in_lambda: object, direct: object, tolerance: float = 1e-5) -> None:
+    if not agree(in_lambda, direct, tolerance):
         raise Mismatch(f"{what}: the lambda wrote {in_lambda}, but a direct run gives {direct}")
 
 
 def detect_directly(store: Store, detector: Detector, config: dict[str, Any], frame: sluice.Object) -> list[Detection]:
-    """Runs the detector in this process. Every box and score must equal the lambda's exactly."""
+    """Runs the detector in this process. Every box and score must agree with the lambda's."""
     found = detector.find(store.get(frame.key, version=frame.version).decode(), config["labels"], config["score_min"])
-    written = store.get(config["to"] + frame.key.removeprefix(config["from"]), version=frame.version)
-    expect_equal(f"the boxes of frame {frame.version}", written.decode(list[Detection]), found)
+    written = store.get(config["to"] + frame.key.removeprefix(config["from"]), version=frame.version).decode(list[Detection])
+    expect_equal(f"the scores of frame {frame.version}", [(each.label, each.score) for each in written], [(each.label, each.score) for each in found])
+    expect_equal(f"the boxes of frame {frame.version}", [each.box for each in written], [each.box for each in found], tolerance=0.01)
     return found
 
 

@@ -80,7 +80,7 @@ def run(store: Store, options: argparse.Namespace) -> None:
     detector, checked = Detector(model.read_bytes()), running.spread(written, FRAMES_CHECKED)
     for frame in checked:
         running.detect_directly(store, detector, store.get_lambda("people.detect")["config"], frame)
-    print(f"Direct runs give exactly the same boxes and scores ({len(checked)} frames) and trajectories ({len(people)} people).")
+    print(f"Direct runs give the same boxes and scores ({len(checked)} frames) and trajectories ({len(people)} people).")
 
     drawn = {number: person for number, person in people.items() if person[1].positions >= POSITIONS_MIN}
     name = "The camera" if recording.is_camera(options.footage) else Path(options.footage).name

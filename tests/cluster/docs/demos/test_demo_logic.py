@@ -6,6 +6,7 @@ import numpy
 import pytest
 from dairy.decide.herd import match
 from dairy.decide.rules import Health, reason_to_hold
+from kit.agreement import agree
 from people.fit.trajectory import fit
 from people.track.tracker import Tracker
 
@@ -74,3 +75,12 @@ def test_few_positions_give_a_point_or_a_line():
     assert fit(times([5]), numpy.array([[1.0, 2]])).coefficients == [[1, 2]]
     assert numpy.allclose(fit(times([5, 5]), numpy.array([[1.0, 2], [3, 2]])).coefficients, [[2, 2]])
     assert numpy.allclose(fit(times([5, 7]), numpy.array([[1.0, 2], [5, 2]])).coefficients, [[5, 2], [2, 0]])
+
+
+def test_two_runs_agree_apart_from_the_last_digits_of_their_floats():
+    def result(similarity, name="Berta", model=1):
+        return model, [{"name": name, "similarity": similarity}]
+
+    assert agree(result(0.91286683), result(0.91286677))
+    for other in result(0.9129), result(None), result(0.91286683, name="Clara"), result(0.91286683, model=2), (1, []):
+        assert not agree(result(0.91286683), other)
