@@ -202,7 +202,7 @@ def make_image(path, modules, main, programs, files):
         raise Trouble(f"there is no {DRIVER} here: install Debian's package ibverbs-providers")
     everything = [*tools.values(), *LOADED, *programs.values()]
     image.program(DRIVER.lstrip("/"), DRIVER)
-    for name, source in {**libraries_of(everything), **{pathlib.Path(LOADED[1]).name: LOADED[1]}}.items():
+    for name, source in {pathlib.Path(LOADED[1]).name: LOADED[1], **libraries_of(everything)}.items():
         # The loader is asked for by its full name, all else is looked for in the usual folder.
         image.program(f"usr/lib/{name}" if name.startswith("ld-") else f"{LIBRARIES}/{name}", source)
     for module in modules:
