@@ -102,4 +102,5 @@ def test_a_restore_ignores_padding_and_refuses_what_may_be_a_flag(old, build, li
         assert "rebuild it" in old(cluster, "restore", "refused", past, 1)
         assert build(ROOT, library)(cluster, "restore", "ordered", past, 1).startswith("ok")
         assert [cluster.http().get(key).status for key in ("zeros", "padding", "refused", "ordered")] == [200, 200, 404, 200]
-        assert [each["key"] for each in cluster.http().call("GET", f"/v1/history?to={past}").json["versions"]] == ["ordered"]
+        # Objects without a place in the log come first, by key.
+        assert [each["key"] for each in cluster.http().call("GET", f"/v1/history?to={past}").json["versions"]] == ["padding", "zeros", "ordered"]
