@@ -119,9 +119,11 @@ static bool hash_file(FILE *file, uint8_t *buffer, uint64_t *size, char sha256[6
 {
     EVP_MD_CTX *hash = cli_must(EVP_MD_CTX_new());
     bool good = EVP_DigestInit(hash, EVP_sha256()) == 1;
-    for (size_t got; good && *size <= WHEELS_BYTES_MAX && (got = fread(buffer, 1, WHEELS_CHUNK_BYTES, file)) > 0;
-         *size += got)
+    while (good && *size <= WHEELS_BYTES_MAX && !feof(file) && !ferror(file)) {
+        const size_t got = fread(buffer, 1, WHEELS_CHUNK_BYTES, file);
         good = EVP_DigestUpdate(hash, buffer, got) == 1;
+        *size += got;
+    }
     good = good && !ferror(file) && EVP_DigestFinal(hash, buffer, NULL) == 1;
     if (good)
         hex_write(buffer, 32, sha256);

@@ -26,6 +26,7 @@ void in_c(const sluice_host *host, sluice_context *run, const char *key, uint64_
           std::map<std::string, numbers> &out)
 {
     sluice_lambda_object at{}, near{}, none{};
+    at.content_type = near.content_type = "";
     numbers &results = out["c_results"];
     results.push_back(sluice_get_by_event_time(host, run, key, time, &at));
     results.push_back(sluice_query_one(host, run, SLUICE_QUERY_NEAREST, key, time, 2, &near));
