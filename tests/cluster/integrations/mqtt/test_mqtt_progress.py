@@ -57,7 +57,7 @@ def test_progress_stops_while_the_broker_hangs_or_a_write_waits(site):
     refused_ns = time.time_ns()
     time.sleep(0.3)
     assert until_ns(site) < refused_ns
-    site.configure("quotas", site.state)
+    site.configure("quotas", site.state, bytes=None)
     wait_for(lambda: until_ns(site) > refused_ns)
 
 
