@@ -64,7 +64,7 @@ static uint64_t shown(uint64_t at, bool *fixed)
     struct {
         struct wire_header header;
         struct wire_query query;
-        char key[3];
+        [[gnu::nonstring]] char key[3];
     } message = {.header = {.magic = WIRE_MAGIC,
                             .version = WIRE_VERSION,
                             .type = WIRE_GET,

@@ -220,7 +220,7 @@ Test(scans, an_aggregate_yields_to_puts_and_keeps_its_cut)
     struct {
         struct wire_header header;
         struct wire_query query;
-        char key[8];
+        [[gnu::nonstring]] char key[8];
         struct series_request series;
     } request = {.key = "m/sensor", .series.step_ns = INT64_MAX};
     struct sluice_step step;
