@@ -442,8 +442,10 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
     note_memory(lambda, process);
     lambda->process_lanes |= LANE_BIT(process->lane);
     lambda->lanes.open |= LANE_BIT(process->lane);
-    if (process->retires ||
-        (process->serial != 0 && (unsigned)__builtin_popcountll(lambda->lanes.open) > lambda->lanes.limit)) {
+    /* The limit can fall while a further sandbox starts. Its first run would then load a model beyond the budget. */
+    const bool is_further = (lambda->warmth.starting & LANE_BIT(process->lane)) != 0;
+    const bool is_surplus = (unsigned)__builtin_popcountll(lambda->lanes.open) > lambda->lanes.limit;
+    if (process->retires || (is_surplus && (process->serial != 0 || is_further))) {
         lane_close(lambda, process->lane);
         pthread_mutex_unlock(&host->lock);
         process->next = NULL;
@@ -451,7 +453,7 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
         return true;
     }
     /* The first one is kept, and should be one that has its keys' variables. */
-    const bool is_spare = (lambda->warmth.starting & LANE_BIT(process->lane)) != 0 && lambda->idle != NULL;
+    const bool is_spare = is_further && lambda->idle != NULL;
     struct lambda__process **link = is_spare ? &lambda->idle->next : &lambda->idle;
     process->next = *link;
     *link = process;
