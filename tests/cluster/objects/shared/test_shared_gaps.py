@@ -74,7 +74,7 @@ def test_a_restore_refuses_past_cutoffs_and_an_existing_stricter_pool(stores, tm
     wait_for(lambda: int(target.now()) > int(at) + 10**9)  # so that the first cutoff is after the versions
     pool(target, "farm", retention=strict)
     wait_for(lambda: any("cutoffs" in shard["replicas"][0] for shard in target.ok("GET", "cluster")["shards"] if shard["pool"] == "farm"))
-    pool(target, "farm")
+    pool(target, "farm", retention=None)
     assert_refused()
     target.ok("PUT", "pools/farm/kept", {"shared": True, "retention": {"count": 10}})
     assert_refused()
