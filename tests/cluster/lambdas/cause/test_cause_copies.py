@@ -124,6 +124,6 @@ def test_a_withdrawn_result_is_not_taken_for_a_restored_one(cluster, tmp_path):
     cluster.cli("withdraw", f"{name}/out/a", "--from", str(T0), "--to", str(T0 + 10**9))
     assert cause(cluster.http(), f"{name}/out/a")["written_by"] == "unknown"
     source = READER.replace("/ask", "/out/a")
-    install_lambda(cluster, name + "-tell", source, config={"name": name}, cut="origin")
+    install_lambda(cluster, name + "-tell", source, config={"name": name}, cut="origin", deletes=True)
     (tmp_path / "tell.py").write_text(source)
     cluster.cli("lambda", "run", tmp_path / "tell.py", f"{name}/out/a", "--name", name + "-tell", "--python", sys.executable)
