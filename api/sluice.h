@@ -178,7 +178,7 @@ struct sluice_operation {
      * changed. */
     enum sluice_codec codec;
     /* `name=value` lines, see sluice_labels.h. A patch without labels keeps the object's, and one with labels replaces
-     * them all. A delete has none. INVALID below cluster level 4, as is a read with a label filter. */
+     * them all. A delete has none. */
     const char *labels;
     size_t labels_size;
 };
@@ -292,7 +292,7 @@ struct sluice_range {
     bool values;
     bool truncate; /* as in a history */
     /* Instead of GONE, all retained versions and the answer's `gaps`. Like `truncate`, it also lets `lost` versions
-     * through. Below cluster level 5 it has no effect, and a range from 0 begins where no pool lacks a version. */
+     * through. */
     bool gaps;
     uint32_t pool;            /* as in a list */
     const char *label_filter; /* only versions whose labels match, see sluice_labels.h */
@@ -358,7 +358,7 @@ struct sluice_watch_options {
         *cursor; /* resume, or a time (RFC 3339, or nanoseconds since 1970): what came after it; NULL: from now */
     bool values;
     bool admin;                  /* see _sluice/ too */
-    bool gaps;                   /* where a pool lacks versions, report that and continue; needs cluster level 5 */
+    bool gaps;                   /* where a pool lacks versions, report that and continue */
     uint32_t progress_ms;        /* progress so often, from 10 to 60,000; 0: 1,000 */
     uint64_t buffer_bytes_max;   /* what may wait while paused before upstream is stopped (and resumed from the cursor
                                     later); 0: 1 MiB */
@@ -401,7 +401,7 @@ uint32_t sluice_pool_after(const struct sluice_client *client, uint32_t pool);
 /* Control calls: JSON in, JSON out, as in the REST contract. A put keeps the members that it omits. */
 void sluice_pool_put(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
                      const char *policy_json, sluice_done done, void *arg);
-/* Changes only the members that the policy names; null resets one. Needs cluster level 5. */
+/* Changes only the members that the policy names; null resets one. */
 void sluice_pool_patch(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
                        const char *policy_json, sluice_done done, void *arg);
 void sluice_pool_delete(struct sluice_client *client, const struct sluice_call *call, const char *prefix, bool force,
@@ -476,7 +476,7 @@ struct sluice_lambda_parked {
 void sluice_lambda_parked(struct sluice_client *client, const struct sluice_lambda_parked *request, sluice_done done,
                           void *arg);
 /* A replay whose runs get other versions of resources than those at their cuts. `pins_json` maps each key to a version
- * or to "latest". UNPROCESSABLE: there is no such version, or the cluster is below level 5. */
+ * or to "latest". UNPROCESSABLE: there is no such version. */
 void sluice_lambda_replay_pinned(struct sluice_client *client, const struct sluice_lambda_parked *request,
                                  const char *pins_json, sluice_done done, void *arg);
 /* The lambda's output: PUT events whose object's data is one line; stop with sluice_watch_stop. */

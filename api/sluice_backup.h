@@ -1,7 +1,7 @@
 /* libsluice: what a backup or restore needs from the cluster map. See sluice.h for how calls are answered.
  *
  * A history is identified by the commit timestamp at which it started. The identity is 0 in a store that was founded
- * below cluster level 4 and has not been restored or recovered since. */
+ * by the first release and has not been restored or recovered since. */
 #ifndef SLUICE_BACKUP_H
 #define SLUICE_BACKUP_H
 
@@ -23,10 +23,10 @@ struct sluice_backup_state {
     uint64_t since_ns;      /* not 0: the time of a backup that an incremental backup is to continue */
     uint64_t since_history; /* the history of that backup; 0 if it names none */
     bool lambdas;           /* include the definitions of lambdas, graphs and signing keys; needs call.admin */
-    bool await_founding;    /* in a new cluster, wait until its level is known */
+    bool await_founding;    /* in a new cluster, wait until it has a history */
 };
 /* Reads the newest cluster map. The JSON answer has
- *   "recorded": whether the cluster's level records histories,
+ *   "recorded": whether the cluster records histories,
  *   "history" and "changed": the store's history and the time of its last change, such as a pool removal,
  *   "cause": how that history began: "original", "founded", "restored" or "recovered",
  *   "restore": {"first", "current", "last", "until_ns"} as last given to sluice_restore_record,
@@ -44,8 +44,8 @@ struct sluice_restore_record {
     uint64_t until_ns;       /* no restored version is later; 0: unknown */
 };
 /* Starts a new history of the store, which invalidates its ETags and cursors. Call it before the first and after the
- * last sluice_restore. Needs cluster level 4. CONFLICT: another restore has started meanwhile, or until_ns is more than
- * 3 s ahead of the cluster's time. The call waits for a smaller lead to pass. */
+ * last sluice_restore. CONFLICT: another restore has started meanwhile, or until_ns is more than 3 s ahead of the
+ * cluster's time. The call waits for a smaller lead to pass. */
 void sluice_restore_record(struct sluice_client *client, const struct sluice_restore_record *request, sluice_done done,
                            void *arg);
 

@@ -1,4 +1,4 @@
-/* libsluice: many versions of many keys in one call. Needs cluster level 5. See sluice.h for how calls are answered. */
+/* libsluice: many versions of many keys in one call. See sluice.h for how calls are answered. */
 #ifndef SLUICE_BULK_H
 #define SLUICE_BULK_H
 
@@ -37,8 +37,8 @@ struct sluice_put_many {
  * A record is skipped if its key has a reading with that event time and value, and with its labels if it has any.
  * Equal records are all stored if no record with another event time lies between them.
  *
- * From cluster level 6, a record that is older than its key's current value does not replace that value. One that would
- * make retention remove newer readings is left out if its key's history is full, and is UNPROCESSABLE otherwise. */
+ * A record that is older than its key's current value does not replace that value. One that would make retention
+ * remove newer readings is left out if its key's history is full, and is UNPROCESSABLE otherwise. */
 void sluice_put_many(struct sluice_client *client, const struct sluice_put_many *request, sluice_done done, void *arg);
 
 /* What a bulk write has met: the pools' limits, and other readings. */
@@ -51,7 +51,7 @@ struct sluice_bulk_losses {
 };
 
 #define SLUICE_IMPORT_EVICT 1U /* stores records even if retention then removes newer readings */
-/* Records supersede their key's other readings of the same event time. Needs cluster level 6. */
+/* Records supersede their key's other readings of the same event time. */
 #define SLUICE_IMPORT_REPLACE 2U
 
 /* sluice_put_many with SLUICE_IMPORT flags. `losses` may be NULL, and is complete when the result is. */
@@ -68,7 +68,7 @@ struct sluice_withdraw {
 };
 
 /* Supersedes the key's readings in the range. If the current value is one of them, the newest remaining reading takes
- * its place, or the key is deleted. The answer's JSON is {"withdrawn": COUNT}. Needs cluster level 6. */
+ * its place, or the key is deleted. The answer's JSON is {"withdrawn": COUNT}. */
 void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg);
 
 #ifdef __cplusplus

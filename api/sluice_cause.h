@@ -15,7 +15,7 @@ extern "C" {
  * see docs/guides/traces.md. Under sluice_act_for it names only keys that the user may read and lambdas that the user
  * owns.
  *
- * NOT_FOUND or GONE: as for sluice_get. FORBIDDEN: the key is below _sluice/. INVALID below cluster level 4. */
+ * NOT_FOUND or GONE: as for sluice_get. FORBIDDEN: the key is below _sluice/. */
 void sluice_cause(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
                   uint64_t version, sluice_done done, void *arg);
 

@@ -13,7 +13,7 @@ extern "C" {
  *
  * An answer with `json` means that the write was applied. That document has the "reason" why there is no result, with
  * the status UNPROCESSABLE, DEADLINE, GONE or BUSY. Under sluice_act_for, it and `detail` describe only lambdas that
- * the user owns. INVALID below cluster level 6. */
+ * the user owns. */
 void sluice_invoke(struct sluice_client *client, const struct sluice_write *write, const char *result,
                    size_t result_size, sluice_done done, void *arg);
 

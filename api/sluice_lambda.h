@@ -169,8 +169,8 @@ struct sluice_query {
     struct sluice_query_position *position;
 };
 
-/* Statistics of a key's numbers for each step of time, from cluster level 5. The value of each visited object is an
- * array of struct sluice_lambda_step, without the empty steps. */
+/* Statistics of a key's numbers for each step of time. The value of each visited object is an array of
+ * struct sluice_lambda_step, without the empty steps. */
 struct sluice_series_query {
     /* `size` is that of the whole struct. It takes from_ns, to_ns, SLUICE_QUERY_EVENT_TIME and no limit. If time_ns is
      * not 0, later commits are ignored. */
@@ -435,17 +435,17 @@ struct sluice_host {
     uint64_t conventions;
     /* Like `every`, once a day at a time such as "06:00" or "23:59:30". The zone is a name of tzdata, such as
      * "Europe/Berlin", or an offset such as "+01:00". If its clocks skip the time, the callback runs when they jump. If
-     * they show it twice, it runs the first time. Needs cluster level 7. */
+     * they show it twice, it runs the first time. */
     int (*daily)(const struct sluice_host *host, const char *time, const char *time_zone, sluice_callback callback,
                  void *closure);
     /* A fan-in like on_all, for a number of results that varies. A list is an object below `lists`: a JSON array of up
      * to 1,024 names, or a JSON object with such members. The callback runs once for each list: when the list's origin
-     * has caused a write to `results` + NAME for every name, or `timeout_ns` after the list. Needs cluster level 7. */
+     * has caused a write to `results` + NAME for every name, or `timeout_ns` after the list. */
     int (*on_results)(const struct sluice_host *host, const char *lists, const char *results, uint64_t timeout_ns,
                       sluice_callback callback, void *closure);
     /* Within a callback of watch_batch: works for one of its events from now on, or with NULL for the whole batch
      * again. Reads then have that event's cut, and writes its origin. After a write without an event, all events run
-     * one by one. SLUICE_LAMBDA_INVALID: the run has no such event. It has no effect below cluster level 7. */
+     * one by one. SLUICE_LAMBDA_INVALID: the run has no such event. */
     int (*for_event)(struct sluice_context *context, const struct sluice_event *event);
 };
 

@@ -1,5 +1,5 @@
 /* libsluice: large objects, whose values exceed 64 MiB and are stored in chunks. See sluice.h for how calls are
- * answered, and docs/guides/large-objects.md for the rules. They need cluster level 4 and a persistent pool.
+ * answered, and docs/guides/large-objects.md for the rules. They need a persistent pool.
  *
  * A large version has sluice_object.large set, and its real size. No answer or event carries its whole value:
  * sluice_get returns a range of up to 64 MiB, and otherwise answers TOO_LARGE with the object.
@@ -32,7 +32,7 @@ struct sluice_upload {
     size_t key_size;
     const char *id;
 };
-/* Ignores `id`, and makes one. TOO_LARGE: the key's pool or the cluster's level allows no large objects. */
+/* Ignores `id`, and makes one. TOO_LARGE: the key's pool allows no large objects. */
 void sluice_upload_begin(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done, void *arg);
 void sluice_upload_status(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done,
                           void *arg);
@@ -49,8 +49,7 @@ void sluice_upload_abort(struct sluice_client *client, const struct sluice_uploa
 
 /* sluice_write of one put, whose value is that of a stored version of any size; its data are ignored. Without an object
  * time it keeps the source's, if that was written with one. NOT_FOUND, DELETED, GONE: the source is, and the request's
- * idempotency key has no answer yet. Where chunks cannot be shared, the timeout applies to each. Needs cluster level 4.
- */
+ * idempotency key has no answer yet. Where chunks cannot be shared, the timeout applies to each. */
 struct sluice_copy {
     const char *source;
     size_t source_size;

@@ -23,8 +23,7 @@ struct sluice_pipeline {
 /* Applies the puts in order for each key. A put is applied only if the previous one of its key was, and other keys are
  * not affected. A put that gets no call of `each` was skipped: an earlier one failed, or the timeout passed.
  *
- * `done` comes last, and has an error only if no put was sent. Below cluster level 6, each put waits for the answer to
- * the previous one of its key. */
+ * `done` comes last, and has an error only if no put was sent. */
 void sluice_pipeline(struct sluice_client *client, const struct sluice_pipeline *request, sluice_done done, void *arg);
 
 #ifdef __cplusplus

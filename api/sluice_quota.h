@@ -13,7 +13,7 @@ extern "C" {
 #endif
 
 /* Creates or changes the quota, and answers with it. `limits` is a JSON object with any of the four; null removes one.
- * Waits up to two seconds for the nodes to count what is already there. Needs cluster level 4. */
+ * Waits up to two seconds for the nodes to count what is already there. */
 void sluice_quota_put(struct sluice_client *client, const struct sluice_call *call, const char *prefix,
                       const char *limits, sluice_done done, void *arg);
 void sluice_quota_delete(struct sluice_client *client, const struct sluice_call *call, const char *prefix,

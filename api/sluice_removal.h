@@ -31,7 +31,7 @@ void sluice_delete_prefix(struct sluice_client *client, const struct sluice_dele
 
 /* Deletes the object, if it is not deleted yet, and makes all earlier versions of the key unreadable for good. The
  * answer's object is the new tombstone. NOT_FOUND: the key has no versions. CONFLICT: a hold keeps one of them, or the
- * shard has reached its limit of purged keys. Needs cluster level 4. */
+ * shard has reached its limit of purged keys. */
 void sluice_purge(struct sluice_client *client, const struct sluice_call *call, const char *key, size_t key_size,
                   sluice_done done, void *arg);
 

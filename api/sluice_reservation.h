@@ -1,7 +1,7 @@
 /* libsluice: advisory reservations of keys. See sluice.h for how calls are answered.
  *
  * A reservation says nothing about the object and blocks no write. Reservations are linearizable, but are kept in a
- * volatile pool and lost with its quorum. Both calls may be repeated, and are INVALID below cluster level 4. */
+ * volatile pool and lost with its quorum. Both calls may be repeated. */
 #ifndef SLUICE_RESERVATION_H
 #define SLUICE_RESERVATION_H
 

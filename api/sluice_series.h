@@ -1,5 +1,5 @@
-/* libsluice: a key's history as statistics for each step of time, or as columns. The nodes do the work, and need
- * cluster level 5. See sluice.h for how calls are answered, and docs/guides/history/aggregates.md for the rules. */
+/* libsluice: a key's history as statistics for each step of time, or as columns. The nodes do the work.
+ * See sluice.h for how calls are answered, and docs/guides/history/aggregates.md for the rules. */
 #ifndef SLUICE_SERIES_H
 #define SLUICE_SERIES_H
 
