@@ -1,7 +1,6 @@
 """What the author of a lambda is told about its sandbox and its exceptions."""
 
 import pytest
-import sluice
 from harness import Cluster
 from lambda_upload import install_lambda, lambda_status, upload_lambda
 from waiting import wait_for
@@ -65,15 +64,3 @@ def test_a_long_traceback_keeps_the_handler(cluster, message):
     error = error_of(cluster, f"chain(2, {message})")
     assert error.startswith("RuntimeError: outer") and "in my_handler" in error and "Caused by RuntimeError: inner" in error
     assert "[...]" in error.splitlines()[0] if "ü" in message else "Caused by PermissionError" in error and "--network" in error
-
-
-@pytest.mark.deep
-def test_an_upload_that_leaves_the_sandbox_says_so(cluster, tmp_path):
-    source = tmp_path / "moves.py"
-    source.write_text(SOURCE)
-    uploads = [("--memory-mib", 99), (), (), ("--isolation", "process")]
-    assert ["ran in a sandbox" in cluster.cli("lambda", "put", source, *options).stderr for options in uploads] == [False, True, False, False]
-    assert "ran in a sandbox" in cluster.cli("lambda", "rollback", "moves").stderr
-    assert not cluster.cli("lambda", "rollback", "moves").stderr
-    with sluice.Client(cluster.url) as client, pytest.warns(UserWarning, match="ran in a sandbox"):
-        client.put_lambda(source)

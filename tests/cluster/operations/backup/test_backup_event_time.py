@@ -174,7 +174,7 @@ def test_a_released_backup_cannot_tell_but_an_upgraded_store_can(release, tmp_pa
         source.wait_ready()
         source.cli("backup", "--no-history", tmp_path / "new")
         wanted = reading(source, "doors/gate", PAST + HOUR)
-    for name, answer in ("old", 410), ("new", wanted):
+    for name, answer in ("old", wanted if release.level >= 7 else 410), ("new", wanted):
         with Site() as target:
             target.cli("restore", tmp_path / name)
             assert reading(target, "doors/gate", PAST + HOUR) == answer
