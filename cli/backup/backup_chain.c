@@ -311,6 +311,8 @@ static bool take_records(struct backup_chain *self)
     for (size_t offset = 0; backup_record_next(file->body.data, file->body.size, &offset, &view);) {
         if (!has_chunks(self, &view))
             return false;
+        if (self->first_version == 0 || view.record.time < self->first_version)
+            self->first_version = view.record.time;
         if (!wanted(self, &view))
             continue;
         if (count == 0) {
@@ -334,6 +336,18 @@ static bool take_records(struct backup_chain *self)
     bytes_free(&file->body);
     file->body = body;
     return true;
+}
+
+/* A time before all that the chain's first backup has is a mistake, and would restore an empty store. */
+static bool reaches_back(const struct backup_chain *self)
+{
+    char time[CLOCK_TEXT_BYTES];
+    if (self->previous != NULL || self->at == 0 || self->at >= self->first_version)
+        return true;
+    clock_format_rfc3339(self->first_version, time);
+    cli_complain(self->common, "%s: no backup here reaches that time; the first version is of %s", self->file.path,
+                 time);
+    return false;
 }
 
 int backup_chain_next(struct backup_chain *self)
@@ -361,6 +375,8 @@ int backup_chain_next(struct backup_chain *self)
         return take_begin(self, opens) ? 1 : -1;
     if (more == 1 && file->block.kind == BACKUP_RECORDS)
         return take_records(self) ? 1 : -1;
+    if (more == 1 && file->block.kind == BACKUP_END)
+        return reaches_back(self) ? 1 : -1;
     return more;
 }
 

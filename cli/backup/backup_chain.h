@@ -28,6 +28,7 @@ struct backup_chain {
     json_t *windowed;        /* the same: does this cut have the pool's history, for its open windows? */
     uint64_t cut;            /* the parameter with which the current block is restored */
     bool all_keys;           /* and the other one: its pool had lost no key altogether */
+    uint64_t first_version;  /* the earliest commit timestamp so far; 0: there was none */
     struct backup_chain_key *keys;
     uint64_t chunk_bytes; /* of the CHUNK blocks since the last version */
     uint32_t chunk_crc;

@@ -17,6 +17,18 @@ def test_a_backup_without_the_admin_role_names_what_it_lacks(tmp_path):
             assert [part for part in parts if f"has no {part}" in warnings] == named
 
 
+def test_a_restore_to_a_time_before_the_first_version_is_refused(tmp_path):
+    with Site() as source, Site() as target:
+        before = source.now()
+        source.put("farm/first", b"1")
+        between = source.now()
+        source.put("farm/second", b"2")
+        source.cli("backup", tmp_path)
+        assert "the first version is of" in target.cli("restore", "--at", before, tmp_path, status=1).stderr
+        target.cli("restore", "--at", between, tmp_path)
+        assert set(target.values("farm/")) == {"first"}
+
+
 @pytest.mark.parametrize("direction", ["to", pytest.param("from", marks=pytest.mark.deep)])
 def test_a_target_keeps_the_keys_that_its_restored_source_lacks(tmp_path, direction):
     with Site() as edge, Site() as centre:
