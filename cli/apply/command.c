@@ -260,7 +260,10 @@ static void read_arguments(struct site *self, int argc, char **argv)
         {"prune", OPTION_PRUNE, NULL, 0, "Remove what the file once applied and no longer has, but no pool or data", 0},
         {"var", OPTION_VAR, "NAME=VALUE", 0, "Set a variable of the file; repeatable", 0},
         {"vars", OPTION_VARS, "FILE", 0, "Set variables from a YAML mapping; repeatable, and the last value counts", 0},
-        {"yes", 'y', NULL, 0, "Confirm a shorter retention, or the removal of a stage that has state", 0},
+        {"yes", 'y', NULL, 0,
+         "Confirm a shorter retention, the removal of a stage that has state, or an object's return to an earlier "
+         "value",
+         0},
         {"supervised", OPTION_SUPERVISED, NULL, OPTION_HIDDEN, NULL, 0},
         {0},
     };

@@ -16,6 +16,7 @@
 
 #define COMPARE_BYTES  (UINT64_C(8) << 20)
 #define TYPE_BYTES_MAX 255U
+#define HISTORY_DEPTH  1000U
 
 struct local_value {
     int fd; /* -1: the entry has the value */
@@ -208,24 +209,39 @@ static json_t *digest_of(const struct site_entry *entry, const struct local_valu
     return good ? cli_must(json_string(text)) : NULL;
 }
 
-/* Does the file declare what it did when it was last applied? A record without a digest still names the version that
- * the file wrote. */
-static bool entry_is_unchanged(const struct site *site, const struct site_entry *entry, const struct local_value *value)
+/* Is the entry's value among the versions before `current`? */
+static bool is_in_history(const struct site *site, const struct site_entry *entry, const struct local_value *value,
+                          const struct remote_object *current)
 {
-    const json_t *record = record_find(site, &site_objects, entry->name);
-    if (json_object_get(record, "digest") != NULL || site_text(record, "written") == NULL)
-        return json_equal(json_object_get(record, "digest"), entry->digest);
     struct cli_common quiet = site->common;
     quiet.divert = cli_ignore;
     struct remote remote = {.common = &quiet};
-    struct remote_object applied = {0};
     bool same = false;
-    if (remote_stat(&remote, entry->name, 0, strtoull(site_text(record, "written"), NULL, 10), &applied) == 0 &&
-        is_as_applied(site, entry, &applied) && has_metadata(entry, "content_type", applied.type) &&
-        has_metadata(entry, "labels", applied.labels))
-        (void)compare_value(&remote, entry, value, &applied, &same);
-    remote_object_free(&applied);
-    return same;
+    int error = 0;
+    for (uint64_t back = 1; !same && error == 0 && back < current->version && back <= HISTORY_DEPTH; back++) {
+        struct remote_object earlier = {0};
+        error = remote_stat(&remote, entry->name, 0, current->version - back, &earlier);
+        if (error == 0 && has_metadata(entry, "content_type", earlier.type) &&
+            has_metadata(entry, "labels", earlier.labels))
+            error = compare_value(&remote, entry, value, &earlier, &same);
+        remote_object_free(&earlier);
+    }
+    return same && error == 0;
+}
+
+static bool has_digest(const struct site *site, const struct site_entry *entry)
+{
+    return json_object_get(record_find(site, &site_objects, entry->name), "digest") != NULL;
+}
+
+/* Has someone else changed the object since the file wrote what it still declares? A limited token and a restored store
+ * have no record of that. The history then tells, but not apart from a file that has returned to an earlier value. */
+static bool is_edit(const struct site *site, const struct site_entry *entry, const struct local_value *value,
+                    const struct remote_object *object)
+{
+    if (has_digest(site, entry))
+        return json_equal(json_object_get(record_find(site, &site_objects, entry->name), "digest"), entry->digest);
+    return !site->yes && !is_as_applied(site, entry, object) && is_in_history(site, entry, value, object);
 }
 
 static void warn_of_edit(const struct site *site, const struct site_entry *entry, const struct remote_object *object)
@@ -276,11 +292,11 @@ static int plan_object(struct site *site, struct site_entry *entry)
     entry->digest = known && site->record != NULL ? digest_of(entry, &value) : NULL;
     if (!site_changes(entry)) {
         entry->written = version_text(&object);
-    } else if (error == 0 && entry_is_unchanged(site, entry, &value)) {
+    } else if (error == 0 && is_edit(site, entry, &value, &object)) {
         json_array_clear(entry->changes);
         (void)site_error(NULL, NULL,
-                         "warning: it was edited since it was applied, and stays so; to get the file's value back, "
-                         "delete the object and apply again");
+                         "warning: it was edited since it was applied, and stays so; to get the file's value back, %s",
+                         has_digest(site, entry) ? "delete the object and apply again" : "add --yes");
     } else if (known) {
         warn_of_edit(site, entry, &object);
     }

@@ -353,6 +353,21 @@ def test_a_team_applies_only_what_its_token_allows(hub, apply):
         assert "forbidden" in hub.cli("lambda", "set", "own", *option, env=team["env"], status=1).stderr
 
 
+def test_an_edit_stays_although_a_team_has_no_record(hub, apply):
+    team, site = {"to": hub, "env": {"SLUICE_TOKEN": TEAM}}, "objects: {team/limit: {value: %d}}"
+
+    def value():
+        return hub.cli("get", "team/limit", env=team["env"]).stdout
+
+    apply(site % 1, **team)
+    for edit in "7", "8":
+        hub.cli("put", "team/limit", input=edit, env=team["env"])
+        assert "stays so; to get the file's value back, add --yes" in apply(site % 1, **team).stderr and value() == edit
+    assert apply(site % 2, **team).stderr == "" and value() == "2"
+    apply(site % 1, "--yes", **team)
+    assert value() == "1"
+
+
 def test_a_team_renames_only_its_own_lambdas_and_cannot_prune(hub, apply):
     team = {"to": hub, "env": {"SLUICE_TOKEN": TEAM}}
     site = "lambdas: {%s: {file: relay.so, renamed_from: %s, config: {from: team/c/, to: team/d/}}}"
