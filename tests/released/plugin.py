@@ -75,7 +75,7 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport():
-    """The release's tree has no .git, so its fixtures would give a wrong reason, and one that CI accepts."""
+    """`run` hides the builds of earlier releases, so the release's fixtures skip the tests that start them. This corrects the reason."""
     report = (yield).get_result()
     if report.skipped and isinstance(report.longrepr, tuple) and report.longrepr[2].endswith("this tree has no git history"):
-        report.longrepr = (*report.longrepr[:2], "the released commits are not built (scripts/released)")
+        report.longrepr = (*report.longrepr[:2], PREFIX + "it starts the programs of an earlier release")

@@ -84,9 +84,9 @@ def test_the_sample_fails_when_todays_program_or_package_is_broken(checkout):
 
 
 @pytest.mark.deep
-def test_the_long_suite_runs_all_tests_and_does_not_accept_a_missing_release_build(checkout):
+def test_the_long_suite_runs_all_tests_but_those_with_earlier_releases(checkout):
     status, count, output = checkout.run("scripts/test", "--long", ci="true")
-    assert (status, count) == (1, "5 passed, 1 failed, 1 skipped") and "test_old: the released commits are not built" in output
+    assert (status, count) == (0, "5 passed, 0 failed, 1 skipped") and "it starts the programs of an earlier release" in output
 
 
 @pytest.mark.deep
