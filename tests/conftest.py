@@ -35,34 +35,12 @@ def released_build(commit):
     return folder
 
 
-@pytest.fixture(scope="session")
-def released():
-    """The build folder of the release at cluster level 3."""
-    return released_build("a977242")
+def build_fixture(commit):
+    return pytest.fixture(scope="session")(lambda: released_build(commit))
 
 
-@pytest.fixture(scope="session")
-def released_4():
-    """The build folder of the release at cluster level 4."""
-    return released_build("67483e2b")
-
-
-@pytest.fixture(scope="session")
-def released_5():
-    """The build folder of the release at cluster level 5."""
-    return released_build("502ddcb5")
-
-
-@pytest.fixture(scope="session")
-def released_6():
-    """The build folder of the release at cluster level 6."""
-    return released_build("dc834382")
-
-
-@pytest.fixture(scope="session")
-def released_7():
-    """The build folder of the release at cluster level 7."""
-    return released_build("d1baca53")
+# The build folders of the releases, by their cluster levels. The first has level 3.
+released, released_4, released_5, released_6, released_7 = map(build_fixture, RELEASES)
 
 
 @pytest.fixture(params=RELEASES)

@@ -130,6 +130,7 @@ class Cluster:
     """`nodes` core nodes over `fabric` and one gateway, in a directory of their own."""
 
     default_options = ()  # conftest.py sets them for tests; benchmarks have none
+    build = BUILD  # the folder of the CLI
 
     def __init__(self, nodes=3, fabric="shm", directory=None, sluiced_options=()):
         self.own = directory is None
@@ -145,6 +146,14 @@ class Cluster:
         }
         self.gateway = Process("gateway", [BUILD / "sluice-gateway", "--listen", f"127.0.0.1:{self.http_port}", "--grpc", f"127.0.0.1:{self.grpc_port}",
                                            "--nodes", ",".join(self.addresses.values())], self.directory / "gateway.log")
+
+    def use(self, build):
+        """Takes the nodes, the gateway and the CLI from another build folder. Running processes stay as they are."""
+        self.build = build
+        for node in self.nodes.values():
+            node.command[0] = str(build / "sluiced")
+        self.gateway.command[0] = str(build / "sluice-gateway")
+        return self
 
     def start(self, wait=True):
         for node in self.nodes.values():
@@ -163,7 +172,7 @@ class Cluster:
 
     def cli(self, *arguments, **options):
         """`run_cli` with this cluster's gateway."""
-        return run_cli(*arguments, url=self.url, **options)
+        return run_cli(*arguments, url=self.url, **{"build": self.build, **options})
 
     def http(self, timeout=30):
         return Http(self.http_port, timeout)

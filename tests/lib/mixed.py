@@ -1,4 +1,4 @@
-"""A cluster whose processes come from different releases, for upgrade tests."""
+"""Clusters of released programs, and their upgrade."""
 
 import hashlib
 import json
@@ -8,15 +8,23 @@ import subprocess
 
 from harness import BUILD, Cluster
 
-# The cluster level and the format of node.json: of this code (protocol/release.c), and of the first release.
+# The cluster level and the format of node.json of this code (protocol/release.c).
 LEVEL, NODE_FORMAT = 8, 7
-RELEASED_LEVEL, RELEASED_NODE_FORMAT = 3, 2
 # The same for each released commit.
-RELEASES = {"a977242": (RELEASED_LEVEL, RELEASED_NODE_FORMAT), "67483e2b": (4, 3), "502ddcb5": (5, 4), "dc834382": (6, 5), "d1baca53": (7, 6)}
+RELEASES = {"a977242": (3, 2), "67483e2b": (4, 3), "502ddcb5": (5, 4), "dc834382": (6, 5), "d1baca53": (7, 6)}
+
+
+def upgrade(cluster, stop=signal.SIGTERM):
+    """Stops all processes, and starts today's programs on their data. That works from every release."""
+    for process in cluster.gateway, *cluster.nodes.values():
+        process.kill(stop)
+    cluster.use(BUILD).start(wait=False)
+    cluster.wait_for(lambda: cluster.status()["level"] == LEVEL, 60, "the level does not rise")
+    cluster.wait_ready(60)
 
 
 class Mixed(Cluster):
-    """Starts with the nodes of one build folder and the gateway of another."""
+    """Starts with the nodes of one build folder and the gateway of another. Only the last release works beside today's programs."""
 
     def __init__(self, nodes_from=BUILD, gateway_from=BUILD, nodes=3, fabric="shm", sluiced_options=("--segment-bytes", 1 << 20)):
         super().__init__(nodes=nodes, fabric=fabric, sluiced_options=sluiced_options)
@@ -74,3 +82,11 @@ class Mixed(Cluster):
         """Asserts that `program` refuses the node's data directory with this message."""
         done = subprocess.run([program, *self.nodes[node].command[1:]], capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 1 and re.search(message, done.stderr), f"exit status {done.returncode}: {done.stderr}"
+
+
+class Released(Mixed):
+    """The nodes, the gateway and the CLI are all of one release."""
+
+    def __init__(self, build, nodes=1, **options):
+        super().__init__(nodes=nodes, **options)
+        self.use(build)

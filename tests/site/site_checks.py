@@ -15,16 +15,10 @@ from token_tools import secured
 from waiting import wait_for
 
 CHECKS = []
-LEVEL_5_CHECKS = set()
 
 
 def check(function):
     CHECKS.append(function)
-    return function
-
-
-def level_5(function):
-    LEVEL_5_CHECKS.add(function)
     return function
 
 
@@ -62,7 +56,6 @@ def a_backup_succeeds_beside_the_writers(site):
     assert error is None, error
 
 
-@level_5
 @check
 def a_backup_of_the_whole_site_succeeds(site):
     def has_open_windows():
@@ -91,7 +84,6 @@ def the_source_has_what_its_policies_promise(site):
     none(repeated(found), "applied twice")
 
 
-@level_5
 @check
 def the_hold_shows_its_time(site):
     site_restored.check_hold(site, site.store)
@@ -196,7 +188,6 @@ def no_node_reports_a_stall(site):
     assert not stalled, stalled
 
 
-@level_5
 @check
 def every_node_has_an_equal_copy(site):
     heal(site)
@@ -210,7 +201,6 @@ def every_node_has_an_equal_copy(site):
     assert found == [(len(site.lost), 0)] * len(site.nodes), (found, output)
 
 
-@level_5
 @check
 def a_restored_store_replaces_the_site(site):
     with Empty(nodes=1) as restored, secured(restored) as gateway:

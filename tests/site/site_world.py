@@ -9,7 +9,7 @@ import signal
 import subprocess
 import threading
 
-from harness import BUILD, Empty, Process
+from harness import Empty, Process
 from lab import NO_TLS, PORT, At, Lab, Place
 from site_plan import Version, draw_pools
 from site_store import Store, digest
@@ -21,17 +21,14 @@ from waiting import wait_for
 LAMBDAS = {"tally": (), "weigh": ("--cut", "origin"), "windows": (), "look": (), "detect": (), "cut": ()}
 BRIDGE_ADDRESS = "10.77.0.1"
 # Minutes and hours become seconds, so that retention acts within a round.
-NODE_OPTIONS = ("--history-ms-min", 2000, "--upload-keep-ms", 15000, "--root-shards", 2, "--cache-bytes", "16M", "--lambda-deadline-ms", 30000)
-LEVEL_5_OPTIONS = ("--scrub-interval-ms", 15000, "--replace-after", "15s")
+NODE_OPTIONS = ("--history-ms-min", 2000, "--upload-keep-ms", 15000, "--root-shards", 2, "--cache-bytes", "16M", "--lambda-deadline-ms", 30000,
+                "--scrub-interval-ms", 15000, "--replace-after", "15s")
 
 
 class Site(Lab):
     def __init__(self, seed, directory):
         self.seed, self.random = seed, random.Random(seed)
-        # The released programs have no scrub, replace no nodes, and back up only objects and lambdas.
-        self.level_5 = LEVEL_5_OPTIONS[0] in subprocess.run([BUILD / "sluiced", "--help"], capture_output=True, text=True, check=True).stdout
-        self.node_options = NODE_OPTIONS + (LEVEL_5_OPTIONS if self.level_5 else ())
-        super().__init__(self.random.choice((1, 3)), directory, sluiced_options=self.node_options)
+        super().__init__(self.random.choice((1, 3)), directory, sluiced_options=NODE_OPTIONS)
         self.syncs = {node: slow_disk(self, node) for node in self.nodes}
         self.pools = {pool.prefix: pool for pool in draw_pools(self.random)}
         self.written = collections.defaultdict(list)  # acknowledged versions by pool, in commit order
@@ -66,7 +63,6 @@ class Site(Lab):
             self.mount_small(self.disk(node))
         super().start()
         self.target.start()
-        wait_for(lambda: self.status()["level"] >= 4, 60, "the cluster level does not rise")
         for pool in self.pools.values():
             self.store.call("PUT", f"pools/{pool.prefix}", pool.policy)
         self.store.call("PUT", "quotas/farm/rented", self.random.choice(({"objects": 8}, {"bytes": 40_000})))
@@ -75,10 +71,9 @@ class Site(Lab):
             self.cli("lambda", "put", pathlib.Path(__file__).parent / f"lambdas/{name}.py", "--isolation", isolation, *options)
         limits = self.random.choice(((), ("--hold-age", "2s"), ("--hold-bytes", "1MB")))
         self.cli("mirror", "add", "up", "--prefix", "farm/", "--into", "farm/", "--to", f"http://{BRIDGE_ADDRESS}:8080", *limits)
-        if self.level_5:
-            with secured(self) as gateway:
-                self.tokens = [gateway.root.create("write:farm/") for _ in range(2)]
-                assert gateway.root.revoke(self.tokens[1]).status == 200
+        with secured(self) as gateway:
+            self.tokens = [gateway.root.create("write:farm/") for _ in range(2)]
+            assert gateway.root.revoke(self.tokens[1]).status == 200
         for pool in self.pools.values():
             if pool.sizes:
                 self.background(self.keep_writing, pool)
@@ -90,7 +85,7 @@ class Site(Lab):
         self.addresses[node] = f"tcp:{place.address}:{PORT}"
         self.mount_small(self.disk(node))
         command = place.command(self.program, "--id", node, "--data", self.disk(node) / "data", "--listen", self.addresses[node], "--allow-inprocess", "yes",
-                                "--segment-bytes", 16 << 20, "--join", self.addresses[through], *self.node_options)
+                                "--segment-bytes", 16 << 20, "--join", self.addresses[through], *NODE_OPTIONS)
         self.nodes[node] = Process(f"node{node}", command, self.directory / f"node{node}.log", NO_TLS)
         self.syncs[node] = slow_disk(self, node)
         self.nodes[node].start()

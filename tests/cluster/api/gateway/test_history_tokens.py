@@ -6,8 +6,9 @@ import shutil
 import subprocess
 
 import pytest
-from gateway_tools import Watch, gateway
-from harness import Empty, Http
+from gateway_tools import Watch
+from harness import Empty
+from mixed import Released, upgrade
 from sluice_cli import run_cli, start_cli
 
 
@@ -128,19 +129,20 @@ def test_tokens_from_before_a_restore_are_refused(stubs, tmp_path):
         assert Watch(port, "prefix=farm/", listing["watch_cursor"]).next()[1]["key"] == "farm/next"
 
 
-def test_tokens_of_the_released_gateway_hold_until_the_history_changes(shared_store, released):
-    http, port = shared_store.http(), shared_store.http_port
-    run_cli("pool", "put", "released", url=f"http://127.0.0.1:{port}")
-    with gateway(shared_store, build=released) as old:
-        watch = Watch(old.port, "prefix=released/")
-        written, pages = write_and_keep_tokens(Http(old.port), "released")
+def test_tokens_of_the_released_gateway_hold_until_the_history_changes(released):
+    with Released(released) as cluster:
+        cluster.cli("pool", "put", "released")
+        watch = Watch(cluster.http_port, "prefix=released/")
+        written, pages = write_and_keep_tokens(cluster.http(), "released")
         watch.next()
-    assert_pages(http, pages, 200)
-    assert http.get("released/a", If_None_Match=written.headers["ETag"]).status == 304
-    assert Watch(port, "prefix=released/", watch.cursor).next()[1]["key"] == "released/a"
-    run_cli("pool", "rm", "released", "--force", url=f"http://127.0.0.1:{port}")
-    assert_pages(http, pages, 410, "removed")
-    assert Watch(port, "prefix=released/", watch.cursor).status == 410
+        upgrade(cluster)
+        http, port = cluster.http(), cluster.http_port
+        assert_pages(http, pages, 200)
+        assert http.get("released/a", If_None_Match=written.headers["ETag"]).status == 304
+        assert Watch(port, "prefix=released/", watch.cursor).next()[1]["key"] == "released/a"
+        cluster.cli("pool", "rm", "released", "--force")
+        assert_pages(http, pages, 410, "removed")
+        assert Watch(port, "prefix=released/", watch.cursor).status == 410
 
 
 def test_an_idempotency_key_does_not_outlive_its_pool(shared_store):

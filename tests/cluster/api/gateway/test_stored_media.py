@@ -6,8 +6,9 @@ import gzip
 import json
 
 import pytest
-from gateway_tools import Watch, gateway
+from gateway_tools import Watch
 from harness import Empty
+from mixed import Released, upgrade
 from sluice_cli import run_cli
 
 PACKED = gzip.compress(b'{"celsius":38.5}')
@@ -114,10 +115,11 @@ def test_a_backup_keeps_the_encoding(tmp_path):
         assert (restored.headers["Content-Type"], restored.headers["Content-Encoding"], restored.body) == ("application/json", "gzip", PACKED)
 
 
-def test_a_line_break_that_the_released_gateway_stored_stays_out_of_headers(shared_store, stubs, released):
-    with gateway(shared_store, build=released) as old:
-        stubs.Client(f"127.0.0.1:{old.grpc_port}").put("broken", b"x", content_type="a/b\r\n\r\nother")
-    http = shared_store.http()
-    [part] = parts(http.call("GET", "/v1/history/broken?data=true", Accept="multipart/mixed"))
-    assert (part["Content-Type"], part.get_payload()) == ("application/octet-stream", "x")
-    assert http.get("broken").headers["Content-Type"] == "application/octet-stream"
+def test_a_line_break_that_the_released_gateway_stored_stays_out_of_headers(stubs, released):
+    with Released(released) as cluster:
+        stubs.Client(f"127.0.0.1:{cluster.grpc_port}").put("broken", b"x", content_type="a/b\r\n\r\nother")
+        upgrade(cluster)
+        http = cluster.http()
+        [part] = parts(http.call("GET", "/v1/history/broken?data=true", Accept="multipart/mixed"))
+        assert (part["Content-Type"], part.get_payload()) == ("application/octet-stream", "x")
+        assert http.get("broken").headers["Content-Type"] == "application/octet-stream"

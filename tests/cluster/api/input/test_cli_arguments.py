@@ -61,13 +61,6 @@ def test_concurrent_sets_keep_each_others_changes(client):
     assert client.request("GET", "/v1/pools/raced")["retention"] == wanted
 
 
-def test_set_is_refused_below_level_5(released_4):
-    old = Cluster(nodes=1)
-    old.nodes[1].command[0] = str(released_4 / "sluiced")
-    with old:
-        assert "level 5" in old.cli("pool", "set", "/", "--lateness", "2s", status=1).stderr
-
-
 def test_put_keeps_what_it_omits(cluster, client):
     first = client.put_pool("kept", **POLICY)
     assert client.put_pool("kept") == first

@@ -60,9 +60,9 @@ def test_a_name_in_both_tables_has_a_known_meaning_in_up():
     assert set(options(NODE)) & set(options(GATEWAY)) == same | decided
 
 
-def test_the_released_names_remain(released):
+def test_the_released_names_remain(released_7):
     for command in NODE, GATEWAY, UP:
-        assert set(options(command, released)) <= set(options(command))
+        assert set(options(command, released_7)) <= set(options(command))
 
 
 @pytest.mark.parametrize("spelling", [[], ["yes"], ["Off"]])

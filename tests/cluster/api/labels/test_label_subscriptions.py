@@ -3,9 +3,8 @@
 import json
 
 import pytest
-from harness import BUILD, Empty
+from harness import Empty
 from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import LEVEL, Mixed
 from waiting import wait_for
 
 SOURCE = """
@@ -134,13 +133,3 @@ def test_a_malformed_filter_is_refused(cluster, label, message):
 def test_windows_allow_no_filter(cluster):
     source = "from sluice_lambda import on_window\non_window('w/', size=1)(lambda window, context: None)"
     assert "allow no label filter" in upload_lambda(cluster, "windows", source, label="a").json["detail"]
-
-
-def test_a_filter_waits_for_level_6(released_5):
-    with Mixed(released_5, nodes=1) as mixed:
-        mixed.wait_level(5)
-        assert "label needs cluster level 6" in upload_lambda(mixed, "old", SOURCE, label="a", retry_ms=1).json["detail"]
-        mixed.run(1, BUILD / "sluiced")
-        mixed.wait_level(LEVEL)
-        install(mixed, "old", label="a")
-        assert lambda_status(mixed, "old")["label"] == ["a"]

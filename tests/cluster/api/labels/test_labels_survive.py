@@ -1,13 +1,13 @@
-"""Labels survive restarts, the rebuilding of a replica and backups, and stay hidden from the previous release."""
+"""Labels survive restarts, the rebuilding of a replica and backups."""
 
 import json
 import shutil
 import signal
 
 import pytest
-from harness import BUILD, Empty
-from labels_kit import FULL, TRACE, client_of, documents, header, ok, refused
-from mixed import LEVEL, RELEASED_LEVEL, Mixed
+from harness import Empty
+from labels_kit import FULL, TRACE, client_of, header, ok
+from mixed import LEVEL, Mixed
 
 LARGE = 65 << 20
 
@@ -111,35 +111,3 @@ def test_a_replica_that_is_sent_a_snapshot_has_the_labels_and_the_purges():
         assert others() == before
         assert [each.key for each in client.list("herd/", labels="missed=Zoë")] == ["herd/plain"]
         assert cluster.http().get("herd/secret", "?version=1").status == 410
-
-
-@pytest.mark.deep
-def test_the_released_gateway_reads_labeled_versions_without_their_labels(released, tmp_path):
-    with Mixed(nodes=1) as cluster:
-        cluster.wait_level(LEVEL)
-        fill(cluster)
-        before = contents(cluster)
-        cluster.cli("backup", tmp_path / "backup")
-        cluster.gateway.kill(signal.SIGTERM)
-        cluster.gateway.command[0] = str(released / "sluice-gateway")
-        cluster.gateway.start()
-        cluster.wait_ready()
-        found = ok(cluster.http().call("GET", "/v1/history?prefix=herd/")).json["versions"]
-        assert sorted((each["key"], each["version"], each["size"], each["content_type"]) for each in found) == [each[:4] for each in before]
-        assert found[-1]["traceparent"] == TRACE
-        assert ok(cluster.http().get("herd/full")).headers["Content-Type"] == "application/octet-stream"
-        [event] = documents(cluster, "watch", "herd/full", "--from", found[0]["time_ns"], "-n", 1, build=released)
-        assert event["content_type"] == "application/octet-stream"
-        assert "without its labels" in cluster.cli("put", "herd/new", "--label", "a=1", status=1).stderr
-        assert "later format" in cluster.cli("backup", "--verify", tmp_path / "backup", build=released, status=1).stderr
-
-
-@pytest.mark.deep
-def test_labels_are_refused_below_level_4(released):
-    with Mixed(released, BUILD, nodes=1) as cluster:
-        cluster.wait_level(RELEASED_LEVEL)
-        http = cluster.http()
-        refused(http.put("cow", b"x", Sluice_Labels="a=1"), 400, "labels need cluster level 4")
-        assert ok(http.put("cow", b"x")).json["version"] == 1
-        for path in "objects?", "history?prefix=&", "history/cow?", "watch?prefix=&":
-            refused(http.call("GET", f"/v1/{path}label=a"), 400, "labels need cluster level 4")

@@ -6,7 +6,7 @@ import json
 
 import pytest
 import sluice
-from harness import Cluster
+from mixed import Mixed
 from mount_kit import Mount, fails, why_not_mountable
 from mqtt_kit import Site
 from nginx import Nginx
@@ -114,11 +114,8 @@ def test_a_current_gateway_needs_no_probe(bare):
     assert not [each for each in bare.requests() if "OPTIONS" in each]
 
 
-def test_a_released_gateway_is_recognized(release):
-    old = Cluster(nodes=1)
-    for process, program in (old.nodes[1], "sluiced"), (old.gateway, "sluice-gateway"):
-        process.command[0] = str(release.build / program)
-    with old, sluice.Client(old.url, timeout=60) as client:
+def test_a_released_gateway_is_recognized(released_7):
+    with Mixed(released_7, released_7, nodes=1) as old, sluice.Client(old.url, timeout=60) as client:
         for _ in range(2):
             assert json.loads(old.cli("put", "k", "--idempotency-key", "once", "--json", input="38.5").stdout)["version"] == 1
         done = old.cli("get", "k", "--at", "now")
@@ -128,8 +125,7 @@ def test_a_released_gateway_is_recognized(release):
         old.cli("watch", "k", "--from", "-1m", "-n", 1)
         old.cli("pool", "put", "bell", "--kind", "trigger", "--shards", 1)
         old.cli("put", "bell/door", input="ring")
-        refused = release.level < 5
-        assert ("earlier release" in old.cli("pool", "set", "/", "--lateness", "2s", status=int(refused)).stderr) == refused
+        old.cli("pool", "set", "/", "--lateness", "2s")
         cors = 'default_type application/json; if ($request_method = OPTIONS) { add_header Access-Control-Allow-Methods *; return 200 "{}"; }'
         for directives in "", cors:
             with Nginx(old.url, directives=directives) as nginx, sluice.Client(nginx.url, timeout=60) as proxied:

@@ -279,13 +279,3 @@ def test_reservations_work_while_the_volatile_budget_is_full():
                 pass
             assert status == 200
         assert http.call("DELETE", "/v1/objects/fast/0").status < 300
-
-
-@pytest.mark.deep
-def test_reservations_are_refused_below_level_4(released):
-    cluster = Cluster(nodes=1)
-    cluster.nodes[1].command[0] = str(released / "sluiced")
-    with cluster:
-        for call in reserve, release:
-            answer = call(cluster.http(), "a", "one")
-            assert answer.status == 400 and "level 4" in answer.json["detail"]

@@ -80,15 +80,6 @@ def test_bad_definitions_name_the_cause_and_leave_nothing(push):
     assert push.source.ok("GET", "mirrors") == push.target.ok("GET", "mirrors") == {"mirrors": []}
 
 
-@pytest.mark.deep
-def test_both_clusters_need_level_4(two_sites, released):
-    old, new = Site(), two_sites[0]
-    old.nodes[1].command[0] = str(released / "sluiced")
-    with old, Mirror("up", old, new, "to") as up, Mirror("down", new, old, "to") as down:
-        assert b"level 4" in up.try_add().body and b"level 4" in down.try_add().body
-        assert old.ok("GET", "mirrors") == new.ok("GET", "mirrors") == {"mirrors": []}
-
-
 def test_a_token_reaches_only_its_prefix_and_is_never_shown(two_sites, tmp_path):
     admin, centre = "a" * 40, Site()
     (tmp_path / "tokens").write_text(json.dumps({"tokens": [{"token": admin, "subject": "root", "role": "admin"}]}))

@@ -5,11 +5,9 @@ import time
 import pytest
 from harness import Empty
 from mirror_sites import Mirror, Site
-from mixed import Mixed
 from relay import Relay
 from waiting import wait_for
 
-import sluice
 
 
 class PausingRelay(Relay):
@@ -23,18 +21,6 @@ class PausingRelay(Relay):
             self.until = self.until or time.monotonic() + 11
             time.sleep(max(0, self.until - time.monotonic()))
         return super().response(data)
-
-
-class WarningRelay(Relay):
-    """Holds the first write of a mirror's warning until it has timed out."""
-
-    held = False
-
-    def request(self, data):
-        if b".uncorrected" in data and b'{"key":' in data and not self.held:
-            self.held = True
-            time.sleep(12)
-        return super().request(data)
 
 
 class StallingRelay(Relay):
@@ -129,19 +115,6 @@ def test_a_scan_that_times_out_loses_no_version():
         mirror.check()
         assert source.relay.until and mirror.status()["versions"] == 100
         assert "is failing" not in target.gateway.log.read_text()
-
-
-@pytest.mark.long
-def test_a_timeout_does_not_lose_the_warning_of_a_withheld_correction(released_5):
-    source = RelayedSite(WarningRelay)
-    with source.relay, source, Mixed(released_5, released_5, nodes=1) as target, sluice.Client(source.url, timeout=60) as client:
-        client.put("old/a", 1, event_time=10**18)
-        client.withdraw("old/a", 10**18)
-        client.put("old/last", 1)
-        source.cli("mirror", "add", "push", "--prefix", "old/", "--to", target.url, "--into", "copy/")
-        wait_for(lambda: target.http().get("copy/last").status == 200, 60, "nothing arrives", interval=0.2)
-        assert source.relay.held
-        assert "could not apply corrections" in source.cli("mirror", "show", "push").stdout
 
 
 @pytest.mark.long

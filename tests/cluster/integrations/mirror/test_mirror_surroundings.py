@@ -145,14 +145,11 @@ def test_a_pull_spreads_one_value_over_time(two_sites, rate):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5", "dc834382"], indirect=True)
-@pytest.mark.long_variants("502ddcb5")
-def test_mirrors_work_with_an_earlier_release_at_either_end(two_sites, release):
-    old, new = Site(), two_sites[0]
-    old.nodes[1].command[0], old.gateway.command[0] = str(release.build / "sluiced"), str(release.build / "sluice-gateway")
+def test_mirrors_work_with_the_last_release_at_either_end(two_sites, released_7):
+    old, new = Site().use(released_7), two_sites[0]
     with old:
         for number, ends in enumerate([(old, new, "to"), (old, new, "from"), (new, old, "to"), (new, old, "from")]):
-            with Mirror(f"mixed{release.level}{number}", *ends) as mirror:
+            with Mirror(f"mixed{number}", *ends) as mirror:
                 for heartbeat in ("100ms", "110ms"):
                     mirror.add(heartbeat=heartbeat)
                     mirror.put("k")

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 from gateway_tools import gateway
-from harness import BUILD, Cluster, free_ports
+from harness import BUILD, free_ports
 from mount_kit import MIB, fails, is_mounted, listing, opened, shell
 from quota_kit import set_quota
 from sluice_cli import run_cli
@@ -110,24 +110,6 @@ def test_a_mount_does_not_start_without_a_gateway(mountable, point):
     done = run_cli("mount", point, "--background", "--timeout", "1", url=f"http://127.0.0.1:{port}", status=None)
     assert (done.returncode > 0, is_mounted(point)) == (True, False)
     assert str(port) in done.stderr
-
-
-@pytest.mark.deep
-def test_a_mount_does_not_start_below_cluster_level_4(mountable, released, point):
-    cluster = Cluster(nodes=1)
-    cluster.nodes[1].command[0] = str(released / "sluiced")
-    with cluster:
-        done = cluster.cli("mount", point, "--background", status=None)
-    assert (done.returncode > 0, is_mounted(point)) == (True, False)
-    assert "level 4" in done.stderr
-
-
-@pytest.mark.deep
-def test_a_released_gateway_is_named_as_the_cause(cluster, released, point):
-    with gateway(cluster, build=released) as old:
-        done = run_cli("mount", point, "--background", url=f"http://127.0.0.1:{old.port}", status=None)
-    assert (done.returncode, is_mounted(point)) == (1, False)
-    assert "earlier release" in done.stderr
 
 
 @pytest.mark.deep

@@ -6,7 +6,6 @@ import signal
 
 import pytest
 from harness import Cluster
-from mixed import Mixed
 from mqtt_kit import PROTOCOLS, Site
 from relay import Relay
 from slow_disk import slow_disk
@@ -119,17 +118,6 @@ def test_a_stop_finishes_a_group_that_a_rate_limit_delays(site):
     bridge.up()
     site.flush(device)
     assert_stored(site, messages)
-
-
-@pytest.mark.parametrize("old", ["gateway_from", "nodes_from"])
-def test_groups_are_stored_by_the_previous_release(released_5, old, tmp_path):
-    with Mixed(nodes=1, **{old: released_5}) as cluster, Site(cluster, tmp_path) as site:
-        messages = numbered(40)
-        bridge, _, device = backlog(site, messages)
-        bridge.start()
-        site.flush(device)
-        assert_stored(site, messages)
-        assert bool(bridge.said("one at a time")) == (old == "gateway_from")
 
 
 @pytest.mark.deep

@@ -7,9 +7,8 @@ import subprocess
 import sys
 
 import pytest
-from bundle_kit import archive, ask, folder, lambda_files, post, refused, status, stored_wheels, unpacked, wheel, works
-from harness import BUILD, Empty
-from mixed import LEVEL, RELEASED_LEVEL, Mixed
+from bundle_kit import ask, folder, lambda_files, refused, status, stored_wheels, unpacked, wheel, works
+from harness import Empty
 
 pytestmark = pytest.mark.deep
 VERSION = "load('model').VERSION"
@@ -92,24 +91,6 @@ def test_wheels_are_collected_when_no_version_needs_them(tmp_path):
         restart(3_600_000)
         works(store, "lambda", "put", release(tmp_path, "2"))
         assert ask(store, "app", VERSION) == "2"
-
-
-def test_bundles_wait_for_the_cluster_level(released, tmp_path):
-    path = release(tmp_path, "1")
-    with Mixed(released) as mixed:
-        mixed.wait_level(RELEASED_LEVEL)
-        mixed.gateway.kill()
-        mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
-        mixed.gateway.start()
-        mixed.wait_ready()
-        assert "a bundle needs cluster level 4" in post(mixed, "app", archive(lambda_files("app"))).json["detail"]
-        assert "cluster level 4" in refused(mixed, "lambda", "put", path)
-        for node in mixed.nodes:
-            mixed.run(node, BUILD / "sluiced")
-            mixed.wait_ready()
-        mixed.wait_level(LEVEL)
-        works(mixed, "lambda", "put", path)
-        assert ask(mixed, "app", VERSION) == "1"
 
 
 @pytest.mark.long

@@ -2,8 +2,8 @@
 
 import pytest
 from bundle_kit import MAIN, archive, ask, lambda_files, post, refused, status, wheel, works
-from harness import BUILD, Empty
-from mixed import LEVEL, Mixed
+from harness import Empty
+from mixed import Released, upgrade
 
 PACKAGE = wheel("tiny", "1.0")
 
@@ -42,17 +42,19 @@ def test_a_slow_and_large_model_needs_no_option(tmp_path):
 
 @pytest.mark.long
 def test_a_stored_bundle_keeps_its_limits(released_5, tmp_path):
-    with Mixed(released_5, nodes=1) as mixed:
+    with Released(released_5) as mixed:
         mixed.wait_level(5)
         assert upload(mixed, "old", PACKAGE) == "standard"
-        mixed.run(1, BUILD / "sluiced")
-        mixed.wait_ready()
-        mixed.wait_level(LEVEL)
+        mixed.cli("backup", tmp_path / "old")
+        upgrade(mixed)
         works(mixed, "lambda", "config", "old", '{"watch": "old/a"}')
         assert status(mixed, "old")["profile"] == "standard"
         assert upload(mixed, "old", PACKAGE) == upload(mixed, "new", PACKAGE) == "model"
         works(mixed, "lambda", "rollback", "old")
-        mixed.cli("backup", tmp_path / "backups", build=released_5)
+        mixed.cli("backup", tmp_path / "backups")
     with Empty(nodes=1) as target:
         works(target, "restore", tmp_path / "backups")
         assert [status(target, name)["profile"] for name in ("old", "new")] == ["standard", "model"]
+    with Empty(nodes=1) as target:
+        works(target, "restore", tmp_path / "old")
+        assert status(target, "old")["profile"] == "standard"

@@ -562,15 +562,6 @@ def test_the_first_result_wins_although_the_gateway_reads_its_links_in_another_o
             assert [each.result().key for each in calls.values()] == [*calls]
 
 
-def test_a_cluster_of_the_last_release_refuses_calls(released_5):
-    cluster = Cluster(nodes=1)
-    cluster.nodes[1].command[0] = str(released_5 / "sluiced")
-    with cluster, sluice.Client(cluster.url) as client:
-        with pytest.raises(sluice.Invalid, match="level 6"):
-            client.call("in/k", b"", result="out/")
-        assert not client.list("in/")
-
-
 COUNTS_FAULTS = """
 import resource
 from sluice_lambda import on_key

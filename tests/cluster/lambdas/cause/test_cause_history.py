@@ -5,9 +5,9 @@ import signal
 import pytest
 from cause_kit import cause, check, wait_version, witness
 from delivery_kit import pool
-from harness import BUILD, Cluster, Empty
+from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
-from mixed import LEVEL, Mixed
+from mixed import Released, upgrade
 from reads_kit import put
 
 pytestmark = pytest.mark.deep
@@ -56,16 +56,14 @@ def test_retention_removes_the_event_or_a_part_of_the_cut():
 
 
 def test_writes_of_the_released_version_are_explained_after_the_upgrade(released):
-    with Mixed(released, nodes=1) as cluster:
+    with Released(released) as cluster:
         client = cluster.http()
         done = cluster.cli("lambda", "put", released / "lambdas/relay.so", "--config", '{"from": "in/", "to": "out/", "say": ""}', status=None)
         assert done.returncode == 0, done.stderr
         put(client, "in/1", b"x")
         wait_version(cluster, "out/1")
-        refusal = client.call("GET", "/v1/cause/out/1")
-        assert refusal.status == 400 and "level 4" in refusal.json["detail"]
-        cluster.run(1, BUILD / "sluiced")
-        cluster.wait_level(LEVEL)
+        upgrade(cluster)
+        client = cluster.http()
         found = cause(client, "out/1")
         assert (found["lambda"], found["event"]["key"], found["origin"], found["hops"]) == ("relay", "in/1", None, None)
         assert found["cut"] == {"kind": "event", "at_ns": found["event"]["time_ns"], "also": [], "more": False}
@@ -73,15 +71,15 @@ def test_writes_of_the_released_version_are_explained_after_the_upgrade(released
 
 
 def test_a_result_of_level_6_has_no_record_and_its_cut_is_only_presumed_after_an_upload(released_6):
-    with Mixed(released_6, nodes=1) as cluster:
+    with Released(released_6) as cluster:
         client = cluster.http()
         witness(cluster, "first", "in/", ["mid/"], "none/")
         witness(cluster, "second", "mid/", ["out/"], "mid/", cut="origin")
         put(client, "in/old", b"x")
         wait_version(cluster, "out/old")
         before = check(client, "out/old", 1, "second", "mid/")[0]
-        cluster.run(1, BUILD / "sluiced")
-        cluster.wait_level(LEVEL)
+        upgrade(cluster)
+        client = cluster.http()
         assert cause(client, "out/old") == before and before["run"] is None
         assert "  no reads were recorded for this run\n" in cluster.cli("cause", "out/old").stdout
         witness(cluster, "second", "mid/", ["out/"], "mid/", {"sleep": 0}, cut="origin")

@@ -1,7 +1,5 @@
 """Labels, compute nodes and the selectors of pools."""
 
-import json
-import shutil
 import signal
 import subprocess
 
@@ -9,7 +7,6 @@ import pytest
 from designated_kit import Designated
 from harness import BUILD, Writers
 from lambda_kit import PATIENCE_S
-from mixed import LEVEL, RELEASED_LEVEL
 from reads_kit import put
 
 
@@ -111,37 +108,3 @@ def test_a_forced_recovery_keeps_the_compute_nodes():
         cluster.wait_registered(4)
         cluster.wait_for(lambda: cluster.http().get("a").body == b"1", PATIENCE_S, "the object is not readable")
         assert cluster.holders() == {3}
-
-
-@pytest.mark.deep
-def test_labels_and_compute_nodes_wait_for_the_last_released_node(released):
-    cluster = Designated("disk=ssd", "disk=ssd", "")
-    for node in cluster.nodes.values():
-        node.command = [str(released / "sluiced"), *node.command[1:-2]]
-    try:
-        cluster.start()
-        for number in (1, 2):
-            cluster.nodes[number].kill(signal.SIGTERM)
-            cluster.nodes[number].command[0] = str(BUILD / "sluiced")
-            cluster.nodes[number].start()
-            cluster.wait_for(lambda n=number: cluster.node(n)["levels"][1] == LEVEL, PATIENCE_S, "an upgraded node does not register")
-        cluster.wait_for(lambda: cluster.status()["level"] == RELEASED_LEVEL, PATIENCE_S, "the level does not rise")
-        assert "needs cluster level 4" in json.loads(cluster.put_pool("fast", selector="disk=ssd", replicas=2).body)["detail"]
-        joiner = cluster.joiner(4, "gpu=a100").start()
-        cluster.wait_for(lambda: "compute nodes need cluster level 4" in joiner.log.read_text(), PATIENCE_S, "the compute node is not refused")
-        assert [node["labels"] for node in cluster.status()["nodes"]] == [{}, {}, {}]
-        cluster.nodes[3].command[0] = str(BUILD / "sluiced")
-        cluster.relabel(3, "disk=hdd")
-        for number in cluster.nodes:
-            cluster.wait_registered(number)
-        assert cluster.status()["level"] == LEVEL
-        assert cluster.put_pool("fast", selector="disk=ssd", replicas=2).status == 200
-        cluster.gateway.kill(signal.SIGTERM)
-        cluster.gateway.command[0] = str(released / "sluice-gateway")
-        cluster.gateway.start()
-        put(cluster.http(), "fast/a", b"1")
-        assert cluster.put_pool("fast", lateness="5").status == 200
-        assert cluster.holders("fast") == {1, 2}
-    finally:
-        cluster.stop()
-        shutil.rmtree(cluster.directory)

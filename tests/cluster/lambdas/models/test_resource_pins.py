@@ -6,10 +6,8 @@ import time
 import pytest
 import sluice
 from delivery_kit import kill_leader, names, pool, put, status, upload, wait_status
-from harness import BUILD, Cluster, Empty
+from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
-from lambda_upload import install_lambda, upload_lambda
-from mixed import LEVEL, Mixed
 from waiting import wait_for
 
 MODEL = """
@@ -226,19 +224,3 @@ def test_no_other_model_stands_in_for_a_pinned_one_that_is_gone(cluster, tmp_pat
     assert "resource lost/model version 1: " in camera.parked(1)[0]["error"]
     cluster.cli("lambda", "replay", "lost", "--pin", "lost/model@latest")
     assert camera.used() == ["b"]
-
-
-@pytest.mark.deep
-def test_pins_wait_for_level_5(released_4, tmp_path):
-    source, manifest = DETECT.replace("NAME", "old"), {"from": 0, "pins": {"old/model": 1}}
-    with Mixed(released_4, nodes=1) as mixed:
-        mixed.wait_level(4)
-        camera = Camera(mixed, "old", tmp_path)
-        camera.record(None, "a")
-        install_lambda(mixed, "old", source)
-        assert "pins needs cluster level 5" in upload_lambda(mixed, "old", source, **manifest).json["detail"]
-        assert "pins needs cluster level 5" in mixed.cli("lambda", "replay", "old", "--pin", "old/model", status=1).stderr
-        mixed.run(1, BUILD / "sluiced")
-        mixed.wait_level(LEVEL)
-        install_lambda(mixed, "old", source, **manifest)
-        assert camera.used() == ["a"]

@@ -4,8 +4,7 @@ import json
 import pathlib
 
 import pytest
-from harness import BUILD, Empty
-from mixed import Mixed
+from harness import Empty
 from test_warm_up import Site
 
 ADMIN, TEAM = "admin-token-0123456789", "team-token-0123456789"
@@ -31,15 +30,3 @@ def test_the_admin_of_a_prefix_tries_a_model_in_its_own_pool(tmp_path: pathlib.P
         after = get("objects?prefix=")
         assert isinstance(before, dict) and isinstance(after, dict) and before["objects"] == after["objects"]
         assert cluster.cli("apply", site.write("b", "b2"), **team).stderr == ""
-
-
-@pytest.mark.long
-def test_below_level_7_a_model_is_stored_untried(released_6: pathlib.Path, tmp_path: pathlib.Path) -> None:
-    with Mixed(nodes_from=released_6) as cluster:
-        cluster.replace(1, BUILD / "sluiced", 7)
-        site = Site(cluster, tmp_path)
-        site.apply("a", "a1")
-        assert "the cluster is below level 7" in site.apply("a", "a2").stderr
-        assert site.ask()[:3] == ["a", "a2", 2]
-        site.apply("ab", "b3")
-        assert site.ask()[:3] == ["ab", "b3", 3]

@@ -12,7 +12,6 @@ import sluice
 from delivery_kit import Feeder, kill_leader, pool, put, status, upload, wait_status
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
-from mixed import Mixed
 from relay import Relay
 from sluice_cli import run_cli, start_cli
 
@@ -442,14 +441,3 @@ def test_under_kills_old_and_new_events_each_run_once_and_in_their_order(tmp_pat
             assert sorted(handled) == list(range(1, last + 1)) != handled
             first_live = next(version for version in handled if version > 300)
             assert sorted(handled, key=lambda version: version >= first_live) == sorted(handled)
-
-
-@pytest.mark.long
-def test_below_level_6_a_backfill_runs_in_order_and_a_range_is_refused(released_5, tmp_path):
-    with Mixed(nodes_from=released_5, nodes=1) as cluster:
-        put(cluster, "former/a")
-        install(cluster, tmp_path, "former", 1)
-        assert "new events wait" in install(cluster, tmp_path, "former", 2, "--from", "0").stderr
-        assert runs(cluster, 2, "former/") == [1]
-        with pytest.raises(AssertionError, match='"to"'):
-            install(cluster, tmp_path, "former", 3, "--from", "0", "--to", "now")

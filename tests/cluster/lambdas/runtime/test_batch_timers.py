@@ -5,10 +5,8 @@ import time
 import pytest
 from delivery_kit import pool, wait_idle
 from harness import Cluster
-from lambda_upload import upload_lambda
-from mixed import Mixed
 from reads_kit import put, status
-from timed_kit import MS, REPORT, expect, install
+from timed_kit import MS, expect, install
 
 SILENCE = """
 @on_prefix("in/", batch=True)
@@ -79,9 +77,3 @@ def test_the_inputs_of_a_fan_in_run_alone_beside_batches(tmp_path):
             put(cluster.http(), f"in/frames/{frame}", frame.encode())
         expect(cluster, "joined", [(frame, frame) for frame in "abcd"])
         assert "batch_warning" not in wait_idle(cluster, "timed", 12)
-
-
-@pytest.mark.deep
-def test_a_cluster_with_an_earlier_release_refuses_it(released_6):
-    with Mixed(nodes_from=released_6, nodes=1) as cluster:
-        assert b"without batch" in upload_lambda(cluster, "timed", REPORT + SILENCE, batch=4).body

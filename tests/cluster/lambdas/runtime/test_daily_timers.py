@@ -7,8 +7,6 @@ import pytest
 from fake_clock import FakeClock
 from harness import Cluster
 from lambda_kit import PATIENCE_S
-from lambda_upload import upload_lambda
-from mixed import Mixed
 from reads_kit import status
 from timed_kit import REPORT, VARIANTS, expect, install, state_keys
 
@@ -51,8 +49,3 @@ def test_a_local_run_calls_the_handler(tmp_path):
     (tmp_path / "report.py").write_text(REPORT + DAILY)
     with Cluster(nodes=1) as cluster:
         assert "out/tick/" in cluster.cli("lambda", "run", tmp_path / "report.py", "").stdout
-
-
-def test_a_cluster_with_an_earlier_release_refuses_it(released_6):
-    with Mixed(nodes_from=released_6, nodes=1) as cluster:
-        assert upload_lambda(cluster, "timed", REPORT + DAILY).status == 422

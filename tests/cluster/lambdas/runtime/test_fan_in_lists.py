@@ -9,7 +9,6 @@ import sluice.testing
 from harness import BUILD, Cluster
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda, upload_lambda
-from mixed import Mixed
 from reads_kit import act, put, status
 from timed_kit import MS, REPORT, VARIANTS, each_node_killed, expect, install, pages, reports
 
@@ -233,8 +232,3 @@ graphs:
         assert failing.result() == [["A", "C"], ["gate/1"]]
         assert silent.exception().reason == "no_result"
         assert store.head("answers/gate").version == len(frames) + 2
-
-
-def test_a_cluster_with_an_earlier_release_refuses_it(released_6):
-    with Mixed(nodes_from=released_6, nodes=1) as cluster:
-        assert upload_lambda(cluster, "timed", REPORT + ANSWER).status == 422

@@ -10,7 +10,6 @@ from delivery_kit import wait_idle, wait_status
 from grpc_stubs import pb
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
-from mixed import Mixed
 
 import sluice
 
@@ -110,24 +109,3 @@ def test_mirrors_and_backups_carry_the_marks(cluster: Cluster, tmp_path: Path, k
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "backup")
         expect(restored, "push/a", [10, 2, 30], FULL[kind])
-
-
-@pytest.mark.parametrize("kind", FULL)
-def test_the_last_release_gets_every_version_and_all_own_labels(released_6: Path, kind: str) -> None:
-    with Mixed(nodes=1) as source, Mixed(released_6, released_6, nodes=1) as target:
-        source.cli("mirror", "add", "push", "--prefix", "old/out/", "--to", target.url, "--into", "push/")
-        target.cli("mirror", "add", "pull", "--prefix", "old/out/", "--from", source.url, "--into", "pull/", build=released_6)
-        make_results(source, "old", FULL[kind])
-        for key in "push/a", "pull/a":
-            target.wait_for(lambda key=key: target.http().get(key).body == b"30", PATIENCE_S, "versions are missing")
-            with sluice.Client(target.url) as client:
-                assert {each.decode(): own(each.labels) for each in client.history(key, values=True)} == dict.fromkeys((3, 1, 2, 10, 30), FULL[kind])
-        assert "below cluster level 7" in source.cli("mirror", "show", "push").stdout
-
-        source.gateway.kill()
-        source.gateway.command[0] = str(released_6 / "sluice-gateway")
-        source.gateway.start()
-        source.wait_ready()
-        with sluice.Client(source.url) as client:
-            readings = client.history("old/out/a", clock="event", values=True)
-            assert [(each.decode(), each.labels) for each in readings] == [(n, FULL[kind]) for n in (10, 2, 30)]

@@ -11,7 +11,6 @@ from fake_clock import FakeClock
 from harness import ROOT, Cluster, Empty
 from lambda_kit import log_until, value
 from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import Mixed
 from reads_kit import act, fresh_name, put, result
 from waiting import wait_for
 
@@ -361,11 +360,3 @@ def test_a_compute_node_sees_the_readings():
         name = site.install(selector="gpu", failures=1)
         assert site.shoot("1") == site.result()
         assert [node["runs"] for node in lambda_status(cluster, name)["nodes"]] == [0, 2]
-
-
-def test_old_nodes_refuse_the_option_and_still_get_a_health(released_5):
-    with Mixed(released_5, nodes=1) as mixed:
-        mixed.wait_level(5)
-        assert "wait_for needs cluster level 6" in upload_lambda(mixed, "old", SLOW, config={"name": "x"}, wait_for="a/").json["detail"]
-        install_lambda(mixed, "old", SLOW, config={"name": "x"})
-        assert mixed.cli("lambda", "ls", "--wide").stdout.split()[-6:] == ["ok", "-", "-", "-", "-", "-"]

@@ -59,7 +59,7 @@ def test_retention_of_the_root_pool_leaves_the_file_for_a_rollback(way, request,
             store.cli("apply", "--yes", tmp_path / "site.yaml")
         else:
             store.cli("pool", "set", "/", "--policy", '{"retention": {"age": "1s"}}', *["--yes"] * (way == "set"),
-                      build=BUILD if way == "set" else request.getfixturevalue("released_5"))
+                      build=BUILD if way == "set" else request.getfixturevalue("released_7"))
         store.wait_for(lambda: store.http().get("_sluice/lambdas/same", "?version=4").status == 410, 60, "retention keeps the files")
         for expected in first, second:
             store.cli("lambda", "rollback", "same")

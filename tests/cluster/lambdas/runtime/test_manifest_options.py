@@ -5,12 +5,11 @@ import re
 
 import pytest
 import yaml
-from harness import BUILD, ROOT, Empty
+from harness import ROOT, Empty
 from lambda_kit import value
 from lambda_upload import lambda_status as status
 from lambda_upload import upload_lambda
-from mixed import LEVEL, RELEASED_LEVEL, Mixed
-from sluice_cli import run_cli
+from mixed import Released, upgrade
 
 SOURCE = """
 from sluice_lambda import config, on_prefix
@@ -142,24 +141,12 @@ def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, 
         assert status(target, "copy")["events"] == 1
 
 
-@pytest.mark.deep
-def test_options_wait_for_the_cluster_level(released, source):
-    with Mixed(released) as mixed:
-        mixed.wait_level(RELEASED_LEVEL)
-        run_cli("lambda", "put", source, url=mixed.url, build=released)
-        mixed.gateway.kill()
-        mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
-        mixed.gateway.start()
-        mixed.wait_ready()
-        for flags in ("--cut", "origin"), ("--order", "latest"), ("--from", "1"), ("--deterministic",), ("--write", "out/"):
-            assert "needs cluster level 4" in mixed.cli("lambda", "put", source, *flags, status=None).stderr
-        assert "needs cluster level 4" in send(mixed, "PUT", "/v1/graphs/g", graph("copy")).json["detail"]
-        for node in mixed.nodes:
-            mixed.run(node, BUILD / "sluiced")
-            mixed.wait_ready()
-        mixed.wait_level(LEVEL)
-        works(mixed, "lambda", "put", source, *FLAGS)
-        assert (options(status(mixed, "copy")), status(mixed, "copy")["identity"]) == (CHOSEN, "0")
+def test_a_lambda_of_the_first_release_takes_options_and_keeps_its_identity(released, source):
+    with Released(released) as cluster:
+        cluster.cli("lambda", "put", source)
+        upgrade(cluster)
+        works(cluster, "lambda", "put", source, *FLAGS)
+        assert (options(status(cluster, "copy")), status(cluster, "copy")["identity"]) == (CHOSEN, "0")
 
 
 def test_the_cli_the_console_and_openapi_have_the_same_options(cluster):

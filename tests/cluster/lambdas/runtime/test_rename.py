@@ -8,7 +8,6 @@ import pytest
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import Mixed
 from reads_kit import act, fresh_name, put
 from timed_kit import pages, parked, state_keys
 
@@ -135,9 +134,3 @@ def test_a_restore_brings_back_a_renamed_lambda(tmp_path):
         target.cli("restore", tmp_path / "backup")
         act(target, "new", "enable")
         assert counted(target, "r", 2) == ["r/in/a", "r/in/waiting"] and parked(target, "new")["key"] == "r/in/bad"
-
-
-def test_a_cluster_with_an_earlier_release_refuses_a_rename(released_6):
-    with Mixed(nodes_from=released_6, nodes=1) as cluster:
-        install_lambda(cluster, "old", COUNTER, config={"root": "r"})
-        assert b"level 7" in upload_lambda(cluster, "new", COUNTER, config={"root": "r"}, renamed_from="old").body

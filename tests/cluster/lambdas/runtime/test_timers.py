@@ -5,10 +5,9 @@ import random
 import time
 
 import pytest
-from harness import BUILD, Cluster
+from harness import Cluster
 from lambda_kit import PATIENCE_S, value
 from lambda_upload import install_lambda
-from mixed import LEVEL, RELEASED_LEVEL, Mixed
 from reads_kit import act, fresh_name, put, status
 from timed_kit import MS, REPORT, VARIANTS, each_node_killed, expect, install, parked, reports, state_keys
 
@@ -194,23 +193,3 @@ def start(event, context):
 """)
     put(cluster.http(), "lost/in", b"")
     assert b"needs an @on_timer handler" in value(cluster, "lost/out")
-
-
-@pytest.mark.deep
-def test_timers_wait_for_the_cluster_level(released, tmp_path):
-    (tmp_path / "ticks.py").write_text(REPORT + TICKS)
-    with Mixed(released) as mixed:
-        mixed.wait_level(RELEASED_LEVEL)
-        mixed.gateway.kill()
-        mixed.gateway.command[0] = str(BUILD / "sluice-gateway")
-        mixed.gateway.start()
-        *upgraded, last = mixed.nodes
-        for node in upgraded:
-            mixed.run(node, BUILD / "sluiced")
-            mixed.wait_ready()
-        mixed.nodes[last].kill()  # it would refuse the upload too, because it has no `every`
-        assert "need cluster level 4" in mixed.cli("lambda", "put", tmp_path / "ticks.py", status=None).stderr
-        mixed.run(last, BUILD / "sluiced")
-        mixed.wait_level(LEVEL)
-        mixed.cli("lambda", "put", tmp_path / "ticks.py")
-        mixed.wait_for(lambda: reports(mixed, "tick"), PATIENCE_S, "there is no tick")

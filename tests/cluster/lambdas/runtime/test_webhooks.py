@@ -6,9 +6,8 @@ import threading
 import time
 
 import pytest
-from harness import BUILD, ROOT, Cluster
-from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import LEVEL, Mixed
+from harness import ROOT, Cluster
+from lambda_upload import install_lambda, lambda_status
 from waiting import wait_for
 
 RECIPE = re.search(r"(?s)# notify\.py\n(.*?)```", (ROOT / "docs/lambdas/recipes.md").read_text())[1]
@@ -121,17 +120,3 @@ on_window("arm/", size=0.2, step=0.1)(lambda window, context: call(window.event,
         for _ in range(3):
             cluster.cli("put", "alerts/bell", input="ring")
         wait_for(lambda: len({call[0] for call in receiver.calls}) == 7)
-
-
-@pytest.mark.deep
-def test_retry_ms_waits_for_level_5(released_4):
-    manifest = {"retry_ms": 5000, "max_hops": 9, "config": {"url": ""}}
-    with Mixed(released_4, nodes=1) as mixed:
-        mixed.wait_level(4)
-        assert "retry_ms needs cluster level 5" in upload_lambda(mixed, "notify", RECIPE, **manifest).json["detail"]
-        graph = '{"cut": "event", "vertices": [{"name": "a", "prefix": "alerts/", "lambda": "notify", "retry_ms": 1, "batch": 2}]}'
-        assert "retry_ms needs cluster level 5" in mixed.http().call("PUT", "/v1/graphs/g", graph, Content_Type="application/json").json["detail"]
-        mixed.run(1, BUILD / "sluiced")
-        mixed.wait_level(LEVEL)
-        install_lambda(mixed, "notify", RECIPE, **manifest)
-        assert lambda_status(mixed, "notify")["retry_ms"] == 5000

@@ -9,7 +9,7 @@ from delivery_kit import put, wait_idle, wait_status
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S, value
 from lambda_upload import install_lambda
-from mixed import Mixed
+from mixed import Released
 from watermarks_kit import Farm, S
 
 import sluice
@@ -83,8 +83,8 @@ def test_a_replay_displaces_only_the_restored_results_of_older_events(tmp_path: 
 
 
 @pytest.mark.long
-def test_that_holds_for_a_backup_of_the_last_release(tmp_path: Path, released_6: Path) -> None:
-    with Mixed(released_6, nodes=1) as cluster:
+def test_that_holds_for_a_backup_of_level_6(tmp_path: Path, released_6: Path) -> None:
+    with Released(released_6) as cluster:
         check_replay_after_restore(cluster, tmp_path, fails_again=False)
 
 

@@ -12,7 +12,6 @@ from delivery_kit import pool, wait_status
 from lambda_kit import PATIENCE_S
 from marks_kit import follow_marks, past_frames
 from mirror_sites import Mirror, Site
-from mixed import Mixed
 from waiting import wait_for
 from watermarks_kit import Farm, S
 
@@ -166,16 +165,3 @@ def test_a_mirror_that_is_no_source_warns_of_late_readings(sites: tuple[Site, Si
         barn.mirror.catch_up()
         assert not list(sluice.Client(barn.target.url).history(f"{barn.mirror.into}scale", clock="event"))
         assert barn.target.gateway.log.read_text().count(remedy) == 1
-
-
-def test_the_source_of_an_earlier_release_reports_nothing(sites: tuple[Site, Site], tmp_path: Path, released_6: Path) -> None:
-    target = sites[1]
-    farm = Farm(target, tmp_path, weights=SOURCED)
-    with Mixed(released_6, released_6, nodes=1) as source:
-        pool(source, "edge", lateness="1s")
-        target.cli("mirror", "add", "old", "--prefix", "edge/", "--into", f"{farm.name}/weights/", "--from", source.url, "--heartbeat", "100ms")
-        source.http().put("edge/scale", b"1")
-        wait_for(lambda: farm.client.get(f"{farm.name}/weights/scale").body == b"1", PATIENCE_S, "nothing arrives")
-        (listed,) = target.ok("GET", f"progress?prefix={farm.name}/weights/")["pools"]
-        assert listed["sources"] == [{"name": f"mirror:{farm.name}/weights"}]
-        target.cli("mirror", "rm", "old")

@@ -8,8 +8,9 @@ import urllib.request
 
 import pytest
 from fake_clock import YEAR, FakeClock
-from harness import BUILD, Cluster
+from harness import Cluster
 from lambda_upload import install_lambda, lambda_status
+from mixed import upgrade
 
 KEYS = [f"kept/{i}" for i in range(8)]
 
@@ -231,27 +232,14 @@ def test_the_clock_of_a_gateway_does_not_matter(offset):
 
 
 @pytest.mark.deep
-def test_an_upgraded_node_with_a_wrong_clock_does_not_harm_released_nodes(released):
-    cluster = Clocked(3)
-    for node in (1, 2):
-        cluster.nodes[node].command[0] = str(released / "sluiced")
-    with cluster:
-        cluster.write_history()
-        cluster.clocks[3].set(YEAR)
-        cluster.wait_for(lambda: cluster.clock_of(3)["state"] == "skewed" and not {0, 3} & cluster.leaders(), 20, "the node still leads")
-        assert -5 < cluster.lead() < 1
-        cluster.check_history()
-
-
-@pytest.mark.deep
 def test_a_store_that_the_released_code_left_in_the_future_works_after_the_upgrade(released):
-    cluster = Clocked(1)
-    cluster.nodes[1].command[0] = str(released / "sluiced")
+    cluster = Clocked(1).use(released)
     with cluster:
         cluster.clocks[1].set(YEAR)
         cluster.wait_for(lambda: cluster.lead() > YEAR - 60, 20, "the released node does not follow its clock")
-        cluster.nodes[1].command[0] = str(BUILD / "sluiced")
-        cluster.restart(signal.SIGTERM, offset=0)
+        cluster.nodes[1].kill(signal.SIGTERM)
+        cluster.clocks[1].set(0)
+        upgrade(cluster)
         assert cluster.lead() > YEAR - 60
         cluster.check_reads_at_now()
 

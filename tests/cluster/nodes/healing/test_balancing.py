@@ -9,10 +9,10 @@ import time
 import pytest
 from doctor_kit import follow, until
 from growth import add_node, holders, wait_for_rest
-from harness import BUILD, Busy, Cluster
+from harness import Busy, Cluster
 from healing_kit import PATIENCE_S, SMALL
 from loop_disk import loop_disk
-from mixed import LEVEL, Mixed
+from mixed import LEVEL, Released, upgrade
 from waiting import wait_for
 
 
@@ -140,17 +140,12 @@ def test_busy_shards_get_different_leaders():
 
 @pytest.mark.long
 def test_a_released_cluster_opts_in_after_its_upgrade(released_5):
-    with Mixed(nodes_from=released_5, sluiced_options=("--root-shards", 3)) as cluster:
+    with Released(released_5, nodes=3, sluiced_options=("--root-shards", 3)) as cluster:
         pools = neighbors(cluster, "--replicas", 1)
         frames = record(cluster, pools, 70)
-        for node in cluster.nodes:
-            assert "upgrade all nodes" in cluster.cli("cluster", "balance", "on", status=None).stderr
-            cluster.replace(node, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         cluster.wait_level(LEVEL)
         assert cluster.cli("cluster", "balance").stdout == "balancing is off\n"
         cluster.cli("cluster", "balance", "on")
-        cluster.gateway.kill()
-        cluster.gateway.command[0] = str(released_5 / "sluice-gateway")
-        cluster.gateway.start()
         wait_until_apart(cluster, pools)
         assert all(cluster.http().get(key).body == frame for key, frame in frames.items())

@@ -11,7 +11,7 @@ from doctor_kit import follow, healthy, until
 from harness import BUILD, Cluster, Writers
 from healing_kit import PATIENCE_S, SMALL, node_status, voters, wait_for_replicas, wait_until_replaced
 from loop_disk import loop_disk
-from mixed import LEVEL, Mixed
+from mixed import LEVEL, Released, upgrade
 from waiting import wait_for
 
 SOON = (*SMALL, "--replace-after", "2s")
@@ -98,18 +98,11 @@ def test_replicas_avoid_a_node_without_room_until_it_has_some(tmp_path):
 
 
 def test_an_upgraded_cluster_replaces_nodes_only_when_told_to(released_4):
-    with Mixed(released_4, released_4, nodes=4) as cluster:
+    with Released(released_4, nodes=4) as cluster:
         cluster.wait_level(4)
-        for node in cluster.nodes:
-            cluster.replace(node, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         cluster.wait_level(LEVEL)
-        old_gateway = cluster.gateway.command[0]
-        for program in (BUILD / "sluice-gateway", old_gateway):
-            cluster.gateway.kill()
-            cluster.gateway.command[0] = program
-            cluster.gateway.start()
-            if program != old_gateway:
-                wait_for(lambda: all(node["replace_after_ms"] is None for node in cluster.status()["nodes"]))
+        wait_for(lambda: all(node["replace_after_ms"] is None for node in cluster.status()["nodes"]))
         cluster.nodes[2].command += ["--replace-after", "3s"]
         cluster.replace(2, BUILD / "sluiced", LEVEL)
         cluster.nodes[1].kill()

@@ -137,9 +137,8 @@ def test_a_node_that_restarts_between_a_frame_and_its_copy_stores_one(late):
 
 
 @pytest.mark.parametrize("sender", ["new", "old"])
-@pytest.mark.long_variants("a977242-old", "67483e2b-new")
-def test_a_snapshot_passes_between_releases(release, sender):
-    with Mixed(release.build, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 200)) as cluster:
+def test_a_snapshot_passes_between_releases(released_7, sender):
+    with Mixed(released_7, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 200)) as cluster:
         policy = '{"shards":1,"retention":{"count":10}}'
         wait_for(lambda: cluster.http().call("PUT", "/v1/pools/camera", policy, Content_Type="application/json").status < 300, 60, "no pool")
         for node in (1, 2) if sender == "new" else (3,):

@@ -95,8 +95,8 @@ def test_a_restarted_node_gets_the_frames_whose_sources_it_lost():
         check_frames(cluster, frames)
 
 
-def test_frames_flow_through_a_rolling_upgrade(released_4):
-    with Mixed(nodes_from=released_4, fabric="tcp") as cluster:
+def test_frames_flow_through_a_rolling_upgrade(released_7):
+    with Mixed(nodes_from=released_7, fabric="tcp") as cluster:
         make_pool(cluster, "raw", kind="persistent", shards=3)
         install_lambda(cluster, "stages", STAGES)
         frames = {}

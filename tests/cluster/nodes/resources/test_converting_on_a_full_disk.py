@@ -12,7 +12,7 @@ import pytest
 import sluice
 from byte_counts import call, cold_cost_below, io_bytes, noise
 from harness import BUILD
-from mixed import LEVEL, Mixed
+from mixed import LEVEL, Released
 from waiting import wait_for
 
 MIB = 1 << 20
@@ -42,7 +42,7 @@ def test_the_conversion_outlasts_a_full_disk(released_5, disk, moment):
         assert [(each.key, each.value) for each in client.history(prefix="site/")] == written
 
     subprocess.run(["mount", "-o", "remount,size=300m", disk], check=True)
-    cluster = Mixed(released_5, nodes=1, sluiced_options=("--segment-bytes", 4 * MIB, "--cache-bytes", 32 * MIB))
+    cluster = Released(released_5, sluiced_options=("--segment-bytes", 4 * MIB, "--cache-bytes", 32 * MIB))
     cluster.data(1).symlink_to(disk)
     node, written = cluster.nodes[1], []
     with cluster, sluice.Client(cluster.url, timeout=90) as client:
@@ -52,9 +52,10 @@ def test_the_conversion_outlasts_a_full_disk(released_5, disk, moment):
             client.batch(sluice.Put(*each) for each in batch.items())
             written += batch.items()
         node.kill(signal.SIGTERM)
+        cluster.gateway.kill()
         if moment == "before":
             fill(disk)
-        cluster.run(1, BUILD / "sluiced")
+        cluster.use(BUILD).start(wait=False)
         if moment != "before":
             while io_bytes(cluster, "wchar") < 12 * MIB and FINISHED not in cluster.log(1) and node.child.poll() is None:
                 time.sleep(0.002)

@@ -9,7 +9,7 @@ import signal
 import pytest
 from harness import BUILD, Cluster, Empty
 from lambda_upload import install_lambda
-from mixed import LEVEL, Mixed
+from mixed import LEVEL, Mixed, Released, upgrade
 from byte_counts import SIZES, call, io_bytes, noise, restart
 from waiting import wait_for
 
@@ -172,7 +172,7 @@ def test_trimmed_entries_refill_and_repair_other_replicas():
 @pytest.mark.parametrize("release", ["a977242", "67483e2b", "502ddcb5"], indirect=True)  # later releases free it themselves
 @pytest.mark.long_variants("a977242", "67483e2b")
 def test_a_store_of_a_release_gets_its_space_back(release):
-    with Mixed(release.build, release.build, nodes=1, sluiced_options=OPTIONS) as cluster:
+    with Released(release.build, sluiced_options=OPTIONS) as cluster:
         cluster.wait_level(release.level)
         make_pools(cluster, retention={"count": 1})
         frames, results = write(cluster, ("batch", "lambda") if release.level > 3 else ("batch",))
@@ -181,18 +181,14 @@ def test_a_store_of_a_release_gets_its_space_back(release):
             assert cluster.http().call("POST", f"/v1/purge/{next(iter(frames))}").status == 200
         restart(cluster)
         assert stored_bytes(cluster, 1) > 2 * sum(SIZES)
-        cluster.gateway.kill()
-        cluster.gateway.command[0] = str(BUILD / "sluice-gateway")
-        cluster.run(1, BUILD / "sluiced")
-        cluster.gateway.start()
-        cluster.wait_level(LEVEL)
+        upgrade(cluster)
         await_freed(cluster, results)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("upgraded", [False, True], ids=["new", "upgraded"])
 def test_the_frames_of_an_idle_detector_go_without_any_command(released_5, upgraded):
-    with Mixed(released_5 if upgraded else BUILD, nodes=1, sluiced_options=OPTIONS) as cluster:
+    with Released(released_5 if upgraded else BUILD, sluiced_options=OPTIONS) as cluster:
         make_pools(cluster)
         install_lambda(cluster, "detector", DETECTOR)
         for number in range(300):
@@ -200,7 +196,7 @@ def test_the_frames_of_an_idle_detector_go_without_any_command(released_5, upgra
             wait_for(lambda number=number: cluster.http().get("results/volatile/gate", f"?version={number + 1}").status == 200, 60, "the lambda stalls")
         if upgraded:
             assert stored_bytes(cluster, 1) > 250e6
-            cluster.replace(1, BUILD / "sluiced", LEVEL)
+            upgrade(cluster)
         wait_for(lambda: stored_bytes(cluster, 1) < 100e6, 150, "the frames stay on the disk")
 
 

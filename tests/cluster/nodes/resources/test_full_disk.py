@@ -11,7 +11,7 @@ import signal
 import subprocess
 
 import pytest
-from harness import Cluster
+from harness import BUILD, Cluster
 from mixed import LEVEL
 from waiting import wait_for
 
@@ -122,16 +122,15 @@ def test_a_removal_without_room_is_retried(disk, tmp_path_factory, restart):
 
 @pytest.mark.long
 def test_a_disk_that_the_released_node_filled_is_freed(disk, tmp_path_factory, released):
-    cluster = small_cluster(disk, tmp_path_factory)
+    cluster = small_cluster(disk, tmp_path_factory).use(released)
     node = cluster.nodes[1]
-    current, node.command[0] = node.command[0], str(released / "sluiced")
     with cluster:
         # That release stops instead of refusing if a flush finds the disk full first.
         written = fill(cluster.http(), ["kept", "gone", "gone", "gone"], lambda: not node.running(), **TABLES)
         node.kill(signal.SIGTERM)
         before = store_bytes(disk)
-        node.command[0] = current
-        node.start()
+        cluster.gateway.kill()
+        cluster.use(BUILD).start(wait=False)
         cluster.wait_for(lambda: cluster.http().get(written[0]["key"]).status == 200, 30, "the node does not start")
         remove(cluster.http(), "gone")
         subprocess.run(["mount", "-o", "remount,size=150m", disk], check=True)

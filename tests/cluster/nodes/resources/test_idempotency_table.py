@@ -1,9 +1,8 @@
 """Idempotency keys on real nodes: across an upgrade, a crash, and a change of leader."""
 
-import signal
 
 import pytest
-from harness import BUILD, Cluster
+from mixed import Released, upgrade
 
 KEYS = 300  # more than a shard keeps in memory at level 4
 
@@ -22,23 +21,10 @@ def put_all(cluster, numbers):
 
 @pytest.mark.deep
 def test_keys_outlast_an_upgrade_and_crashes(released):
-    cluster = Cluster()
-    for node in cluster.nodes.values():
-        node.command[0] = str(released / "sluiced")
-
-    def upgrade(node):
-        node.kill(signal.SIGTERM)
-        node.command[0] = str(BUILD / "sluiced")
-        node.start()
-
-    with cluster:
-        cluster.wait_for(lambda: cluster.status()["level"] == 3, 20, "the level does not rise")
-        upgrade(cluster.nodes[2])
-        upgrade(cluster.nodes[3])
+    with Released(released, nodes=3) as cluster:
+        cluster.wait_level(3)
         first = put_all(cluster, range(KEYS))
-        assert cluster.status()["level"] == 3
-        upgrade(cluster.nodes[1])
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the level does not rise")
+        upgrade(cluster)
         first |= put_all(cluster, range(KEYS, KEYS + 100))
         assert [version for version, _ in first.values()] == list(range(1, KEYS + 101))
         leader = cluster.leader_of("keyed")

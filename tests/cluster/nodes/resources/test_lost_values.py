@@ -165,9 +165,9 @@ def test_a_lost_value_in_restored_history_costs_that_history_nothing_else(tmp_pa
         assert client.get("cam/gate").body == b"new"
 
 
-def test_the_previous_release_repairs_discarded_values_after_a_rollback(released_4):
-    with Mixed(nodes_from=released_4, gateway_from=released_4) as cluster:
-        cluster.wait_level(4)
+def test_the_previous_release_repairs_discarded_values_after_a_rollback(released_7):
+    with Mixed(nodes_from=released_7, gateway_from=released_7) as cluster:
+        cluster.wait_level(7)
         write_beside_junk(cluster)
         before = changes(cluster)
         cluster.wait_for_preferred_leaders()
@@ -177,7 +177,7 @@ def test_the_previous_release_repairs_discarded_values_after_a_rollback(released
         cluster.replace(node, BUILD / "sluiced", LEVEL)
         cluster.cli("pool", "rm", "junk", "--force")
         wait_for(lambda: "compaction freed" in cluster.log(node).partition("its next read will ask")[2], 60, "no value is discarded")
-        cluster.replace(node, released_4 / "sluiced", 4)
+        cluster.replace(node, released_7 / "sluiced", 7)
         wait_for(lambda: cluster.leader_of("cam/probe") == node, 60, "the node does not lead again")
         values = KEPT | LOST | {"cam/patched": LOST["cam/patched"] + b"more"}
         assert {key: cluster.http().get(key).body for key in values} == values

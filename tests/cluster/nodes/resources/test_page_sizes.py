@@ -45,9 +45,9 @@ def test_machines_with_different_pages_form_one_cluster(preload):
 
 
 @pytest.mark.parametrize("old", ["node", "gateway"])
-def test_rings_are_shared_with_the_released_programs(released, old):
+def test_rings_are_shared_with_the_released_programs(released_7, old):
     cluster = Cluster(nodes=1)
     process = cluster.gateway if old == "gateway" else cluster.nodes[1]
-    process.command[0] = str(released / os.path.basename(process.command[0]))
+    process.command[0] = str(released_7 / os.path.basename(process.command[0]))
     with cluster:
         round_trips(cluster)

@@ -11,7 +11,7 @@ import pytest
 import sluice
 from harness import BUILD, Empty
 from lambda_upload import install_lambda
-from mixed import LEVEL, Mixed
+from mixed import LEVEL, Mixed, Released, upgrade
 from byte_counts import SEED, SIZES, await_calm, call, cold_cost_below, io_bytes, noise, restart
 from waiting import wait_for
 
@@ -187,11 +187,11 @@ def test_a_read_costs_what_it_returns(way, size, compresses, tmp_path):
 
 
 @pytest.mark.parametrize(("way", "size", "compresses"), shapes(("put", "batch"), 1))
-def test_so_does_a_read_of_what_the_last_release_wrote(released_5, way, size, compresses, tmp_path):
-    with Mixed(released_5, nodes=1, sluiced_options=OPTIONS) as cluster:
+def test_so_does_a_read_of_what_level_5_wrote(released_5, way, size, compresses, tmp_path):
+    with Released(released_5, sluiced_options=OPTIONS) as cluster:
         cluster.wait_level(5)
         write(cluster, way, size, compresses)
-        cluster.replace(1, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         settled_bytes(cluster, 2)  # the one survey for dead bytes
         check_readers(cluster, tmp_path)
 

@@ -10,7 +10,7 @@ import sluice
 from byte_counts import call, cold_cost_below, noise
 from harness import BUILD, Empty
 from lambda_upload import install_lambda
-from mixed import LEVEL, Mixed
+from mixed import LEVEL, Released, upgrade
 from waiting import wait_for
 
 OPTIONS = ("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)
@@ -20,14 +20,14 @@ PUT_EVENT = b"event: put\n"
 
 @contextlib.contextmanager
 def site(released=None, **pool):
-    with Mixed(*[released] if released else [], nodes=1, sluiced_options=OPTIONS) as cluster:
+    with Released(released or BUILD, sluiced_options=OPTIONS) as cluster:
         cluster.wait_level(5 if released else LEVEL)
         call(cluster, "PUT", "pools/site", {"shards": 1, **pool})
         yield cluster, sluice.Client(cluster.url, timeout=90)
 
 
-def upgrade(cluster):
-    cluster.replace(1, BUILD / "sluiced", LEVEL)
+def convert(cluster):
+    upgrade(cluster)
     wait_for(lambda: "finished reorganizing" in (cluster.directory / "node1.log").read_text(), 60, "nothing is converted")
 
 
@@ -64,7 +64,7 @@ def test_a_label_filter_loads_no_short_values_that_it_skips(upgraded, request):
         start = time.time_ns()
         client.put_many([sluice.Put(f"site/{n % 8}", noise(n, 240), event_time=start + n, labels={"rare": "yes"} if n == 999 else None) for n in range(4000)])
         if upgraded:
-            upgrade(cluster)
+            convert(cluster)
         with cold_cost_below(cluster, 4000 * 50):
             assert stream(cluster, "prefix=site/&label=rare") == [noise(999, 240)]
 
@@ -83,11 +83,11 @@ def test_a_backfill_of_key_frames_loads_no_other_frames(size, cameras, compresse
 
 
 @pytest.mark.parametrize(("sizes", "compresses"), [pytest.param([20_000], False, marks=pytest.mark.deep), long([20_000], True), long([300], False), long([9000, 40_000], False)])
-def test_a_get_reads_a_small_part_of_a_batch_of_the_last_release(released_5, sizes, compresses):
+def test_a_get_reads_a_small_part_of_a_batch_of_level_5(released_5, sizes, compresses):
     values = {f"site/{n}": frame(n, sizes[n % len(sizes)], compresses) for n in range(min(1000, 2_000_000 // sizes[0]))}
     with site(released_5) as (cluster, client):
         client.batch(sluice.Put(*each) for each in values.items())
-        upgrade(cluster)
+        convert(cluster)
         with cold_cost_below(cluster, 5 * 70_000):
             assert all(client.get(key).value == values[key] for key in [*values][::len(values) // 5][:5])
         assert {each.key: each.value for each in client.history(prefix="site/")} == values
@@ -106,7 +106,7 @@ def test_bounds_of_event_time_skip_the_rest_of_a_history_with_late_versions(way,
         client.put("site/0", b"late", event_time=late)
         client.put_many([sluice.Put(f"site/{n % 4}", noise(n, 24), event_time=times[n]) for n in range(len(times))])
         if way == "upgraded":
-            upgrade(cluster)
+            convert(cluster)
         elif way == "restored":
             cluster.cli("backup", "--history", tmp_path / "backup")
             cluster = stack.enter_context(Empty(nodes=1, sluiced_options=OPTIONS))

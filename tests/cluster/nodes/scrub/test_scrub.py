@@ -8,8 +8,8 @@ import signal
 
 import pytest
 import sluice
-from harness import BUILD, Busy, Cluster
-from mixed import LEVEL, Mixed
+from harness import Busy, Cluster
+from mixed import LEVEL, Mixed, Released, upgrade
 from stream_kit import make_pool
 from waiting import wait_for
 
@@ -215,7 +215,7 @@ def test_background_passes_raise_no_alarm_beside_retention_expiry_and_purges():
 
 @pytest.mark.long
 def test_a_replica_that_the_first_release_let_diverge_is_rebuilt(released):
-    with Mixed(released, released, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 100)) as cluster:
+    with Released(released, nodes=3, sluiced_options=("--segment-bytes", 1 << 20, "--history-ms-min", 100)) as cluster:
         client = cluster.http()
         make_pool(cluster, "cam", kind="persistent", shards=1, retention={"age": "1s"})
         put_all(cluster, {"cam/kept": b"kept", "cam/deleted": b"deleted", "cam/other": b"x"})
@@ -240,13 +240,7 @@ def test_a_replica_that_the_first_release_let_diverge_is_rebuilt(released):
         cluster.nodes[stale].start()
         wait_for(lambda: client.get("cam/deleted").status == 200, 60, "the replica has not diverged", show=lambda: client.get("cam/deleted").body)
 
-        cluster.gateway.kill(signal.SIGTERM)
-        cluster.gateway.command[0] = str(BUILD / "sluice-gateway")
-        cluster.gateway.start()
-        cluster.replace(stale, BUILD / "sluiced", LEVEL)
-        assert cluster.cli("cluster", "scrub", status=1).stdout.count("needs an upgrade") == 2
-        for node in cluster.nodes.keys() - {stale}:
-            cluster.replace(node, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         cluster.wait_level(LEVEL)
 
         # While a peer is down, the scrub keeps the divergent replica, and so must a lower replica count.

@@ -69,8 +69,8 @@ def test_the_survivors_elect_leaders(slow):
 
 
 @pytest.mark.long
-def test_a_released_node_votes_beside_a_slow_disk(release):
-    cluster = Mixed(nodes_from=release.build)
+def test_a_released_node_votes_beside_a_slow_disk(released_7):
+    cluster = Mixed(nodes_from=released_7)
     disk = slow_disk(cluster, 2)
     with cluster:
         cluster.run(2, BUILD / "sluiced")

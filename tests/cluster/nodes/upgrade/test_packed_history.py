@@ -7,8 +7,7 @@ import random
 import signal
 import time
 
-from harness import BUILD
-from mixed import LEVEL, NODE_FORMAT, Mixed
+from mixed import LEVEL, NODE_FORMAT, Released, upgrade
 from released_data import ok
 from waiting import wait_for
 
@@ -37,7 +36,6 @@ def restart(cluster, stop):
     for path in cluster.data(1).glob("store/*.values"):
         with path.open("rb") as file:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    cluster.nodes[1].command[0] = str(BUILD / "sluiced")
     cluster.nodes[1].start()
     cluster.wait_level(LEVEL)
 
@@ -65,11 +63,12 @@ def is_stored(cluster, values):
 
 def test_a_released_history_is_continued_retained_and_purged(release):
     written = {key: [] for key in SIZES}
-    with Mixed(release.build, nodes=1) as cluster:
+    with Released(release.build) as cluster:
         cluster.wait_level(release.level)
         set_pool(cluster)
         write(cluster, written)
         cluster.nodes[1].command += ["--history-ms-min", "100"]
+        upgrade(cluster)
         restart(cluster, signal.SIGTERM)
         wait_for(lambda: cluster.format_of(1) == NODE_FORMAT, 30, "the new format is not written")
         for stop in signal.SIGKILL, signal.SIGTERM:

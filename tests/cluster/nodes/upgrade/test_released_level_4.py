@@ -1,11 +1,12 @@
 """What only the release at cluster level 4 stores: value files, large objects, wheels, labels, quotas, state and mirrors."""
 
 import random
+import signal
 
 import pytest
 from bundle_kit import folder, wheel
-from harness import BUILD, Empty
-from mixed import LEVEL, Mixed
+from harness import Empty
+from mixed import Released, upgrade
 from released_data import ok, wait_value
 
 COUNTER = """
@@ -29,26 +30,22 @@ def test_its_directory_and_its_backup_open_whole(released_4, tmp_path):
             found = ok(cluster.http().get(key))
             assert (found.body == value, found.headers["Sluice-Labels"]) == (True, "cow=7"), key
 
-    with Mixed(released_4, released_4, nodes=1) as cluster:
+    with Released(released_4) as cluster:
         cluster.wait_level(4)
         for key, value in values.items():
             ok(cluster.http().put(key, value, Sluice_Labels="cow=7"))
         for command in (("lambda", "put", folder(tmp_path / "counter", {"main.py": COUNTER, **wheel("model", "3")})),
                         ("quota", "put", "rented", "--objects", 0),
                         ("mirror", "add", "copy", "--prefix", "gate/", "--into", "copy/", "--to", cluster.url)):
-            cluster.cli(*command, "--timeout", 60, build=released_4)
+            cluster.cli(*command, "--timeout", 60)
         ok(cluster.http().put("gate/north", b"1"))
         wait_value(cluster, "total", b"1 by model 3")
         wait_value(cluster, "copy/north", b"1")
-        cluster.cli("backup", "--history", tmp_path / "backups", build=released_4)
-        cluster.cli("lambda", "disable", "counter", build=released_4)
+        cluster.cli("backup", "--history", tmp_path / "backups")
+        cluster.cli("lambda", "disable", "counter")
         ok(cluster.http().put("gate/north", b"2"))
 
-        for process, program in (cluster.gateway, "sluice-gateway"), (cluster.nodes[1], "sluiced"):
-            process.kill()
-            process.command[0] = str(BUILD / program)
-        cluster.start()
-        cluster.wait_level(LEVEL)
+        upgrade(cluster, signal.SIGKILL)
         assert_values(cluster)
         assert cluster.http().put("rented/stall", b"x").code == "quota_exceeded"
         cluster.cli("lambda", "enable", "counter", "--timeout", 60)

@@ -4,8 +4,8 @@ import signal
 
 import numpy
 import pytest
-from harness import BUILD, Empty
-from mixed import LEVEL, Mixed
+from harness import Empty
+from mixed import Released, upgrade
 
 from video import encode, reference
 
@@ -13,10 +13,10 @@ ROWS = 6000
 START = 1_709_251_200
 
 
-def history(cluster, build):
+def history(cluster):
     commands = [("history", "barn/1", "--json"), ("history", "cams/yard", "--label", "video-index=0", "--json"),
                 ("aggregate", "barn/2", "--member", "count", "--step", "1h", "--clock", "object"), ("export", "barn/")]
-    return [cluster.cli(*command, "--timeout", 60, build=build).stdout for command in commands]
+    return [cluster.cli(*command, "--timeout", 60).stdout for command in commands]
 
 
 @pytest.mark.parametrize("stop", [signal.SIGTERM, pytest.param(signal.SIGKILL, marks=pytest.mark.long)], ids=["stopped", "killed"])
@@ -28,26 +28,22 @@ def test_its_directory_and_its_backup_open_whole(released_5, tmp_path, stop):
         cluster.cli("clip", "cams/yard", "--from", "2024-03-01T00:00Z", "-o", tmp_path / name)
         assert numpy.array_equal(reference(tmp_path / name), reference(video))
 
-    with Mixed(released_5, released_5, nodes=1) as cluster:
+    with Released(released_5) as cluster:
         cluster.wait_level(5)
         for command in (("import", table, "--key", "barn/{sensor}", "--time-column", "time"),
                         ("bridge", "camera", video, "cams/yard", "--start", "2024-03-01T00:00Z"),
                         ("backup", "--history", tmp_path / "backups")):
-            cluster.cli(*command, build=released_5)
-        expected = history(cluster, released_5)
+            cluster.cli(*command)
+        expected = history(cluster)
         assert len(expected[-1].splitlines()) == 1 + ROWS
 
-        for process, program in (cluster.gateway, "sluice-gateway"), (cluster.nodes[1], "sluiced"):
-            process.kill(stop)
-            process.command[0] = str(BUILD / program)
-        cluster.start()
-        cluster.wait_level(LEVEL)
-        assert history(cluster, released_5) == expected
+        upgrade(cluster, stop)
+        assert history(cluster) == expected
         assert_video(cluster, "upgraded.mp4")
         cluster.cli("import", table, "--key", "barn/{sensor}", "--time-column", "time")
-        assert history(cluster, released_5) == expected, "the same rows were stored again"
+        assert history(cluster) == expected, "the same rows were stored again"
 
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "backups")
-        assert history(restored, released_5)[2:] == expected[2:]  # revisions differ
+        assert history(restored)[2:] == expected[2:]  # revisions differ
         assert_video(restored, "restored.mp4")

@@ -4,8 +4,8 @@ import json
 import signal
 
 import pytest
-from harness import BUILD, Empty
-from mixed import LEVEL, Mixed
+from harness import Empty
+from mixed import Released, upgrade
 from released_data import ok
 
 START_S = 1_709_251_200
@@ -18,15 +18,15 @@ def bulk(cluster, seconds, factor, query=""):
     ok(cluster.http().call("POST", f"/v1/bulk{query}", "\n".join(lines) + "\n", Content_Type="application/x-ndjson"))
 
 
-def contents(cluster, build):
+def contents(cluster):
     commands = [("export", "barn/"), ("get", "barn/0"), ("aggregate", "barn/1", "--member", "c1", "--step", "1m", "--clock", "object"), ("get", "gate/a")]
     pool = ok(cluster.http().call("GET", "/v1/pools/gate")).json
-    return [cluster.cli(*command, "--timeout", 60, build=build).stdout for command in commands] + [pool["retention"]]
+    return [cluster.cli(*command, "--timeout", 60).stdout for command in commands] + [pool["retention"]]
 
 
 @pytest.mark.parametrize("stop", [signal.SIGKILL, pytest.param(signal.SIGTERM, marks=pytest.mark.long)], ids=["killed", "stopped"])
 def test_its_directory_and_its_backup_open_whole(released_6, tmp_path, stop):
-    with Mixed(released_6, released_6, nodes=1) as cluster:
+    with Released(released_6) as cluster:
         cluster.wait_level(6)
         bulk(cluster, range(ROWS // 2, ROWS), 1)
         bulk(cluster, range(ROWS // 2), 1)
@@ -34,18 +34,14 @@ def test_its_directory_and_its_backup_open_whole(released_6, tmp_path, stop):
         ok(cluster.http().call("POST", f"/v1/withdraw/barn/0?from={START_S}s&to={START_S + 29}s"))
         ok(cluster.http().put("gate/a", b"open"))
         assert ok(cluster.http().call("PUT", "/v1/pools/gate", '{"retention": {"count": 2}}', Content_Type="application/json")).json["shared"]
-        cluster.cli("backup", "--history", tmp_path, "--timeout", 60, build=released_6)
-        expected = contents(cluster, released_6)
+        cluster.cli("backup", "--history", tmp_path, "--timeout", 60)
+        expected = contents(cluster)
         assert len(expected[0].splitlines()) == 1 + ROWS - 10
 
-        for process, program in (cluster.gateway, "sluice-gateway"), (cluster.nodes[1], "sluiced"):
-            process.kill(stop)
-            process.command[0] = str(BUILD / program)
-        cluster.start()
-        cluster.wait_level(LEVEL)
-        assert contents(cluster, released_6) == contents(cluster, BUILD) == expected
+        upgrade(cluster, stop)
+        assert contents(cluster) == expected
         assert cluster.http().call("GET", "/v1/pools/gate").json["shared"]
 
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path, "--timeout", 60)
-        assert contents(restored, BUILD) == expected
+        assert contents(restored) == expected

@@ -4,8 +4,8 @@ import itertools
 
 from harness import BUILD
 from lambda_kit import PATIENCE_S, value
-from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import LEVEL, Mixed
+from lambda_upload import install_lambda, lambda_status
+from mixed import LEVEL, Released, upgrade
 
 WHERE = """
 import os, time
@@ -22,9 +22,8 @@ def where(event, context):
 LAMBDAS = {"plain": {}, "spread": {"placement": "spread"}, "old": {"selector": "id=2"}, "new": {"selector": "id=1"}}
 
 
-def test_runs_pass_between_releases_and_only_new_lambdas_get_auto(released_5):
-    cluster = Mixed(nodes_from=released_5, sluiced_options=("--lambda-env", "NODE"))
-    cluster.nodes[1].command[0] = str(BUILD / "sluiced")
+def test_runs_pass_between_releases_and_only_new_lambdas_get_auto(released_5, released_7):
+    cluster = Released(released_5, nodes=3, sluiced_options=("--lambda-env", "NODE"))
     for number, node in cluster.nodes.items():
         node.env = {"NODE": str(number), "SLUICE_LABELS": f"id={number}"}
     numbers = itertools.count()
@@ -41,12 +40,14 @@ def test_runs_pass_between_releases_and_only_new_lambdas_get_auto(released_5):
     with cluster:
         cluster.wait_level(5)
         cluster.wait_for(lambda: all(node["labels"] for node in cluster.status()["nodes"]), PATIENCE_S, "a node has no labels")
-        assert upload_lambda(cluster, "early", WHERE, placement="auto").status == 422
         for name, manifest in LAMBDAS.items():
             install_lambda(cluster, name, WHERE, config={"into": name + "/"}, **manifest)
+        cluster.stop()
+        cluster.use(released_7).start()
+        cluster.wait_level(7)
+        cluster.replace(1, BUILD / "sluiced", LEVEL)
         check()
-        for number in 2, 3:
-            cluster.replace(number, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         cluster.wait_level(LEVEL)
         install_lambda(cluster, "plain", WHERE, config={"into": "plain/"})
         check()

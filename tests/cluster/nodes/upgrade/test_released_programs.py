@@ -1,4 +1,4 @@
-"""The lambda binaries, CLI and gateway of each released commit work with new nodes."""
+"""The lambdas of each release, and the CLI and gateway of the last one, work with new nodes."""
 
 import json
 
@@ -10,7 +10,7 @@ from released_data import LARGE, assert_greets, ok, wait_value
 ISOLATIONS = ["process", "inprocess"]
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def store():
     with Mixed(nodes=1) as cluster:
         cluster.wait_level(LEVEL)
@@ -18,12 +18,12 @@ def store():
 
 
 @pytest.fixture
-def upload(store):
+def upload(store, release):
     """Uploads lambdas, and removes them after the test."""
     names = []
 
     def put(path, isolation, *options):
-        names.append(f"{path.name.replace('.', '-').replace('_', '-')}-{isolation}")
+        names.append(f"{path.name.replace('.', '-').replace('_', '-')}-{isolation}-{release.level}")
         store.cli("lambda", "put", path, "--name", names[-1], "--isolation", isolation, *options, "--timeout=30")
         return names[-1]
 
@@ -45,29 +45,30 @@ def test_lambdas_handle_events(release, store, upload, path, isolation):
 def test_lambda_binaries_read_objects_and_their_configuration(release, store, upload, isolation):
     upload(release.build / "lambdas/peak.so", isolation)
     upload(release.build / "lambdas/relay.so", isolation, "--config", json.dumps({"from": "peak/", "to": "relayed/", "say": "peak "}))
+    cow = f"north/{isolation}{release.level}"
     for reading, peak in ((b"38.5 60", b"38.5 60"), (b"39.5 80", b"39.5 80"), (b"39 70", b"39.5 80"), (b"39.75 84", b"39.75 84")):
-        ok(store.http().put(f"farm/north/{isolation}", reading, Content_Type="application/vnd.farm.reading"))
-        wait_value(store, f"relayed/north/{isolation}", b"peak " + peak)
-    assert [store.http().get(f"peak/north/{isolation}", f"?version={version}").body for version in (1, 2, 3)] == [b"38.5 60", b"39.5 80", b"39.75 84"]
+        ok(store.http().put(f"farm/{cow}", reading, Content_Type="application/vnd.farm.reading"))
+        wait_value(store, f"relayed/{cow}", b"peak " + peak)
+    assert [store.http().get(f"peak/{cow}", f"?version={version}").body for version in (1, 2, 3)] == [b"38.5 60", b"39.5 80", b"39.75 84"]
 
 
 def test_a_lambda_binary_applies_patches(release, store, upload):
     name = upload(release.build / "lambdas/count.so", "inprocess")
-    store.cli("pool", "put", "visits", "--policy", json.dumps({"deltas": {"lambda": name}}), "--timeout=30")
-    store.cli("put", "visits/trough", "--timeout=30", input=b"4")
-    store.cli("patch", "visits/trough", "--delta", "--timeout=30", input=b"+3")
-    assert store.cli("get", "visits/trough", "--timeout=30", text=False).stdout.strip() == b"7"
+    store.cli("pool", "put", f"visits{release.level}", "--policy", json.dumps({"deltas": {"lambda": name}}), "--timeout=30")
+    store.cli("put", f"visits{release.level}/trough", "--timeout=30", input=b"4")
+    store.cli("patch", f"visits{release.level}/trough", "--delta", "--timeout=30", input=b"+3")
+    assert store.cli("get", f"visits{release.level}/trough", "--timeout=30", text=False).stdout.strip() == b"7"
 
 
 @pytest.mark.parametrize("released_gateway", [True, False], ids=["released-gateway", "new-gateway"])
-def test_the_cli_works(release, released_gateway):
+def test_the_cli_works(released_7, released_gateway):
     def cli(*arguments, **options):
-        return cluster.cli(*arguments, "--timeout=30", build=release.build, text=False, **options).stdout
+        return cluster.cli(*arguments, "--timeout=30", build=released_7, text=False, **options).stdout
 
     def documents(*arguments, **options):
         return [json.loads(line) for line in cli(*arguments, "--json", **options).splitlines()]
 
-    with Mixed(BUILD, release.build if released_gateway else BUILD) as cluster:
+    with Mixed(BUILD, released_7 if released_gateway else BUILD) as cluster:
         cluster.wait_level(LEVEL)
         cli("pool", "put", "barn", "--shards", 2)
         assert documents("pool", "get", "barn")[0]["shards"] == 2
@@ -89,7 +90,7 @@ def test_the_cli_works(release, released_gateway):
 
         cli("hold", "put", "audit")
         assert b"audit" in cli("hold", "ls")
-        cli("lambda", "put", release.build / "lambdas/hello.so")
+        cli("lambda", "put", released_7 / "lambdas/hello.so")
         assert b"hello" in cli("lambda", "ls")
         assert_greets(cluster, "cow")
         assert [node["id"] for node in documents("cluster")[0]["nodes"]] == [1, 2, 3]

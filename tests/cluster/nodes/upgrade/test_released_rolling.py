@@ -1,21 +1,21 @@
-"""A rolling upgrade from each released commit, under load."""
+"""A rolling upgrade from the last release, under load."""
 
 import os
 import signal
 
 import pytest
 from harness import BUILD, Writers
-from mixed import LEVEL, NODE_FORMAT, Mixed
+from mixed import LEVEL, NODE_FORMAT, RELEASES, Mixed
 from released_data import assert_greets, dump, populate
 from storage_load import NODE_OPTIONS, StorageLoad
+
+pytestmark = pytest.mark.parametrize("release", [*RELEASES][-1:], indirect=True)
 
 
 @pytest.mark.parametrize("map_leader_first, fabric, released_gateway", [
     (True, "shm", True),
-    pytest.param(False, "tcp", False, marks=pytest.mark.deep),
+    (False, "tcp", False),
 ], ids=["nodes-first", "gateway-first"])
-@pytest.mark.long_variants("a977242-nodes-first", "67483e2b-nodes-first", "a977242-gateway-first", "67483e2b-gateway-first", "502ddcb5-gateway-first",
-                           "dc834382-gateway-first")
 def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release, map_leader_first, fabric, released_gateway):
     with Mixed(release.build, release.build if released_gateway else BUILD, fabric=fabric) as cluster:
         cluster.wait_level(release.level)
@@ -50,8 +50,6 @@ def test_no_request_fails_and_nodes_can_roll_back_until_the_level_rises(release,
         assert_greets(cluster, "upgraded")
 
 
-@pytest.mark.parametrize("release", ["67483e2b", "502ddcb5", "dc834382"], indirect=True)
-@pytest.mark.long_variants("67483e2b", "502ddcb5")
 def test_every_kind_of_write_survives_the_upgrade_and_restarts(release):
     with Mixed(release.build, release.build, fabric="tcp", sluiced_options=NODE_OPTIONS) as cluster:
         cluster.wait_level(release.level)

@@ -1,4 +1,4 @@
-"""Events that wait while nodes are upgraded from level 6, rolled back, and reach level 7 run once and in order."""
+"""Events that wait while nodes are upgraded from the last release, rolled back, and reach the new level run once and in order."""
 
 import pytest
 import sluice
@@ -23,18 +23,18 @@ def tally(event, context):
 
 
 @pytest.mark.deep
-def test_waiting_events_run_once_and_in_order(released_6):
-    with Mixed(released_6, released_6) as cluster:
-        cluster.wait_level(6)
+def test_waiting_events_run_once_and_in_order(released_7):
+    with Mixed(released_7, released_7) as cluster:
+        cluster.wait_level(7)
         make_pool(cluster, "in", shards=3)
         install_lambda(cluster, "tally", TALLY, deadline_ms=30000)
         client = sluice.Client(cluster.url)
         for number in range(240):
             assert cluster.http().put(f"in/backlog/{number % 3}", b"").status in (200, 201)
         with Events(cluster, "in", writers=2, pause=0.2):
-            for node, build in (1, BUILD), (2, BUILD), (1, released_6), (3, BUILD), (1, BUILD):
+            for node, build in (1, BUILD), (2, BUILD), (1, released_7), (3, BUILD), (1, BUILD):
                 assert lambda_status(cluster, "tally")["queued"] > 0 or node != 2
-                cluster.replace(node, build / "sluiced", LEVEL if build == BUILD else 6)
+                cluster.replace(node, build / "sluiced", LEVEL if build == BUILD else 7)
             cluster.wait_level(LEVEL)
         wait_for(lambda: lambda_status(cluster, "tally")["queued"] == 0, 90, interval=0.5)
         settled(cluster, "tally")

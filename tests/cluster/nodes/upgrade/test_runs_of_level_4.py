@@ -1,10 +1,8 @@
-"""Exactly once holds for runs that are under way while nodes are upgraded, rolled back, and reach level 5."""
+"""Exactly once holds for runs that are under way when a cluster of level 4 stops for its upgrade."""
 
-import pytest
-from harness import BUILD
 from lambda_upload import install_lambda, lambda_status
 from ledger import Events, keys, make_pool, settled
-from mixed import LEVEL, Mixed
+from mixed import Released, upgrade
 from quota_kit import put, set_quota
 from waiting import wait_for
 
@@ -24,9 +22,13 @@ def tally(event, context):
 """
 
 
-@pytest.mark.deep
+def await_results(cluster):
+    wanted = len(keys(cluster, "out/")) + 10
+    wait_for(lambda: len(keys(cluster, "out/")) >= wanted, show=lambda: lambda_status(cluster, "tally"), interval=0.2)
+
+
 def test_stalled_and_running_events_are_applied_once(released_4):
-    with Mixed(released_4, released_4) as cluster:
+    with Released(released_4, nodes=3) as cluster:
         cluster.wait_level(4)
         make_pool(cluster, "in", shards=2)
         set_quota(cluster.http(), "full", bytes=0)
@@ -34,11 +36,9 @@ def test_stalled_and_running_events_are_applied_once(released_4):
         put(cluster.http(), "in/first", b"stalled")
         wait_for(lambda: keys(cluster, "out/stalled/"))
         with Events(cluster, "in", writers=2, pause=0.1) as events:
-            for node, build in (1, BUILD), (2, BUILD), (1, released_4), (3, BUILD), (1, BUILD), (2, BUILD):
-                cluster.replace(node, build / "sluiced", LEVEL if build == BUILD else 4)
-                wanted = len(keys(cluster, "out/")) + 10
-                wait_for(lambda wanted=wanted: len(keys(cluster, "out/")) >= wanted, show=lambda: lambda_status(cluster, "tally"), interval=0.2)
-            cluster.wait_level(LEVEL)
+            await_results(cluster)
+            upgrade(cluster)
+            await_results(cluster)
         set_quota(cluster.http(), "full", bytes=1 << 20)
         wait_for(lambda: keys(cluster, "full/"), interval=0.2)
         settled(cluster, "tally")

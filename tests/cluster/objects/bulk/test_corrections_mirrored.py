@@ -1,16 +1,12 @@
-"""Corrections reach a mirror's target through its filters, and earlier releases cope with them."""
+"""Corrections reach a mirror's target through its filters, and an earlier release's backup has them."""
 
 import json
-import os
-import subprocess
-import sys
-import time
 
 import numpy
 import pytest
 import sluice
 from harness import Cluster, Empty
-from mixed import Mixed
+from mixed import Released
 
 pytestmark = pytest.mark.deep
 
@@ -106,25 +102,8 @@ def test_the_targets_lateness_and_a_deletion_stop_no_correction(cluster, client)
     assert cluster.http().get("late-copy/a").status == 404
 
 
-def test_a_target_of_level_5_gets_no_withdrawal_and_the_status_says_so(cluster, client, released_5):
-    with Mixed(released_5, released_5, nodes=1) as target:
-        cluster.cli("mirror", "add", "push", "--prefix", "old/", "--to", target.url, "--into", "push/")
-        target.cli("mirror", "add", "pull", "--prefix", "old/", "--from", cluster.url, "--into", "pull/", build=released_5)
-        client.put_many(("old/a", n, PAST + n) for n in range(3))
-        wait_for_value(target, "push/a", b"2")
-        assert "warning" not in cluster.cli("mirror", "show", "push").stdout
-        replace(client, "old/a", {0: 10})
-        client.withdraw("old/a", PAST + 2)
-        client.put("old/a", 9, event_time=time.time_ns())
-        for name in "push", "pull":
-            wait_for_value(target, f"{name}/a", b"9")
-            assert exported(target, f"{name}/a", build=released_5) == [0, 1, 2, 10, 9]
-        assert "could not apply corrections" in cluster.cli("mirror", "show", "push").stdout
-        assert [each["prefix"] for each in client.request("GET", "/v1/mirrors")["mirrors"] if "warning" in each] == ["old/"] * 2
-
-
-def test_the_incremental_backup_of_a_level_5_gateway_has_every_version(released_5, tmp_path):
-    with Mixed(nodes=1) as store, sluice.Client(store.url, timeout=60) as client:
+def test_the_incremental_backup_of_a_level_5_gateway_has_every_version(released_5, released_7, tmp_path):
+    with Released(released_7) as store, sluice.Client(store.url, timeout=60) as client:
         replace(client, "a", {5: 5})
         store.cli("backup", "--history", tmp_path)
         for value in 1, 2:
@@ -139,16 +118,3 @@ def test_the_incremental_backup_of_a_level_5_gateway_has_every_version(released_
         restored.cli("restore", tmp_path)
         assert (exported(restored, "a"), client.get("a").version) == ([5, 2], 5)
         assert "sluice/superseded" not in client.get("a", version=2).labels
-
-
-def test_the_export_and_python_of_level_5_leave_out_superseded_readings(cluster, client, released_5):
-    replace(client, "read/a", {n: n for n in range(2500)})
-    replace(client, "read/a", {1: 11})
-    client.withdraw("read/a", PAST + 3)
-    assert exported(cluster, "read/a", build=released_5) == exported(cluster, "read/", build=released_5) == [0, 2, 11]
-    script = f"""import numpy, sluice
-client = sluice.Client({cluster.url!r}, timeout=60)
-assert not hasattr(client, "withdraw")
-print([numpy.asarray(client.tensor("read/a", clock=clock)).tolist() for clock in ("event", "commit")])"""
-    shown = subprocess.check_output([sys.executable, "-Bc", script], env={**os.environ, "PYTHONPATH": str(released_5.parent / "python")})
-    assert json.loads(shown) == [[0, 11, 2], [0, 2, 11]]

@@ -1,4 +1,4 @@
-"""An import that never ends costs no current value, and earlier releases read imports correctly."""
+"""An import that never ends costs no current value."""
 
 import json
 import time
@@ -8,7 +8,6 @@ import pytest
 import sluice
 from harness import Cluster, Empty
 from ledger import make_pool
-from mixed import Mixed
 
 pytestmark = pytest.mark.deep
 
@@ -168,31 +167,3 @@ def test_a_copy_of_an_import_does_not_inherit_its_marks():
         client.put_many(sluice.Put("copy/a", n, event_time=PAST + n, labels=labels) for n, labels in enumerate(marks))
         assert [each.labels for each in client.history("copy/a")] == [{}, {}, {"unit": "l"}]
         assert client.get("copy/a").value == b"2"
-
-
-def test_the_export_of_level_5_takes_no_restatement_for_a_gap(released_5):
-    with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client:
-        make_pool(store, "farm", shards=1, retention={"age": "1s"})
-        client.put_many(("farm/a", n, NOW + n) for n in (899, 900))
-        wait_for_version(store, "farm/a", 1, 410)
-        store.cli("pool", "set", "farm", "--history-age", "1d")
-        for numbers in range(2), range(2, 4):
-            client.put_many(past("farm/a", numbers))
-        client.put("farm/a", 901)
-        assert exported(store, "farm/", build=released_5) == exported(store, "farm/") == [900, 0, 1, 2, 3, 901]
-        replayed = store.cli("replay", "farm/", "--json", build=released_5).stdout.splitlines()
-        assert [each["version"] for each in map(json.loads, replayed) if "version" in each] == [2, 3, 4, 6, 7, 9]
-
-
-def test_a_mirror_target_of_level_5_counts_each_reading_once(released_5):
-    with Cluster(nodes=1) as source, Mixed(released_5, released_5, nodes=1) as target, sluice.Client(source.url, timeout=60) as client:
-        client.put("farm/a", 900, event_time=NOW)
-        for numbers in range(2), range(2, 4):
-            client.put_many(past("farm/a", numbers))
-        client.put("farm/a", 901)
-        source.cli("mirror", "add", "push", "--prefix", "farm/", "--to", target.url, "--into", "pushed/")
-        target.cli("mirror", "add", "pull", "--prefix", "farm/", "--from", source.url, "--into", "pulled/", build=released_5)
-        source.cli("mirror", "add", "new", "--prefix", "farm/", "--from", source.url, "--into", "copy/")
-        for store, key, versions in (target, "pushed/a", 6), (target, "pulled/a", 6), (source, "copy/a", 8):
-            wait_for_version(store, key, versions, 200)
-            assert exported(store, key) == [900, 0, 1, 2, 3, 901]

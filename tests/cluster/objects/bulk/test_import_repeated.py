@@ -6,7 +6,8 @@ import time
 
 import pytest
 import sluice
-from harness import BUILD, Cluster
+from harness import Cluster
+from mixed import Released, upgrade
 
 START = 1_709_251_200  # 2024-03-01
 
@@ -262,29 +263,36 @@ RELEASED_FILES = {
 }
 
 
-@pytest.mark.parametrize("level", [5, 6])
-def test_the_rows_that_a_release_stored_count_once(cluster, released_5, released_6, level):
-    build = released_5 if level == 5 else released_6
-    for name, content in RELEASED_FILES.items():
-        log = Log(cluster, f"level{level}/{name.replace(' ', '_')}")
-        log.load(content, build=build)
-        before = log.values()
-        log.load(content)
-        assert log.values()[:len(before)] == before and len(log.values()) == len(content.splitlines()) - 1, name
+@pytest.mark.parametrize("release", ["502ddcb5", "dc834382"], indirect=True)
+def test_the_rows_that_a_release_stored_count_once(release):
+    with Released(release.build) as old:
+        logs = {name: Log(old, name.replace(" ", "_")) for name in RELEASED_FILES}
+        for name, content in RELEASED_FILES.items():
+            logs[name].load(content)
+        upgrade(old)
+        for name, content in RELEASED_FILES.items():
+            before = logs[name].values()
+            logs[name].load(content)
+            assert logs[name].values()[:len(before)] == before and len(logs[name].values()) == len(content.splitlines()) - 1, name
 
 
-def test_a_row_that_a_release_stored_half_written_is_completed(log, released_5):
+def test_a_row_that_a_release_stored_half_written_is_completed(released_5):
     content = f"t,v\n{START},21.5\n{START + 1},21.7\n{START + 2},21.6\n"
-    log.load(content[:content.index("21.7") + 1], build=released_5)
-    log.load(content)
-    assert log.values() == [21.5, 21.7, 21.6]
+    with Released(released_5) as old:
+        log = Log(old, "log")
+        log.load(content[:content.index("21.7") + 1])
+        upgrade(old)
+        log.load(content)
+        assert log.values() == [21.5, 21.7, 21.6]
 
 
-def test_rows_that_a_release_stored_with_the_year_last_are_not_stored_again(cluster, log, released_5, tmp_path):
+def test_rows_that_a_release_stored_with_the_year_last_are_not_stored_again(released_5, tmp_path):
     path = tmp_path / "day.csv"
     path.write_text("t,v\n24.03.25 06:00Z,1\n24.03.25 07:00Z,2\n")
     os.utime(path, (0, START + 25 * 86400))
-    for build, status in (released_5, 0), (BUILD, 1):
-        done = cluster.cli("import", path, "--key", log.key, "--time-column", "t", build=build, status=status)
-    assert "has it at 2025-03-24T06:00:00Z" in done.stderr
-    assert log.values() == [1, 2]
+    command = "import", path, "--key", "log", "--time-column", "t"
+    with Released(released_5) as old:
+        old.cli(*command)
+        upgrade(old)
+        assert "has it at 2025-03-24T06:00:00Z" in old.cli(*command, status=1).stderr
+        assert Log(old, "log").values() == [1, 2]

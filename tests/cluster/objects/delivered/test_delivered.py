@@ -8,8 +8,7 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
-from harness import BUILD, Answer, Cluster
-from mixed import LEVEL, Mixed
+from harness import Answer, Cluster
 from sluice_cli import run_cli
 
 PATIENCE_S = 60
@@ -160,14 +159,3 @@ def test_the_write_survives_a_leader_that_dies_before_any_disk_has_it(stall_libr
         cluster.wait_for(lambda: cluster.http().get(key).status < 500, PATIENCE_S, "no new leader")
         found = cluster.http().get(key)
         assert (found.body, found.headers["ETag"], found.headers["Sluice-Time"]) == (b"kept", '"1"', written.headers["Sluice-Time"])
-
-
-@pytest.mark.deep
-def test_a_released_gateway_reads_its_writes_at_each_step_of_an_upgrade(released: pathlib.Path) -> None:
-    with Mixed(nodes_from=released, gateway_from=released) as cluster:
-        for node in cluster.nodes:
-            cluster.replace(node, BUILD / "sluiced", LEVEL)
-            for number in range(72):
-                key, value = f"mixed/{node}/{number % 24}", b"%d" % number
-                assert put(cluster, key, value).json["version"] == number // 24 + 1
-                assert cluster.http().get(key).body == value

@@ -8,7 +8,6 @@ import grpc
 import pytest
 import sluice
 from grpc_stubs import pb
-from harness import Cluster
 
 SECRET = b"the combination is 2716"
 
@@ -148,23 +147,3 @@ def test_thousands_of_keys_are_deleted_once_each_while_a_node_dies(new_store):
         assert client.delete_prefix("many/", each=note) == len(keys)
         assert sorted(deleted) == keys
         store.wait_for(lambda: store.keys("many/") == [], 20, "keys are left")
-
-
-@pytest.mark.deep
-def test_below_level_4_only_the_delete_by_prefix_works(released):
-    cluster = Cluster(nodes=2)
-    new = cluster.nodes[1].command[0]
-    for node in cluster.nodes.values():
-        node.command[0] = str(released / "sluiced")
-    with cluster:
-        cluster.nodes[1].kill(signal.SIGTERM)
-        cluster.nodes[1].command[0] = new
-        cluster.nodes[1].start()
-        cluster.wait_ready()
-        http = cluster.http()
-        cluster.wait_for(lambda: http.put("old/a", b"x").status < 300, 20, "the mixed cluster takes no writes")
-        purge = http.call("POST", "/v1/purge/old/a")
-        assert purge.status == 400 and "level 4" in purge.json["detail"]
-        pool = http.call("PUT", "/v1/pools/brief", '{"retention": {"ttl": "1s"}}', Content_Type="application/json")
-        assert pool.status == 400
-        assert step(cluster, prefix="old/").json["deleted"] == ["old/a"]

@@ -19,11 +19,6 @@ def hasty(*options):
     return Site("--history-ms-min", "200", *options)
 
 
-def use_programs(site, build):
-    site.nodes[1].command[0], site.gateway.command[0] = str(build / "sluiced"), str(build / "sluice-gateway")
-    return site
-
-
 def pool(site, name, **policy):
     site.ok("PUT", f"pools/{name}", {"shards": 1, **policy})
 

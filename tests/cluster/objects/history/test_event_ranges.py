@@ -10,7 +10,7 @@ import time
 import pytest
 import sluice
 from harness import Cluster, Empty
-from mixed import Mixed
+from mixed import Released, upgrade
 from waiting import wait_for
 
 SEED = os.environ.get("SLUICE_SEED", "1")
@@ -95,10 +95,11 @@ def test_the_export_of_a_key_has_the_version_of_a_restored_cut(site, tmp_path):
         assert exported(restored, "plain/live", "--from", "-1d") == [-2]
 
 
-def test_nodes_of_the_last_release_give_the_same(released_5):
-    with Mixed(released_5, nodes=1) as cluster:
+def test_the_data_of_level_5_gives_the_same(released_5):
+    with Released(released_5) as cluster:
         cluster.wait_level(5)
         write(sluice.Client(cluster.url, timeout=90), "plain", random.Random(SEED))
+        upgrade(cluster)
         compare(cluster, "plain")
         assert exported(cluster, "plain/s2", "--from", "-1d") == [-2]
 

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 import sluice
-from history_kit import hasty, pool, use_programs
+from history_kit import hasty, pool
 from sluice import _remote
 from sluice_cli import start_cli
 from waiting import wait_for
@@ -74,15 +74,3 @@ def test_a_copy_names_the_pool_and_has_the_others(farm, tmp_path):
     done = farm.cli("cp", "-r", "--at", lose_the_present(farm), "sluice://farm", tmp_path, status=3)
     assert done.stderr.count("sluice://farm/cam: this pool") == 1
     assert {str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*") if path.is_file()} == set(KEYS) - {"farm/cam/gate"}
-
-
-@pytest.mark.deep
-def test_the_previous_release_still_reports_the_lost_time(released_4, tmp_path):
-    with use_programs(hasty(), released_4) as old, sluice.Client(old.url) as client:
-        pool(old, "farm/cam", retention={"count": 1})
-        old.put("farm/cam/gate", b"x")
-        time = lose_the_present(old)
-        for command in ("ls", "farm/"), ("cp", "-r", "sluice://farm", tmp_path):
-            assert "(gone)" in old.cli(*command, "--at", time, status=3).stderr
-        with pytest.raises(sluice.Gone):
-            client.list("farm/", at=time, gaps=True)

@@ -5,7 +5,7 @@ import json
 import pytest
 import sluice
 from grpc_stubs import Client, pb
-from history_kit import KEPT, fill, hasty, history, pool, restart, retained, use_programs, wait_until_forgotten, wait_until_trimmed, watched
+from history_kit import KEPT, fill, hasty, history, pool, restart, retained, wait_until_forgotten, wait_until_trimmed, watched
 from mirror_sites import Mirror, Site
 
 LOSSY = {"farm/cam", "farm/models", "farm/live"}
@@ -93,16 +93,6 @@ def test_a_backup_of_a_time_that_some_pools_have_passed_has_the_others(farm, tmp
     with Site() as target:
         target.cli("restore", tmp_path, status=3)
         assert history(target, "farm/cam/stills/a") == history(farm, "farm/cam/stills/a")[1:2]
-
-
-@pytest.mark.deep
-def test_the_previous_release_gets_all_retained_versions(farm, released_4):
-    with use_programs(Site(), released_4) as old:
-        for direction in "to", "from":
-            with Mirror("farm", farm, old, direction) as mirror:
-                mirror.into = f"{direction}/"
-                mirror.add()
-                assert (mirror.times(), mirror.status()["gap_count"]) == (times_of(farm), 0)
 
 
 @pytest.mark.parametrize("direction", ["to", pytest.param("from", marks=pytest.mark.deep)])

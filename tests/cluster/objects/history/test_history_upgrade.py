@@ -4,27 +4,26 @@ import json
 import signal
 
 import pytest
-from harness import BUILD
-from history_kit import fill, hasty, pool, retained, use_programs
+from history_kit import fill, hasty, pool, retained
 from mirror_sites import Mirror, Site
+from mixed import upgrade
 from waiting import wait_for
 
 pytestmark = pytest.mark.deep
 
 
 def test_a_new_backup_and_a_new_copy_have_what_level_4_left_out(released_4, tmp_path):
-    with use_programs(hasty(), released_4) as source, Site() as target, Mirror("farm", source, target, "to") as mirror:
+    with hasty().use(released_4) as source, Site().use(released_4) as target, Mirror("farm", source, target, "to") as mirror:
         fill(source)
-        done = source.cli("backup", "--history", "--json", tmp_path, build=released_4)
+        done = source.cli("backup", "--history", "--json", tmp_path)
         assert json.loads(done.stdout)["cut_ns"] != "0" and "notes" not in done.stdout
         pool(target, "copy/farm")
         mirror.add()
         assert len(mirror.times()["cow"]) < 8 and "pools" not in mirror.status()["start"]
 
-        for process in source.gateway, source.nodes[1]:
-            process.kill(signal.SIGTERM)
-        use_programs(source, BUILD).start()
-        wait_for(lambda: source.status()["level"] >= 5, what="the level does not rise")
+        source.gateway.kill(signal.SIGTERM)
+        upgrade(target)
+        upgrade(source)
         source.cli("backup", "--since", tmp_path, tmp_path)
         source.cli("backup", "--verify", tmp_path)
         source.cli("backup", "--history", tmp_path)

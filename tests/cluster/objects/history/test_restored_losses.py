@@ -7,7 +7,8 @@ import struct
 
 import pytest
 from grpc_stubs import Client, pb
-from history_kit import hasty, history, pool, use_programs
+from harness import BUILD
+from history_kit import hasty, history, pool
 from mirror_sites import Mirror, Site
 from slow_disk import slow_disk
 from waiting import wait_for
@@ -114,7 +115,7 @@ def lose(site, key):
 @pytest.mark.deep
 @pytest.mark.parametrize("options", [(), ("--history",)], ids=["cut", "history"])
 def test_the_backup_of_an_earlier_release_gives_no_absence_that_retention_may_have_caused(tmp_path, release, options):
-    with use_programs(hasty(), release.build) as source, Site() as target:
+    with hasty().use(release.build) as source, Site() as target:
         pool(source, "p", shards=3, retention={"count": 1})
         pool(source, "empty", retention={"count": 5})
         if options:  # In a cut, any key would tell its shard of the gap.
@@ -123,7 +124,7 @@ def test_the_backup_of_an_earlier_release_gives_no_absence_that_retention_may_ha
         expected = {f"objects/p/k?at={at}": 410, f"objects?prefix=p/&at={at}": 410, f"objects/empty/k?at={at}": 404,
                     f"objects?prefix=empty/&at={at}": 200, "objects/p/k": 404, "objects?prefix=p/": 200}  # fmt: skip
         assert statuses(source, expected) == expected
-        source.cli("backup", *options, tmp_path, build=release.build)
+        source.cli("backup", *options, tmp_path)
         for _ in range(2):
             target.cli("restore", tmp_path)
             assert statuses(target, expected) == expected
@@ -131,8 +132,8 @@ def test_the_backup_of_an_earlier_release_gives_no_absence_that_retention_may_ha
 
 @pytest.mark.deep
 @pytest.mark.parametrize("way", ["files", "appended"])
-def test_a_chain_of_the_last_release_cuts_only_the_pools_that_can_have_lost_keys(tmp_path, released_6, way):
-    with use_programs(hasty(), released_6) as source, Site() as target:
+def test_a_chain_of_level_6_cuts_only_the_pools_that_can_have_lost_keys(tmp_path, released_6, way):
+    with hasty().use(released_6) as source, Site() as target:
         pool(source, "p", shards=2)
         pool(source, "p/apart")
         pool(source, "lifted", shards=2)
@@ -141,9 +142,9 @@ def test_a_chain_of_the_last_release_cuts_only_the_pools_that_can_have_lost_keys
         for prefix, count in ("p/a", 1), ("p/a/inner", 100), ("p/b", 100):
             limit(source, prefix, {"count": count})
         first = let_vanish(source, "lifted", "lifted/k")
-        source.cli("backup", "--history", tmp_path, build=released_6)
+        source.cli("backup", "--history", tmp_path)
         at = lose(source, "p/a/gone")
-        source.cli("backup", "--since", tmp_path, tmp_path, build=released_6)
+        source.cli("backup", "--since", tmp_path, tmp_path)
         expected = {f"objects/lifted/k?at={first}": 410, f"objects/p/a/gone?at={at}": 410, f"objects?prefix=p/a/&at={at}": 410,
                     f"objects/p/none?at={at}": 404, f"objects?prefix=p/b/&at={at}": 200, f"objects?prefix=p/a/inner/&at={at}": 200,
                     f"objects?prefix=p/apart/&at={at}": 200, f"objects?prefix=lifted/&at={at}": 200}  # fmt: skip
@@ -199,7 +200,7 @@ def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
 @pytest.mark.parametrize("level", [4, 5, 6])
 def test_a_key_that_an_earlier_release_purged_is_gone_before_its_purge(tmp_path, request, level):
     build = request.getfixturevalue(f"released_{level}")
-    with use_programs(hasty(), build) as source, Site() as target, Site() as second:
+    with hasty().use(build) as source, Site() as target, Site() as second:
         pool(source, "p")
         before = put(source, "p/d/other")
         during = put(source, "p/d/k")
@@ -212,7 +213,7 @@ def test_a_key_that_an_earlier_release_purged_is_gone_before_its_purge(tmp_path,
                     "history/p/d/k": 200, f"history?prefix=p/d/&from={before}": 410, f"history?prefix=p/d/&from={before}&to={during - 1}": 200,
                     f"objects?prefix=p/d/&at={before}": 200, f"objects/p/d/deleted?at={before}": 404, f"objects/p/d/none?at={before}": 404}  # fmt: skip
         assert statuses(source, expected) == expected
-        source.cli("backup", "--history", tmp_path / "first", build=build)
+        source.cli("backup", "--history", tmp_path / "first")
         for _ in range(2):
             target.cli("restore", tmp_path / "first")
             assert statuses(target, expected) == expected
@@ -250,8 +251,8 @@ def note(event, context):
 def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, request, age):
     gate = tmp_path / "gate"
     gate.touch()
-    build = {"build": request.getfixturevalue("released_6")} if age == "released" else {}
-    with use_programs(hasty(), build["build"]) if build else hasty() as source, Site() as target, Site() as second:
+    build = request.getfixturevalue("released_6") if age == "released" else BUILD
+    with hasty().use(build) as source, Site() as target, Site() as second:
         pool(source, "p")
         pool(source, "in")
         let_vanish(source, "p", "p/k")
@@ -266,7 +267,7 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, req
         assert [each["version"] > 1 for each in versions] == [True]
         expected = {f"objects/p/never?at={before}": 404, f"history?prefix=p/&from={before}": 200}
         for number, (original, copy) in enumerate([(source, target), (target, second)]):
-            original.cli("backup", "--history", tmp_path / str(number), **(build if original is source else {}))
+            original.cli("backup", "--history", tmp_path / str(number))
             copy.cli("restore", tmp_path / str(number))
             assert statuses(original, expected) == statuses(copy, expected) == expected
             assert [each.get("content_type") for each in copy.ask("GET", "history/p/never").json["versions"]] == [versions[0].get("content_type")]
@@ -277,14 +278,14 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, req
 
 
 @pytest.mark.deep
-def test_the_last_release_gives_no_absence_before_a_volatile_pool_lost_its_memory(tmp_path, released_6):
-    with use_programs(hasty(), released_6) as source, Site() as target:
+def test_level_6_gives_no_absence_before_a_volatile_pool_lost_its_memory(tmp_path, released_6):
+    with hasty().use(released_6) as source, Site() as target:
         pool(source, "p", kind="volatile", shards=2)
         at = put(source, "p/k")
         source.nodes[1].kill()
         source.nodes[1].start()
         wait_for(lambda: source.ask("PUT", "objects/p/later", b"1").status in (200, 201), 30, "the node does not return")
-        source.cli("backup", "--history", tmp_path, build=released_6)
+        source.cli("backup", "--history", tmp_path)
         target.cli("restore", tmp_path)
         expected = {f"objects/p/k?at={at}": 410, f"objects?prefix=p/&at={at}": 410, "objects/p/later": 200, "objects?prefix=p/": 200}
         assert statuses(source, expected) == statuses(target, expected) == expected

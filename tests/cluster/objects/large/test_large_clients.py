@@ -12,7 +12,6 @@ import sys
 import pytest
 from harness import ROOT, Cluster
 from large_kit import CHUNK, MIB, SIZE, Gateway, append, begin, commit, content, run, same, stored
-from mixed import Mixed
 from relay import Relay
 
 import sluice
@@ -151,27 +150,3 @@ def test_transfers_survive_the_loss_of_each_node():
         read = threads.submit(three.http(120).get, "k", Sluice_Timeout="60s")
         three.nodes[1].kill()
         assert same(read.result().body, value)
-
-
-def test_the_released_gateway_never_shows_an_empty_value(cluster, released):
-    with Gateway(cluster, programs=released) as old:
-        assert old.http().get("ready/made").status == 413
-        assert [old.http().call("PUT", "/v1/objects/copied?copy=ready/made").status, old.http().get("copied").status] == [400, 404]
-        assert run_cli("backup", "--timeout", 1, "-", build=released, url=old.url, status=None, text=False).returncode != 0
-
-
-def test_a_replay_between_releases_works_and_never_writes_an_empty_value(cluster, released):
-    arguments = "--prefix-to", "replayed/", "--speed", "max"
-    done = run_cli("replay", "ready/", *arguments, url=cluster.url, build=released, status=None, text=False)
-    assert (done.returncode, b"64 MiB" in done.stderr, cluster.http().get("replayed/made").status) == (1, True, 404)
-    cluster.http().put("few/bytes", b"moo")
-    with Gateway(cluster, programs=released) as old:
-        run_cli("replay", "few/", *arguments, url=old.url, text=False)
-    assert cluster.http().get("replayed/bytes").body == b"moo"
-
-
-def test_a_cluster_below_level_4_refuses_them(released, path):
-    with Mixed(nodes_from=released, nodes=1) as old:
-        assert "cluster level 4" in old.http().call("PUT", "/v1/objects/k?copy=_ready").json["detail"]
-        done = run_cli("put", "k", path, url=f"http://127.0.0.1:{old.http_port}", status=None, text=False)
-        assert (done.returncode, b"need cluster level 4" in done.stderr) == (1, True)

@@ -7,7 +7,6 @@ import time
 
 import pytest
 from harness import Http
-from mixed import Mixed
 from quota_kit import VALUE, put, put_json, set_quota, wait_for_usage
 
 # isort: split
@@ -126,15 +125,6 @@ def test_grpc_has_the_same_operations_and_refusals(quota_store):
         assert "grpc-retry-pushback-ms" in trailers
         quotas.Delete(pb.QuotaRequest(prefix="remote"))
         assert refusal(lambda: quotas.Get(pb.QuotaRequest(prefix="remote")))[0] == grpc.StatusCode.NOT_FOUND
-
-
-@pytest.mark.deep
-def test_quotas_are_refused_below_level_4(released):
-    with Mixed(nodes_from=released, nodes=1) as cluster:
-        answer = put_json(cluster.http(), "quotas/farm", {"bytes": 1})
-        assert answer.status == 409
-        assert "cluster level 4" in answer.json["detail"]
-        assert cluster.http().call("GET", "/v1/quotas").json == {"quotas": []}
 
 
 @pytest.mark.parametrize("transport", ["rest", "grpc"])

@@ -5,11 +5,10 @@ import json
 import signal
 
 import pytest
-from harness import Cluster, Http
+from harness import Cluster
 from quota_kit import OVERHEAD, VALUE, put, put_json, quota, set_quota, wait_for_usage
 
 # isort: split
-from gateway_tools import gateway
 from large_kit import CHUNK, SIZE, append, begin, content
 from stream_kit import lambda_status, make_pool
 
@@ -200,15 +199,6 @@ def test_the_count_survives_failover_and_restarts():
                 cluster.nodes[node].start()
             wait_for_usage(http, "farm", 40_000, 30)
             cluster.wait_for(lambda: http.put("farm/0", VALUE, If_Match='"99"').code == "quota_exceeded", 30, "the limit is forgotten")
-
-
-@pytest.mark.deep
-def test_a_released_gateway_obeys_and_reports_a_full_store(quota_store, released):
-    set_quota(quota_store.http(), "older", bytes=0)
-    with gateway(quota_store, build=released) as older:
-        refusal = put(Http(older.port), "older/a")
-    assert (refusal.status, refusal.code) == (507, "storage_full")
-    assert "the quota of older allows 0 bytes" in refusal.json["detail"]
 
 
 @pytest.mark.deep

@@ -6,9 +6,8 @@ import random
 
 import pytest
 import sluice
-from harness import BUILD, Empty
+from harness import Empty
 from lambda_upload import install_lambda
-from mixed import Mixed
 
 T0, SECOND = 1_700_000_000 * 10**9, 10**9
 
@@ -103,12 +102,6 @@ def test_late_results_in_any_order_have_events_of_their_own(client, pool):
             min(each[1] for each in wanted), max(each[1] for each in wanted), commits[wanted[0][4] - 1], commits[wanted[-1][4] - 1]]
     with pytest.raises(sluice.Invalid, match="needs clock=object"):
         pages_of(client, key, late_since=1, clock="platform")
-
-
-@pytest.mark.long
-def test_released_nodes_are_not_asked(released_5):
-    with Mixed(released_5, BUILD, nodes=1) as cluster, pytest.raises(sluice.Invalid, match="cluster level 6"):
-        pages_of(sluice.Client(cluster.url), "found")
 
 
 @pytest.mark.long

@@ -6,8 +6,8 @@ import random
 import signal
 
 import pytest
-from harness import BUILD, Empty
-from mixed import LEVEL, Mixed
+from harness import Empty
+from mixed import LEVEL, Mixed, Released, upgrade
 from waiting import wait_for
 
 SENSORS, ROUNDS = 60, 16
@@ -70,12 +70,12 @@ def test_restored_and_mirrored_rows(tmp_path):
 
 
 @pytest.mark.long
-def test_rows_that_the_last_release_imported(released_5, tmp_path):
-    with Mixed(released_5, released_5, nodes=1) as cluster:
+def test_rows_that_level_5_imported(released_5, tmp_path):
+    with Released(released_5) as cluster:
         cluster.wait_level(5)
         sums = fill(cluster, tmp_path)
         with pytest.raises(AssertionError, match="bytes_read"):
             check_cold_scans(cluster, sums)
-        cluster.replace(1, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         wait_for(lambda: "finished reorganizing" in (cluster.directory / "node1.log").read_text(), 120, "the pages are not converted")
         check_cold_scans(cluster, sums)

@@ -1,11 +1,13 @@
 """A gap in a shared pool costs an incremental backup only what has changed, and its chain restores exactly."""
 
 import os
+import signal
 
 import pytest
 import sluice
 from harness import BUILD
-from history_kit import hasty, history, pool, retained, use_programs, wait_until_forgotten, wait_until_trimmed
+from history_kit import hasty, history, pool, retained, wait_until_forgotten, wait_until_trimmed
+from mixed import upgrade
 from shared_kit import limit, numbers, write
 from waiting import wait_for
 
@@ -154,15 +156,10 @@ def test_a_loosened_limit_brings_no_version_back(source, tmp_path, between):
 
 @pytest.mark.deep
 def test_a_limit_that_was_loosened_at_level_6_brings_no_version_back(released_6, tmp_path):
-    with use_programs(store(), released_6) as source:
+    with store().use(released_6) as source:
         trim_what_the_full_backup_has(source, tmp_path, released_6)
         limit(source, "status", bytes="1MB")
-        source.nodes[1].kill()
-        use_programs(source, BUILD).nodes[1].start()
-        wait_for(lambda: source.status().get("level", 0) >= 7)
-        source.gateway.kill()
-        source.gateway.start()
-        source.wait_ready(60)
+        upgrade(source, signal.SIGKILL)
         source.cli("backup", "--since", tmp_path, tmp_path)
     assert_restores_no_trimmed_version(tmp_path)
 

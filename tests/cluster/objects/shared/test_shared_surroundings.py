@@ -1,4 +1,4 @@
-"""Shared pools beside watches, lambdas, mirrors, backups, replicas and earlier releases."""
+"""Shared pools beside watches, lambdas, mirrors, backups, replicas and upgrades."""
 
 import contextlib
 import json
@@ -6,11 +6,11 @@ import os
 import subprocess
 
 import pytest
-from harness import BUILD
-from history_kit import hasty, pool, retained, use_programs, wait_until_forgotten, wait_until_trimmed
+from history_kit import hasty, pool, retained, wait_until_forgotten, wait_until_trimmed
 from lambda_upload import install_lambda, lambda_status
 from mirror_sites import Mirror, Site
-from shared_kit import limit, numbers, refused, write
+from mixed import upgrade
+from shared_kit import limit, numbers, write
 from sluice_cli import start_cli
 from waiting import wait_for
 
@@ -160,32 +160,9 @@ def test_a_replica_that_missed_the_expiry_drops_only_the_expired_objects():
         assert found == [404, 200, 200, 200]
 
 
-@pytest.mark.parametrize("release", ["a977242", "67483e2b", "502ddcb5"], indirect=True)  # those without shared pools
-def test_a_released_gateway_finds_the_keys_and_cannot_change_the_pool(release):
-    with hasty() as site:
-        keys = [f"people/{number}" for number in range(6)]
-        write(site, *keys, rounds=3)
-        limit(site, "people", count=2, age="30d")
-        limit(site, "people", count=2)  # the map records that a limit was lifted
-        site.gateway.kill()
-        site.gateway.command[0] = str(release.build / "sluice-gateway")
-        site.gateway.start()
-        site.wait_ready()
-        refused(site.ask("PUT", "pools/people", {}), 409, "too old")
-        assert site.ask("DELETE", "pools/people?force=true").status == 404
-        write(site, *keys, rounds=1)
-        wait_for(lambda: all(numbers(site, key) == [3, 4] for key in keys))
-        assert site.cli("ls", "people/", build=release.build).stdout.count("people/") == 6
-
-
 def test_the_data_of_level_5_gets_its_limit_after_the_upgrade(released_5):
-    site = use_programs(hasty(), released_5)
-    site.gateway.command[0] = str(BUILD / "sluice-gateway")
-    with site:
+    with hasty().use(released_5) as site:
         write(site, "people/k", "cows/k")
-        refused(site.ask("PUT", "pools/people", {"retention": {"count": 2}}), 409, "level 6")
-        site.nodes[1].kill()
-        use_programs(site, BUILD).nodes[1].start()
-        wait_for(lambda: site.status().get("level", 0) >= 6)
+        upgrade(site)
         limit(site, "people", count=2)
         wait_until_trimmed(site, {"people/k": 2, "cows/k": 4})

@@ -88,8 +88,8 @@ def test_a_long_timeout_outlasts_a_pause_but_does_not_wait_for_a_killed_leader()
 
 
 @pytest.mark.deep
-def test_different_timeouts_and_a_released_node_lose_no_write(released):
-    with Mixed(nodes_from=released) as cluster, Writers(cluster, count=2) as writers:
+def test_different_timeouts_and_a_released_node_lose_no_write(released_7):
+    with Mixed(nodes_from=released_7) as cluster, Writers(cluster, count=2) as writers:
         cluster.nodes[2].command += ["--peer-timeout-ms", "1000"]
         for number in (2, 3):
             cluster.replace(number, BUILD / "sluiced", LEVEL)

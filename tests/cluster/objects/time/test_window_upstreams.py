@@ -4,7 +4,6 @@ import pytest
 from harness import Cluster
 from lambda_upload import install_lambda
 from ledger import make_pool
-from mixed import Mixed
 from timed_kit import REPORT, expect
 
 STAGE = REPORT + """
@@ -49,18 +48,3 @@ def test_the_window_fires(store, key, watches, manifest):
         expect(store, kind, [(1,)])
     finally:
         store.cli("lambda", "rm", NAME)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("old", [1, 2])  # either may be the node that fires the timer
-def test_the_window_fires_while_one_node_is_of_level_5(released_5, old):
-    cluster = Mixed()
-    cluster.nodes[old].command[0] = str(released_5 / "sluiced")
-    with cluster:
-        cluster.wait_level(5)
-        for pool in "in", "scores":
-            make_pool(cluster, pool, shards=6, lateness="2s")
-        install_lambda(cluster, "timed", WINDOW)
-        install_lambda(cluster, NAME, STAGE + 'on_glob("*/mixed")(copy)', cut="origin")
-        assert cluster.http().put("in/mixed", b"mixed").status == 201
-        expect(cluster, "mixed", [(1,)])

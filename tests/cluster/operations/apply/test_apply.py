@@ -12,7 +12,6 @@ import zipfile
 import pytest
 from bundle_kit import stored_wheels, wheel
 from harness import BUILD, Cluster, Empty, Http, free_ports
-from mixed import Mixed
 from waiting import wait_for
 
 RELAY = BUILD.resolve() / "lambdas/relay.so"
@@ -398,16 +397,6 @@ def test_a_cluster_gets_signed_code_a_large_model_and_more_replicas(apply, tmp_p
         assert changes(apply(site % 3, "--json", to=cluster)) == {"update pool models": ["replicas: 1 -> 3"]}
         (tmp_path / "large.bin").write_bytes(bytes(65 << 20) + b"2")
         assert list(changes(apply(site % 3, "--json", "--diff", to=cluster))) == ["update object models/large"]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("old_gateway", [True, False])
-def test_an_earlier_release_is_told_to_upgrade(apply, released_5, old_gateway):
-    with Mixed(nodes_from=released_5, gateway_from=released_5 if old_gateway else BUILD, nodes=1) as cluster:
-        assert "level 6" in apply("pools: {a: {}}", to=cluster, status=1).stderr
-        cluster.cli("lambda", "put", released_5 / "lambdas/hello.so")
-        done = cluster.cli("lambda", "set", "hello", "--order", "free", status=int(old_gateway))
-        assert "earlier release" in done.stderr if old_gateway else cluster.http().call("GET", "/v1/lambdas/hello").json["order"] == "free"
 
 
 def test_a_mirror_pulls_only_into_an_empty_prefix(store, hub, apply):

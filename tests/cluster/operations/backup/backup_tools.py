@@ -11,21 +11,15 @@ class Store(Empty):
 
     def __init__(self, build=BUILD, options=(), nodes=1):
         super().__init__(nodes=nodes, sluiced_options=options)
-        self.build = build
         self.use(build)
         self.client = self.http()
-
-    def use(self, build):
-        for node in self.nodes.values():
-            node.command[0] = str(build / "sluiced")
-        self.gateway.command[0] = str(build / "sluice-gateway")
 
     def stop(self):
         for process in self.gateway, *self.nodes.values():
             process.kill()
 
     def run(self, *arguments, data=None, token=""):
-        return self.cli(*arguments, input=data, env={"SLUICE_TOKEN": token}, build=self.build, status=None, text=False)
+        return self.cli(*arguments, input=data, env={"SLUICE_TOKEN": token}, status=None, text=False)
 
     def works(self, *arguments, **options):
         done = self.run(*arguments, **options)

@@ -1,16 +1,14 @@
 """A restored store answers by event time as its source did, or with 410 where the backup cannot tell."""
 
 import json
-import signal
 import time
 
 import pytest
 import sluice
-from harness import BUILD
-from history_kit import hasty, pool, use_programs, wait_until_forgotten, wait_until_trimmed
+from history_kit import hasty, pool, wait_until_forgotten, wait_until_trimmed
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
-from mixed import LEVEL
+from mixed import upgrade
 from waiting import wait_for
 
 SECOND = 10**9
@@ -164,14 +162,10 @@ def test_a_mirror_of_a_restored_store_has_its_readings(stores, tmp_path):
 
 
 def test_a_released_backup_cannot_tell_but_an_upgraded_store_can(release, tmp_path):
-    with use_programs(Site(), release.build) as source:
+    with Site().use(release.build) as source:
         report(source, "doors/gate", PAST, PAST + SECOND)
-        source.cli("backup", tmp_path / "old", build=release.build)
-        for process in source.gateway, source.nodes[1]:
-            process.kill(signal.SIGTERM)
-        use_programs(source, BUILD).start(wait=False)
-        source.wait_for(lambda: source.status()["level"] == LEVEL, 30, "the level does not rise")
-        source.wait_ready()
+        source.cli("backup", tmp_path / "old")
+        upgrade(source)
         source.cli("backup", "--no-history", tmp_path / "new")
         wanted = reading(source, "doors/gate", PAST + HOUR)
     for name, answer in ("old", wanted if release.level >= 7 else 410), ("new", wanted):

@@ -110,8 +110,8 @@ def test_secrets_need_an_admin(source):
             download(caller, "grpc", **fields)
 
 
-def test_this_gateway_backs_up_the_whole_site_of_released_nodes(release, tmp_path):
-    old = Store(release.build)
+def test_this_gateway_backs_up_the_whole_site_of_released_nodes(released_7, tmp_path):
+    old = Store(released_7)
     old.gateway.command[0] = str(BUILD / "sluice-gateway")
     with old:
         old.put("farm/gate", "open")

@@ -1,21 +1,10 @@
 """Backups that the released programs wrote, and the released CLI against this store."""
 
-import signal
 
 import pytest
 from backup_tools import Store, stream_of
 from harness import BUILD
-
-
-def upgrade(store):
-    for process in store.gateway, store.nodes[1]:
-        process.kill(signal.SIGTERM)
-    store.build = BUILD
-    store.use(BUILD)
-    store.start(wait=False)
-    store.wait_for(lambda: store.status()["level"] >= 4, 20, "the level does not rise")
-    store.wait_ready()
-    store.client = store.http()
+from mixed import upgrade
 
 
 def test_a_released_chain_continues_after_an_upgrade(released, tmp_path):
@@ -25,6 +14,7 @@ def test_a_released_chain_continues_after_an_upgrade(released, tmp_path):
         store.put("b", "mixed")
         store.backup("--since", tmp_path, tmp_path)
         upgrade(store)
+        store.client = store.http()
         store.put("a", "upgraded")
         assert store.backup("--since", tmp_path, tmp_path)["kind"] == "since"
         store.works("backup", "--verify", tmp_path)

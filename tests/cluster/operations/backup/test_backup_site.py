@@ -5,9 +5,9 @@ import time
 
 import pytest
 from backup_tools import Store, stream_of
-from harness import BUILD
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
+from mixed import upgrade
 from nginx import Nginx
 from sluice_cli import run_cli
 from token_tools import secured
@@ -216,17 +216,14 @@ def test_the_site_of_a_released_cluster_is_restored_or_listed(release, tmp_path)
             old.works("quota", "put", "farm", "--objects", 5)
             old.works("mirror", "add", "up", "--prefix", "barn/", "--into", "copy/", "--to", old.url)
         old.backup(tmp_path / "own")
-        old.gateway.kill()
-        old.gateway.command[0] = str(BUILD / "sluice-gateway")
-        old.gateway.start()
-        old.wait_for(lambda: old.http().call("GET", "/readyz").status == 200, 30, "the gateway is not ready")
+        upgrade(old)
         old.cli("backup", "--no-history", tmp_path / "cut")
         old.cli("backup", tmp_path / "history")
-    whole = release.level >= 5
-    for name, listed in ("own", "any quotas: the backup does not record them"), ("cut", "the hold audit: the backup lacks"), ("history", "restored 1 hold,"):
+    for name in "own", "cut", "history":
+        whole = release.level >= 5 or name != "own"
         with Site() as target:
-            assert ("restored 1 hold," if whole else listed) in target.cli("restore", tmp_path / name).stderr
-            assert quotas(target) == ({"farm": {"objects": 5}} if whole or (level_4 and name != "own") else {})
+            assert ("restored 1 hold," if whole else "any quotas: the backup does not record them") in target.cli("restore", tmp_path / name).stderr
+            assert quotas(target) == ({"farm": {"objects": 5}} if whole and level_4 else {})
             if name == "history":
                 assert target.http().get("farm/cow", "?at=" + target.ok("GET", "holds/audit")["at_ns"]).body == b"held"
                 assert [each["state"] for each in target.ok("GET", "mirrors")["mirrors"]] == ["paused"] * level_4

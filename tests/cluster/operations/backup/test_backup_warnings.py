@@ -1,7 +1,6 @@
 """Backups and restores do not silently lose tokens, mirrors or mirrored keys."""
 
 import pytest
-from backup_tools import Store
 from mirror_sites import Site
 from token_tools import secured
 from waiting import wait_for
@@ -58,18 +57,3 @@ def test_a_target_keeps_the_keys_that_its_restored_source_lacks(tmp_path, direct
         assert mirrored() == {"between", "barn/after"}
         edge.ok("DELETE", "pools/farm/barn?force=true")
         wait_for(lambda: mirrored() == {"between"}, what="a later gap deletes the wrong keys")
-
-
-@pytest.mark.deep
-def test_a_push_does_not_resume_into_a_release_that_would_delete_keys(released_4, tmp_path):
-    with Site() as edge, Store(released_4) as centre, Site() as restored:
-        add = "mirror", "add", "up", "--prefix", "farm/", "--to", centre.url
-        edge.cli(*add)
-        edge.cli("backup", tmp_path)
-        edge.put("farm/between", b"x")
-        wait_for(centre.contents)
-        restored.cli("restore", tmp_path)
-        assert "--events put" in restored.cli("mirror", "resume", "up", status=range(1, 9)).stderr
-        restored.cli(*add, "--resume", "--events", "put")
-        restored.put("farm/after", b"x")
-        wait_for(lambda: set(centre.contents()) == {"farm/between", "farm/after"})

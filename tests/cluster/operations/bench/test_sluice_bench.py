@@ -8,7 +8,6 @@ import subprocess
 
 import pytest
 from harness import ROOT, Cluster, free_ports
-from mixed import Mixed
 from sluice_cli import run_cli, start_cli
 
 # Everything may take long on a busy machine, except the rows themselves.
@@ -187,13 +186,6 @@ def test_a_cluster_with_tls_needs_a_certificate(tmp_path):
         assert rows_of(cluster, *tls, "--kind=volatile", "--op=put", "--size=1", "--in-flight=1")[0]["ops"] > 0
         done = run_cli("bench", nodes_of(cluster), "--timeout=300ms", status=None)
         assert done.returncode == 5 and "--core-tls-ca" in done.stderr
-
-
-@pytest.mark.deep
-def test_a_cluster_of_the_released_level_is_refused(released):
-    with Mixed(released, released, nodes=1) as cluster:
-        done = run_cli("bench", nodes_of(cluster), "--timeout=6s", status=None)
-        assert done.returncode == 1 and "needs cluster level 4" in done.stderr and done.stdout == ""
 
 
 def test_an_address_without_a_node_is_unreachable(single):

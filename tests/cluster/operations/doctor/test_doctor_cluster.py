@@ -157,9 +157,9 @@ def test_it_finds_a_replica_that_falls_behind(tmp_path):
 
 
 @pytest.mark.deep
-def test_it_works_with_the_released_gateway_and_finds_mixed_releases(released):
-    with Mixed(nodes_from=released, gateway_from=released) as cluster:
-        until(cluster, lambda report: report.says("versions", "ok") and report.problems() == {"clocks", "quotas", "mirrors"} and report.code == 0)
+def test_it_works_with_the_released_gateway_and_finds_mixed_releases(released_7):
+    with Mixed(nodes_from=released_7, gateway_from=released_7) as cluster:
+        until(cluster, lambda report: report.says("versions", "ok") and report.code == 0)
         cluster.run(1, BUILD / "sluiced")
         until(cluster, lambda report: report.says("versions", "warning", "node 1 has a newer release than nodes 2, 3"))
         cluster.nodes[2].kill()

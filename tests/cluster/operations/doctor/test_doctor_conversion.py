@@ -7,8 +7,7 @@ import signal
 import subprocess
 
 from doctor_kit import until
-from harness import BUILD
-from mixed import LEVEL, Mixed
+from mixed import Released, upgrade
 from waiting import wait_for
 
 MIB = 1 << 20
@@ -23,7 +22,7 @@ def test_it_shows_a_pause_the_progress_and_the_end(released_5, disk):
         subprocess.run(["fallocate", "-l", str(shutil.disk_usage(disk).free - size), disk / "other"], check=True)
 
     subprocess.run(["mount", "-o", "remount,size=400m", disk], check=True)
-    cluster = Mixed(released_5, nodes=1, sluiced_options=("--segment-bytes", 4 * MIB, "--free-percent", 1))
+    cluster = Released(released_5, sluiced_options=("--segment-bytes", 4 * MIB, "--free-percent", 1))
     cluster.data(1).symlink_to(disk)
     with cluster:
         cluster.wait_level(5)
@@ -31,7 +30,7 @@ def test_it_shows_a_pause_the_progress_and_the_end(released_5, disk):
         assert cluster.http(120).call("POST", "/v1/bulk", rows, Sluice_Timeout="60s", Content_Type="application/x-ndjson").status == 200
         cluster.nodes[1].kill(signal.SIGTERM)
         free_only(38 * MIB)  # less than a tenth
-        cluster.replace(1, BUILD / "sluiced", LEVEL)
+        upgrade(cluster)
         until(cluster, lambda report: report.says("conversion", "note", "paused at 0%"))
 
         cluster.nodes[1].kill(signal.SIGTERM)

@@ -6,9 +6,8 @@ from datetime import timedelta
 
 import pytest
 import sluice
-from harness import BUILD, Cluster, Empty
+from harness import Cluster, Empty
 from inputs_kit import Inputs, guarded_gateway
-from mixed import Mixed
 
 SECOND = 10**9
 
@@ -74,14 +73,6 @@ def test_python_reports_up_to_the_event_time_of_a_version(store):
         assert is_final(store, "barn/scale", written.object_time_ns)
         with pytest.raises(sluice.NotFound):
             client.report_progress("barn/door", written)
-
-
-def test_a_cluster_below_level_7_says_so(released_6):
-    with Mixed(released_6, BUILD, nodes=1) as old:
-        old.wait_level(6)
-        assert "level 7" in old.cli("pool", "put", "yard", "--lateness", "1m", "--sources", "scale", status=1).stderr
-        assert "level 7" in old.cli("input", "progress", "scale", "--until", "now", status=1).stderr
-        assert old.http().call("GET", "/v1/progress?source=scale").json == {"pools": []}
 
 
 def test_mistakes_are_named(store):
