@@ -6,7 +6,7 @@
 const struct release sluice_release = {
     .level_min = 1,
     .level = 9,
-    .peer_min = 2,
+    .peer_min = 5,
     .peer = 6,
     .fabric_min = 1,
     .fabric = 2,
@@ -20,7 +20,7 @@ const struct release sluice_release = {
 const struct release sluice_release = {
     .level_min = 1,
     .level = 8,
-    .peer_min = 2,
+    .peer_min = 5,
     .peer = 5,
     .fabric_min = 1,
     .fabric = 1,

@@ -218,7 +218,7 @@ bool participant_message(struct participant *self, uint16_t from, const void *da
     memcpy(&header, data, sizeof(header));
     const uint8_t *body = (const uint8_t *)data + sizeof(header);
     size -= sizeof(header);
-    if (header.magic != PEER_MAGIC || header.version < PEER_VERSION_MIN || header.version > PEER_VERSION ||
+    if (header.magic != PEER_MAGIC || header.version < PEER_HEADER_VERSION_MIN || header.version > PEER_VERSION ||
         header.kind < PEER_KIND_NODE)
         return false;
     if (peer_header_check(&header, body, size) != SLUICE_OK || header.head_size != size) {

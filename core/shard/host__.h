@@ -147,9 +147,9 @@ struct replica {
     uint64_t led_ns;                    /* monotonic: when it last began to lead */
     uint64_t dedup_asked_ns;            /* when it last queued a WIRE_COMMAND_DEDUP; 0: never */
     struct orphans orphans;
-    uint64_t clock_said_ns;      /* leader: its log accounts for the timeline's gaps up to this time */
-    bool ahead_seen, ahead_said; /* leader: a write has a future object time; its log tracks those per key */
-    bool order_said;             /* leader, with ahead_said: its log tracks the order of object times */
+    uint64_t clock_said_ns; /* leader: its log accounts for the timeline's gaps up to this time */
+    bool event_time_seen;   /* leader: a queued write has an event time */
+    bool order_said;        /* leader: its log tracks the order of event times, or is about to */
     struct host__surveyed surveyed;
     uint64_t scrub_flushed; /* what it had applied when the scrub last flushed the store; 0: unknown */
     struct shrink shrink;
@@ -268,7 +268,6 @@ struct host {
     struct refill__host refill;
     bool peer_added[PAIRS_NODES_MAX];
     uint8_t peer_version[PAIRS_NODES_MAX]; /* agreed with it; 0: nothing heard yet; PEER_SPEECHLESS: none */
-    bool peer_elsewhere[PAIRS_NODES_MAX];  /* on another host */
     struct bytes relay_own; /* a large ACCEPT but for its value: it goes with the one that its receiver passes on */
     const struct paxos_effect *relay_with; /* that one; NULL: none */
     struct host__direct directs[PAIRS_NODES_MAX];
@@ -341,9 +340,9 @@ bool clock__skewed(const struct host *self);
 /* May a client's request move the hybrid logical clock to `time`? */
 bool clock__may_reach(struct host *self, uint64_t time);
 void clock__peer_added(struct host *self, uint16_t node);
-/* Fills in what follows a heartbeat to `node`, and returns its size: 0 for an older release. */
+/* Fills in what follows a heartbeat to `node`, and returns its size. */
 size_t clock__write(struct host *self, uint16_t node, struct peer_clock *out);
-/* After pairs_receive. `clock`: NULL from an older release. */
+/* After pairs_receive. */
 void clock__hear(struct host *self, uint16_t from, const struct pairs_message *message, const struct peer_clock *clock);
 
 /* clock_log.c */

@@ -50,16 +50,9 @@ void host_peer_add(struct host *self, uint16_t node)
     }
 }
 
-static void look_at_relays(struct host *self, uint16_t node)
-{
-    self->pairs.peers[node].relays =
-        !self->options.relays_off && self->peer_elsewhere[node] && host_peer_version(self, node) >= PEER_VERSION_RELAY;
-}
-
 void host_peer_up(struct host *self, uint16_t node, bool elsewhere)
 {
-    self->peer_elsewhere[node] = elsewhere;
-    look_at_relays(self, node);
+    self->pairs.peers[node].relays = !self->options.relays_off && elsewhere;
     self->pairs.peers[node].next_beat_ns = 0; /* the clocks are compared before the first election */
     self->next_tick_ns = 0;
 }
@@ -71,26 +64,23 @@ void host_peer_down(struct host *self, uint16_t node, uint64_t incarnation, bool
 }
 
 /* A beat says what its sender understands. */
-static void agree_on_version(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
-                             size_t size)
+static void agree_on_version(struct host *self, uint16_t from, const uint8_t *body, size_t size)
 {
     uint8_t min, max;
-    peer_pairs_versions(body, size, header->version, &min, &max);
+    peer_pairs_versions(body, size, &min, &max);
     uint8_t agreed = peer_version_agreed(min, max);
     if (agreed == 0 && self->peer_version[from] != PEER_SPEECHLESS)
         LOG_ERROR("shard",
-                  "node %u supports peer protocol versions %u to %u, and this node %u to %u; upgrade the older node, "
-                  "one release at a time",
+                  "node %u supports peer protocol versions %u to %u, and this node %u to %u; upgrade the older node",
                   from, min, max, PEER_VERSION_MIN, PEER_VERSION);
     self->peer_version[from] = agreed == 0 ? PEER_SPEECHLESS : agreed;
-    look_at_relays(self, from);
 }
 
 static void receive_pairs(struct host *self, uint16_t from, const struct peer_header *header, const uint8_t *body,
                           size_t size)
 {
     struct pairs_message message;
-    agree_on_version(self, from, header, body, size);
+    agree_on_version(self, from, body, size);
     if (self->peer_version[from] == PEER_SPEECHLESS)
         return;
     struct peer_clock clock;
@@ -105,7 +95,8 @@ static void receive_pairs(struct host *self, uint16_t from, const struct peer_he
         LOG_WARN("shard", "node %u sent a heartbeat that was dropped: %s", from, sluice_status_text(status));
         return;
     }
-    clock__hear(self, from, &message, clock_size > 0 ? &clock : NULL);
+    if (clock_size > 0) /* 0.7.0 sends its clock only once it has heard this node */
+        clock__hear(self, from, &message, &clock);
     peers__carry_out(self);
     host__beats_sent(self);
     if (self->pairs.peers[from].incarnation != incarnation)
@@ -133,12 +124,11 @@ static void receive_for_group(struct host *self, uint16_t from, const struct pee
         LOG_WARN("shard", "group=%u node %u sent a malformed snapshot message", header->group, from);
 }
 
-/* To its receiver, if that one understands it and this node has it from the leader itself. */
+/* To its receiver, if this node has it from the leader itself. */
 static void pass_on(struct host *self, uint16_t from, uint32_t group, const struct peer_relay *relay,
                     const uint8_t *message, struct buf *value)
 {
-    if (from != relay->from || !self->peer_added[relay->node] ||
-        host_peer_version(self, relay->node) < PEER_VERSION_RELAY) {
+    if (from != relay->from || !self->peer_added[relay->node]) {
         LOG_DEBUG("shard", "group=%u a message of node %u for node %u was not passed on", group, relay->from,
                   relay->node);
         return;

@@ -124,7 +124,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case 1:
         (void)!peer_pairs_read(bytes, bytes_size, 1, &beat);
         try_clock(bytes, bytes_size);
-        peer_pairs_versions(bytes, bytes_size, 2, &min, &max);
+        peer_pairs_versions(bytes, bytes_size, &min, &max);
         ASSERT(peer_version_agreed(min, max) <= PEER_VERSION);
         break;
     case 2:

@@ -79,22 +79,12 @@ static void check_group(uint32_t group)
     }
 }
 
-/* Leaders protect sessions from a step only once they know that the cluster is at level 4. */
-static bool level_known(void)
-{
-    for (uint32_t id = 1; id <= sim.node_count; id++)
-        if (!sim.nodes[id].up || sim.nodes[id].host->level < MAP_LEVEL_IDENTITY)
-            return false;
-    return true;
-}
-
 static void tick(struct sim_event *event)
 {
-    uint64_t ready_ticks = event->c + (event->c > 0 || level_known());
     free(event);
     for (uint32_t group = 0; group <= sim.group_count; group++)
         check_group(group);
-    if (!sim.healing && ready_ticks > 0 && draw(STEP_TICKS) == 0) {
+    if (!sim.healing && draw(STEP_TICKS) == 0) {
         int64_t error = draw_error();
         for (uint32_t id = 1; id <= sim.node_count; id++)
             if (clocks.victim == 0 || clocks.victim == id)
@@ -102,7 +92,7 @@ static void tick(struct sim_event *event)
         sim.totals.jumps++;
         sim_say("the clock of node %u (0: of all) is off by %lld s", clocks.victim, (long long)error / 1000000000);
     }
-    sim_after(TICK_NS, tick, NULL)->c = ready_ticks;
+    sim_after(TICK_NS, tick, NULL);
 }
 
 void sim_clocks_draw(void)

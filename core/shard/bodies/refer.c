@@ -76,8 +76,7 @@ const struct wire_reference *refer__of(const struct replica *self, const struct 
         return NULL;
     for (uint64_t rest = nodes & slot->nodes; rest != 0; rest &= rest - 1) {
         const uint16_t node = (uint16_t)__builtin_ctzll(rest);
-        if (entry->index > self->bodies->plain_until[node] &&
-            host_peer_version(self->host, node) >= PEER_VERSION_BODIES)
+        if (entry->index > self->bodies->plain_until[node])
             return &slot->reference;
     }
     return NULL;

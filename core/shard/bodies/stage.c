@@ -41,7 +41,7 @@ static uint64_t receivers(const struct replica *self)
         const uint16_t node = (uint16_t)__builtin_ctzll(rest);
         const struct paxos_follower *follower = &paxos->followers[node];
         if (follower->acknowledged && !follower->snapshot && follower->next > paxos->stable &&
-            host_peer_version(self->host, node) >= PEER_VERSION_BODIES && host_peer_alive(self->host, node))
+            host_peer_alive(self->host, node))
             found |= paxos_mask(node);
     }
     return found;
@@ -57,10 +57,9 @@ static bool quorum_with(const struct replica *self, uint64_t followers)
 bool stage__wanted(struct replica *self, const struct wire_header *header, const struct wire_command *command)
 {
     const struct host *host = self->host;
-    if (host->level < REFERENCE_LEVEL || !self->leading || self->small_write_ns == 0 ||
-        host__turn(host) >= self->small_write_ns + SMALL_WRITES_NS || command->kind != WIRE_COMMAND_WRITE ||
-        (header->flags & (WIRE_FLAG_DELIVERED | WIRE_FLAG_REFERENCE)) != 0 || patch__concerns(self, command) ||
-        disk__pressed(self))
+    if (!self->leading || self->small_write_ns == 0 || host__turn(host) >= self->small_write_ns + SMALL_WRITES_NS ||
+        command->kind != WIRE_COMMAND_WRITE || (header->flags & (WIRE_FLAG_DELIVERED | WIRE_FLAG_REFERENCE)) != 0 ||
+        patch__concerns(self, command) || disk__pressed(self))
         return false;
     const uint64_t followers = receivers(self);
     return (followers != 0 || !self->memory_only) && quorum_with(self, followers) &&

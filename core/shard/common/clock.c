@@ -99,8 +99,6 @@ size_t clock__write(struct host *self, uint16_t node, struct peer_clock *out)
 {
     const struct steady *steady = &self->clocks.steady;
     struct host__clock_peer *peer = &self->clocks.peers[node];
-    if (host_peer_version(self, node) < PEER_VERSION_CLOCK)
-        return 0;
     out->wall = self->env.realtime_ns(self->env.arg);
     out->time = steady->time;
     out->state = steady->state;
@@ -121,18 +119,14 @@ void clock__hear(struct host *self, uint16_t from, const struct pairs_message *m
     struct pairs_peer *pair = &self->pairs.peers[from];
     if (message->incarnation != pair->incarnation || message->peer_incarnation != self->options.pairs.incarnation)
         return;
-    /* An older release reports only its hybrid logical clock, which is close to its wall clock. */
-    uint64_t wall = clock != NULL ? clock->wall : message->time;
-    if (message->type == PAIRS_BEAT_ACK && message->sent_ns != 0 && wall <= INT64_MAX)
-        steady_hear(steady, from, wall, message->sent_ns, host__now(self));
-    pair->skewed = clock != NULL && clock->state == STEADY_SKEWED;
-    if (clock != NULL) {
-        self->clocks.peers[from].incarnation = message->incarnation;
-        self->clocks.peers[from].state = (enum steady_state)clock->state;
-        for (uint32_t i = 0; i < clock->span_count; i++)
-            timeline_add(&steady->timeline, clock->spans[i].from, clock->spans[i].to);
-        if (clock->state != STEADY_UNCONFIRMED)
-            steady_adopt(steady, clock->time);
-    }
+    if (message->type == PAIRS_BEAT_ACK && message->sent_ns != 0 && clock->wall <= INT64_MAX)
+        steady_hear(steady, from, clock->wall, message->sent_ns, host__now(self));
+    pair->skewed = clock->state == STEADY_SKEWED;
+    self->clocks.peers[from].incarnation = message->incarnation;
+    self->clocks.peers[from].state = (enum steady_state)clock->state;
+    for (uint32_t i = 0; i < clock->span_count; i++)
+        timeline_add(&steady->timeline, clock->spans[i].from, clock->spans[i].to);
+    if (clock->state != STEADY_UNCONFIRMED)
+        steady_adopt(steady, clock->time);
     (void)clock__read(self);
 }

@@ -1,7 +1,7 @@
 /* Idempotency keys in the deduplication table (core/versions/dedup/dedup.h).
  *
- * A shard first keeps its keys in memory (answers.c), as every release does. Once it has some hundreds and the cluster
- * is at level 4, its leader proposes WIRE_COMMAND_DEDUP; from that entry on, every replica puts new keys in the table.
+ * A shard first keeps its keys in memory (answers.c). Once it has some hundreds, its leader proposes
+ * WIRE_COMMAND_DEDUP; from that entry on, every replica puts new keys in the table.
  *
  * The table's clock follows commit timestamps, but one entry advances it by IDEMPOTENCY_STEP_NS at most, and the window
  * is longer than MACHINE_ANSWER_KEPT_NS by as much. So a step of the wall clock expires no key early. */

@@ -135,7 +135,5 @@ enum sluice_status machine_count_blockers(struct versions *versions, const struc
 
 /* The time of the latest WIRE_COMMAND_CLOCK that reported a step; 0: none. */
 uint64_t machine_steps_noted(const struct machine *self);
-/* Are future object times tracked per key? Before that, one bound covers the whole shard. */
-bool machine_tracks_ahead(const struct machine *self);
 
 #endif

@@ -1,6 +1,6 @@
 /* What a shard's log says about wrong clocks: steps of the cluster time, which must not expire idempotency records, and
- * object times in the future, which must not affect other keys. Both begin with the first WIRE_COMMAND_CLOCK, which a
- * leader proposes only from cluster level 4, so that earlier entries give the same state as in earlier releases. */
+ * object times in the future, which must not affect other keys. Both begin with the first WIRE_COMMAND_CLOCK, so that
+ * earlier entries give the same state as in earlier releases. */
 #include <sys/param.h>
 
 #include "core/base/clock.h"
@@ -21,11 +21,6 @@ _Static_assert(WIRE_OPERATIONS_MAX <= 1024, "a version in memory has ten bits fo
 uint64_t machine_steps_noted(const struct machine *self)
 {
     return self->clock.time;
-}
-
-bool machine_tracks_ahead(const struct machine *self)
-{
-    return self->tracks_ahead;
 }
 
 void machine__clock_apply(struct machine *self, const struct entry *entry, const struct wire_command *command,

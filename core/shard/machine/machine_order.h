@@ -6,8 +6,7 @@
 #include "core/shard/machine/machine.h"
 #include "protocol/lambda/run.h"
 
-#define MACHINE_ORDER_LEVEL 5U
-#define MACHINE_ORDER_KEY   "ordering"
+#define MACHINE_ORDER_KEY "ordering"
 
 bool machine_tracks_order(const struct machine *self);
 /* Adds the flags to a version that follows `latest` (number 0: there is none). `run` is NULL unless a lambda wrote it.

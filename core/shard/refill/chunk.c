@@ -11,22 +11,18 @@
 #include "core/shard/replication/repair.h"
 #include "core/versions/replication/export.h"
 
-static enum sluice_status add_entry(struct replica *self, uint16_t node, uint64_t revision, struct export_run *run)
+static enum sluice_status add_entry(struct replica *self, uint64_t revision, struct export_run *run)
 {
     struct entry entry;
     enum sluice_status status = repair__entry(self, revision, &entry);
     if (status != SLUICE_OK)
         return status == SLUICE_CORRUPT ? SLUICE_BUSY : status == SLUICE_GONE ? SLUICE_OK : status;
-    if (entry.lost && host_peer_version(self->host, node) < PEER_VERSION_LOST)
-        status = SLUICE_BUSY;
-    else
-        status = export_run_add(run, self->versions, &entry);
+    status = export_run_add(run, self->versions, &entry);
     buf_unref(entry.body);
     return status;
 }
 
-enum sluice_status chunk__gather(struct replica *self, uint16_t node, uint64_t last, uint32_t entries_max,
-                                 struct export_run *run)
+enum sluice_status chunk__gather(struct replica *self, uint64_t last, uint32_t entries_max, struct export_run *run)
 {
     const struct host *host = self->host;
     const uint64_t until_ns = host__now(host) + HOST__PAGE_NS;
@@ -40,7 +36,7 @@ enum sluice_status chunk__gather(struct replica *self, uint16_t node, uint64_t l
             return SLUICE_OK;
         }
         if (status == SLUICE_OK)
-            status = add_entry(self, node, found, run);
+            status = add_entry(self, found, run);
         if (status == SLUICE_OK)
             run->next = found + 1;
     }

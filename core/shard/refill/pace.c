@@ -71,15 +71,13 @@ static void charge_rate(struct host *self, uint64_t began_ns, uint64_t bytes, ui
     self->pace.due_ns = MAX(self->pace.due_ns, began_ns) + MAX(by_time, by_bytes);
 }
 
-/* Pages go one at a time, and through the receiver's WAL. A voter that is only a moment behind stays with them, and so
- * does an earlier release. */
+/* Pages go one at a time, and through the receiver's WAL. A voter that is only a moment behind stays with them. */
 static bool wants_snapshot(const struct replica *self, uint16_t node, uint64_t next)
 {
     const struct paxos *paxos = &self->paxos;
     const bool votes = (paxos->members.voters & paxos_mask(node)) != 0 && !paxos->followers[node].learner;
     return self->leading && !self->memory_only && self->machine != NULL &&
-           host_peer_version(self->host, node) >= PEER_VERSION_DISK && self->host->disk.pressure[node] == DISK_FREE &&
-           (!votes || versions_on_disk_only(self->versions, next)) &&
+           self->host->disk.pressure[node] == DISK_FREE && (!votes || versions_on_disk_only(self->versions, next)) &&
            progress__left_bytes(self, node) > (uint64_t)SNAPSHOT_CHUNKS * self->host->options.snapshot_chunk;
 }
 

@@ -45,8 +45,8 @@ struct refill__replica {
 
 /* chunk.c */
 /* Fills a run on the reactor, with at most `entries_max` entries up to `last`. AGAIN: see versions_awaited. BUSY: the
- * next entry is being repaired, or is lost and `node` knows no placeholders. After both, the run is good so far. */
-enum sluice_status chunk__gather(struct replica *self, uint16_t node, uint64_t last, uint32_t entries_max,
+ * next entry is being repaired. After both, the run is good so far. */
+enum sluice_status chunk__gather(struct replica *self, uint64_t last, uint32_t entries_max,
                                  struct export_run *run) SLUICE_MUST_CHECK;
 /* The run as a PEER_SNAPSHOT_ENTRIES, of whose head the caller gives epoch, id and end. NULL: no memory. */
 struct buf *chunk__encode(const struct export_run *run, struct peer_snapshot head);

@@ -38,15 +38,11 @@ void peer_pairs_write(const struct pairs_message *message, struct peer_pairs *ou
     };
 }
 
-void peer_pairs_versions(const void *data, size_t size, uint8_t version, uint8_t *min, uint8_t *max)
+void peer_pairs_versions(const void *data, size_t size, uint8_t *min, uint8_t *max)
 {
-    struct peer_pairs wire;
-    *min = *max = version;
-    if (size < sizeof(wire))
-        return;
-    memcpy(&wire, data, sizeof(wire));
-    if (wire.version_max == 0)
-        return;
+    struct peer_pairs wire = {};
+    if (size >= sizeof(wire))
+        memcpy(&wire, data, sizeof(wire));
     *min = wire.version_min;
     *max = wire.version_max;
 }

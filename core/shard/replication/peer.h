@@ -17,39 +17,27 @@
  * are sent in the lowest version, so that two nodes always learn each other's range. */
 #define PEER_VERSION_MIN sluice_release.peer_min
 
-/* From this version on PEER_RELAY is understood. */
-#define PEER_VERSION_RELAY 3
-/* From this version on a struct peer_clock follows each struct peer_pairs. */
-#define PEER_VERSION_CLOCK 4
-/* From this version on a snapshot may have PEER_SNAPSHOT_SURVIVORS. */
-#define PEER_VERSION_SURVIVORS 4
-/* From this version on there is PEER_DISK, and `upto` of a PEER_SNAPSHOT_BEGIN is disk__outdated_before. */
-#define PEER_VERSION_DISK 5
-/* From this version on a PEER_REPAIR without an entry means that the sender has no good copy, and a snapshot may have
- * placeholders, whose versions have the flag PEER_MADE_LOST. */
-#define PEER_VERSION_LOST 5
-#define PEER_MADE_LOST    256u /* no stored version has this flag */
-/* From this version on there is PEER_BODY, and the entries of an ACCEPT may have references. */
-#define PEER_VERSION_BODIES 5
-/* From this version on a snapshot may have PEER_SNAPSHOT_RULES. */
-#define PEER_VERSION_RULES 5
-/* From this version on there is PEER_SCRUB. */
-#define PEER_VERSION_SCRUB 5
+/* The lowest version in a header. 0.7.0 puts it on heartbeats and greetings, and on all else until it has heard its
+ * peer. The layouts are those of version 5. */
+constexpr uint8_t PEER_HEADER_VERSION_MIN = 2;
+
+/* In a snapshot, the flag of a placeholder's versions. No stored version has it. */
+#define PEER_MADE_LOST 256u
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {
-    PEER_PAIRS = 1,
+    PEER_PAIRS = 1, /* struct peer_pairs, then struct peer_clock */
     PEER_PAXOS = 2,
     PEER_MAP_CHANGE = 3,
     PEER_SNAPSHOT = 4,     /* struct peer_snapshot, and what its type says */
     PEER_SNAPSHOT_ACK = 5, /* struct peer_snapshot_ack */
     PEER_REPAIR_ASK = 6,   /* struct peer_repair: this stable entry is damaged here; give it to me */
-    PEER_REPAIR = 7,       /* struct peer_repair, then the entry with its header */
+    PEER_REPAIR = 7,       /* struct peer_repair, then the entry with its header, unless no good copy is left */
     PEER_RELAY = 8,        /* struct peer_relay, then what is to be passed on */
-    PEER_MEMORY = 9,       /* struct peer_memory; from cluster level 4 */
-    PEER_QUOTA = 10,       /* one or more struct peer_quota; from cluster level 4 */
+    PEER_MEMORY = 9,       /* struct peer_memory */
+    PEER_QUOTA = 10,       /* one or more struct peer_quota */
     PEER_DISK = 30,        /* an enum disk_pressure in 8 bytes */
-    PEER_BACKLOG = 20,     /* one or more struct backlog; from cluster level 5 */
+    PEER_BACKLOG = 20,     /* one or more struct backlog */
     PEER_BODY = 40,        /* struct peer_body */
     PEER_SCRUB = 50,       /* see scrub/message.h */
     PEER_KIND_NODE = 64,
@@ -71,7 +59,7 @@ _Static_assert(sizeof(struct peer_header) == 24, "frozen layout");
 struct peer_pairs {
     uint64_t incarnation, peer_incarnation, sent_ns, lease_ns, ceiling, defections;
     uint32_t type;
-    uint8_t version_min, version_max; /* that the sender understands; 0 to 0: only the header's */
+    uint8_t version_min, version_max; /* that the sender understands */
     uint16_t reserved;
 };
 _Static_assert(sizeof(struct peer_pairs) == 56, "frozen layout");
@@ -132,7 +120,7 @@ struct peer_snapshot {
     uint64_t first, upto;  /* BEGIN: first: what came under another ballot than this does not count; 0: all does */
     uint64_t end;          /* where it ends as far as is known by now; for status alone */
     uint64_t time, opened; /* FINISH: of the entry `upto` */
-    uint64_t facts_size;   /* FINISH: bytes of all facts. ENTRIES, from cluster level 4: bytes of the deduplication
+    uint64_t facts_size;   /* FINISH: bytes of all facts. ENTRIES: bytes of the deduplication
                               records of these revisions, which precede the entries */
 };
 _Static_assert(sizeof(struct peer_snapshot) == 72, "frozen layout");
@@ -248,8 +236,8 @@ enum sluice_status peer_pairs_read(const void *data, size_t size, uint64_t time,
 enum sluice_status peer_clock_read(const void *data, size_t size, struct peer_clock *out) SLUICE_MUST_CHECK;
 
 void peer_paxos_write(const struct paxos_message *message, struct peer_paxos *out);
-/* Which versions of the protocol the sender of a beat understands, when its header says `version`. */
-void peer_pairs_versions(const void *data, size_t size, uint8_t version, uint8_t *min, uint8_t *max);
+/* Which versions of the protocol the sender of a beat understands; 0 to 0 if the beat is too short. */
+void peer_pairs_versions(const void *data, size_t size, uint8_t *min, uint8_t *max);
 /* The highest version of `min` … `max` that this node understands too; 0: none. */
 uint8_t peer_version_agreed(uint8_t min, uint8_t max);
 

@@ -103,11 +103,11 @@ bool peers__receive(struct host *self, uint16_t from, const void *data, size_t s
         return false;
     }
     memcpy(&header, data, sizeof(header));
-    if (header.magic != PEER_MAGIC || header.version < PEER_VERSION_MIN || header.version > PEER_VERSION) {
+    if (header.magic != PEER_MAGIC || header.version < PEER_HEADER_VERSION_MIN || header.version > PEER_VERSION) {
         /* Damage on the way looks the same, so nothing but a beat changes what is known of the peer. */
         LOG_WARN_ONCE("shard",
                       "node %u sent a message of peer protocol version %u, but this node supports %u to %u; if this "
-                      "continues, upgrade the older node, one release at a time",
+                      "continues, upgrade the older node",
                       from, header.version, PEER_VERSION_MIN, PEER_VERSION);
         if (direct)
             damaged(self, from);

@@ -117,23 +117,16 @@ static bool may_return(const struct replica *self, uint16_t node, uint64_t now)
            (now < host->pairs.started_ns + SILENT_NS || now < host->pairs.peers[node].heard_ns + SILENT_NS);
 }
 
-/* Has every replica that could help said that it has no good copy? Earlier releases say so by silence. */
+/* Has every replica that could help said that it has no good copy? */
 static bool is_hopeless(const struct replica *self, const struct host__repair *repair, uint64_t now)
 {
-    const uint64_t waited = now - repair->since_ns, undecided = other_voters(self) & ~repair->lacking;
-    bool heard = repair->lacking != 0;
+    const uint64_t undecided = other_voters(self) & ~repair->lacking;
     for (uint64_t rest = undecided; rest != 0; rest &= rest - 1) {
         const uint16_t node = (uint16_t)__builtin_ctzll(rest);
-        if (!pairs_alive(&self->host->pairs, node, 0, now)) {
-            if (may_return(self, node, now))
-                return false;
-            continue;
-        }
-        if (host_peer_version(self->host, node) >= PEER_VERSION_LOST || waited <= GIVE_UP_NS)
+        if (pairs_alive(&self->host->pairs, node, 0, now) || may_return(self, node, now))
             return false;
-        heard = true;
     }
-    return placeholder_possible(self->versions) && (undecided == 0 || heard);
+    return placeholder_possible(self->versions) && (undecided == 0 || repair->lacking != 0);
 }
 
 static void declare_lost(struct replica *self, struct host__repair *repair, uint64_t now)
@@ -364,8 +357,7 @@ static void deny(struct replica *self, uint16_t to, const struct peer_repair *wa
 {
     struct peer_header header = {.kind = PEER_REPAIR, .group = self->group};
     struct slice parts[2] = {[1] = {wanted, sizeof(*wanted)}};
-    if (host_peer_version(self->host, to) >= PEER_VERSION_LOST)
-        peers__send(self->host, to, &header, parts, 2);
+    peers__send(self->host, to, &header, parts, 2);
 }
 
 static void give(struct replica *self, uint16_t to, const struct peer_repair *wanted)

@@ -206,7 +206,7 @@ void snapshot__begin(struct replica *self, uint16_t node)
 static void send_rules(struct replica *self, struct host__sending *sending, uint64_t now)
 {
     uint64_t map_epoch = 0;
-    if (self->machine == NULL || self->memory_only || host_peer_version(self->host, sending->node) < PEER_VERSION_RULES)
+    if (self->machine == NULL || self->memory_only)
         return;
     const struct {
         struct peer_snapshot head;
@@ -242,7 +242,7 @@ static enum sluice_status gather_and_send(struct replica *self, struct host__sen
     struct export_run run = {.first = sending->revision, .next = sending->revision};
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status =
-        chunk__gather(self, sending->node, sending->end, sending->stuck == run.first ? 1 : EXPORT_ENTRIES_MAX, &run);
+        chunk__gather(self, sending->end, sending->stuck == run.first ? 1 : EXPORT_ENTRIES_MAX, &run);
     if (!versions_step_end(self->versions, &sending->fetch) && status != SLUICE_AGAIN) {
         run.next = run.first;
         status = SLUICE_AGAIN;
@@ -374,8 +374,7 @@ static enum sluice_status send_facts(struct replica *self, struct host__sending 
 
 static bool needs_survivors(const struct replica *self, const struct host__sending *sending)
 {
-    return !sending->listing.done && survivors_needed(self->versions) &&
-           host_peer_version(self->host, sending->node) >= PEER_VERSION_SURVIVORS;
+    return !sending->listing.done && survivors_needed(self->versions);
 }
 
 static enum sluice_status send_survivors(struct replica *self, struct host__sending *sending, uint64_t now)
@@ -629,9 +628,6 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
         end_transfer(self, sending, ack->status == SLUICE_OK);
         return;
     }
-    /* Only a heartbeat tells which parts the receiver understands. Until one has come, `check` asks again. */
-    if (host_peer_version(self->host, from) == 0)
-        return;
     if (!sending->answered) {
         /* The list of survivors covers the first lap, and no tombstone goes after this point. */
         sending->answered = true;

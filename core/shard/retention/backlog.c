@@ -139,7 +139,7 @@ static void publish(struct host *host, const struct backlog_set *own)
 {
     for (uint32_t i = 0; i < own->count; i++)
         add(advance(host), own->items[i]);
-    for (uint16_t node = 1; own->count > 0 && host->level >= BACKLOG_LEVEL && node < PAIRS_NODES_MAX; node++) {
+    for (uint16_t node = 1; own->count > 0 && node < PAIRS_NODES_MAX; node++) {
         struct peer_header header = {.kind = PEER_BACKLOG};
         struct slice parts[2] = {[1] = {own->items, own->count * sizeof(own->items[0])}};
         if (host->peer_added[node])

@@ -7,7 +7,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define BACKLOG_LEVEL       5U /* from which nodes exchange their backlogs */
 #define BACKLOG_LAMBDAS_MAX 64U
 
 struct host;

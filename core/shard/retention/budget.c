@@ -19,8 +19,7 @@ static void tell(struct host *self, bool at_once)
     struct host__budget *budget = &self->budget;
     uint64_t now = host__turn(self), bytes = budget->own.bytes;
     uint64_t change = bytes > budget->told_bytes ? bytes - budget->told_bytes : budget->told_bytes - bytes;
-    if (self->level < MAP_LEVEL_IDENTITY ||
-        (!at_once && change <= self->options.volatile_bytes_max / TELL_SHARE && now < budget->told_ns + TELL_EVERY_NS))
+    if (!at_once && change <= self->options.volatile_bytes_max / TELL_SHARE && now < budget->told_ns + TELL_EVERY_NS)
         return;
     budget->told_bytes = bytes;
     budget->told_ns = now;

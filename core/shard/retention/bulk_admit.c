@@ -82,20 +82,15 @@ static bool may_displace(struct replica *self, const struct wire_command *comman
 const char *bulk_admit__refusal(struct replica *self, const struct wire_command *command, enum sluice_status *status)
 {
     struct wire_operation_view view;
-    uint32_t level = 0;
+    bool guarded = false;
     uint64_t bytes[SCOPES_MAX] = {0};
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
         if (!wire_is_bulk(view.operation))
             continue;
-        const bool is_new = level == BACKDATED_LEVEL || bulk_condition_of(view.operation).guarded;
-        level = is_new ? BACKDATED_LEVEL : BULK_LEVEL;
+        guarded = guarded || bulk_condition_of(view.operation).guarded;
         bytes[owner_of(self, &view)] += view.operation->value_size + MACHINE_VERSION_COST;
     }
-    *status = SLUICE_AGAIN;
-    if (self->host->level < level)
-        return level == BULK_LEVEL ? "bulk writes need cluster level 5, which the leader has not reached"
-                                   : "the leader has not reached cluster level 6 yet";
-    if (level < BACKDATED_LEVEL)
+    if (!guarded)
         return NULL;
     for (uint32_t owner = 0; owner < SCOPES_MAX; owner++) {
         if (bytes[owner] == 0)

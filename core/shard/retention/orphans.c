@@ -116,6 +116,7 @@ static void look(struct replica *replica, uint64_t now)
     struct orphans *self = &replica->orphans;
     const struct host_env *env = &replica->host->env;
     const struct map *map = replica->leading && env->map != NULL ? env->map(env->arg) : NULL;
+    /* After a crash, a node can replay a map that is older than the feeds without a ledger, and lacks their lambdas. */
     if (map == NULL || map->level < RUN_LEDGER_LEVEL) {
         *self = (struct orphans){0};
         return;

@@ -325,8 +325,7 @@ static enum sluice_status propose(struct replica *replica, const struct version 
     if (type.large != NULL ||
         !labels_mark(type.labels, type.labels_size, reinstates ? REINSTATED_LABEL : RESTATED_LABEL,
                      reinstates ? 0 : current->object_time, &labels) ||
-        (source_time != 0 && !set_source_time(&labels, source_time)) ||
-        !labels_suit_level(labels.text, labels.size, replica->host->level))
+        (source_time != 0 && !set_source_time(&labels, source_time)))
         return SLUICE_UNPROCESSABLE;
     type.labels = labels.text;
     type.labels_size = labels.size;
@@ -342,8 +341,7 @@ static enum sluice_status propose(struct replica *replica, const struct version 
 void restate__announce(struct replica *replica, const struct wire_command *command)
 {
     struct wire_operation_view view;
-    if (replica->host->level < BACKDATED_LEVEL || machine_has_corrections(replica->machine) ||
-        !replica__takes_writes(replica))
+    if (machine_has_corrections(replica->machine) || !replica__takes_writes(replica))
         return;
     bool backdates = machine_imports(replica->machine) == IMPORTS_BACKDATED;
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {

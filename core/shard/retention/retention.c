@@ -559,7 +559,7 @@ static bool passes(const struct versions_retention *state, uint64_t time, uint64
 
 static bool reports_tombstones(const struct replica *self)
 {
-    return self->host->level >= MAP_LEVEL_EXPIRY && machine_scope_pending(self->machine, 0).new_tombstones;
+    return machine_scope_pending(self->machine, 0).new_tombstones;
 }
 
 static struct scope_limits limits_of(const struct replica *self, uint32_t scope)

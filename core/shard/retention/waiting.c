@@ -315,7 +315,7 @@ static json_t *event_json(struct inquiry *self, const struct map_lambda *lambda,
     if (background != NULL || (run_origin_in_background(&origin) && version->time > in_order_to))
         set(self, event, "backfill_to",
             json_integer((json_int_t)(background != NULL ? background->to_ns : backfill_end(self, origin.time))));
-    if (self->map->level >= RUN_MARKS_LEVEL && run_origin_marks(&origin) != 0)
+    if (run_origin_marks(&origin) != 0)
         set(self, event, "marks", json_integer(run_origin_marks(&origin)));
     if (type.labels_size > 0)
         set(self, event, "labels", json_stringn(type.labels, type.labels_size));

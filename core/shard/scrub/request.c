@@ -11,8 +11,7 @@
 void scrub__send(struct replica *replica, uint16_t node, const struct scrub_message *message)
 {
     struct bytes body = {0};
-    if (host_peer_version(replica->host, node) >= PEER_VERSION_SCRUB &&
-        scrub_message_write(message, &body) == SLUICE_OK) {
+    if (scrub_message_write(message, &body) == SLUICE_OK) {
         struct peer_header header = {.kind = PEER_SCRUB, .group = replica->group};
         struct slice parts[2] = {[1] = {body.data, body.size}};
         peers__send(replica->host, node, &header, parts, 2);
@@ -40,8 +39,7 @@ void scrub__ask(struct scrub *self, enum scrub__step step)
 static bool can_respond(const struct replica *replica, uint16_t node, uint64_t now)
 {
     const struct host *host = replica->host;
-    const uint8_t version = host_peer_version(host, node);
-    return (replica->paxos.members.voters & paxos_mask(node)) != 0 && (version == 0 || version >= PEER_VERSION_SCRUB) &&
+    return (replica->paxos.members.voters & paxos_mask(node)) != 0 &&
            (host_peer_alive(host, node) ||
             now < MAX(host->pairs.peers[node].heard_ns, host->pairs.started_ns) + DOWN_NS);
 }

@@ -1,5 +1,5 @@
 /* When a leader proposes a WIRE_COMMAND_CLOCK (see machine_clock.c): before the first entry after a gap in the
- * timeline, and before the first write with an object time in the future, or from cluster level 5 with any. */
+ * timeline, and before the first write with an event time. */
 #include <string.h>
 
 #include "core/shard/common/common__.h"
@@ -12,20 +12,13 @@ struct clock_command {
     [[gnu::nonstring]] char key[8];
 };
 
-/* Does the log have, or is it about to get, the command that the cluster's level calls for? */
-static bool is_said(const struct replica *self)
-{
-    return self->ahead_said && (self->order_said || self->host->level < MACHINE_ORDER_LEVEL);
-}
-
 void clock__leads(struct replica *self)
 {
     if (self->machine == NULL)
         return;
     if (machine_steps_noted(self->machine) > self->clock_said_ns)
         self->clock_said_ns = machine_steps_noted(self->machine);
-    self->order_said = (self->ahead_said && self->order_said) || machine_tracks_order(self->machine);
-    self->ahead_said = self->ahead_said || machine_tracks_ahead(self->machine);
+    self->order_said = self->order_said || machine_tracks_order(self->machine);
 }
 
 static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
@@ -36,10 +29,8 @@ static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
                       .key_size = sizeof(command.key),
                       .size = sizeof(command.operation) + sizeof(command.key),
                       .if_version = skipped_ns},
-        .key = "timeline",
+        .key = MACHINE_ORDER_KEY,
     };
-    if (self->host->level >= MACHINE_ORDER_LEVEL)
-        memcpy(command.key, MACHINE_ORDER_KEY, sizeof(command.key));
     if (!replica__queue_own(self, &command, sizeof(command), ENTRY_COMMAND))
         return false;
     const struct host__queued last = self->queued[self->queued_count - 1];
@@ -51,44 +42,39 @@ static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
 void clock__before_proposing(struct replica *self, uint32_t first)
 {
     struct host *host = self->host;
-    if (self->machine == NULL || host->level < MAP_LEVEL_IDENTITY || self->paxos.role != PAXOS_LEADER)
+    if (self->machine == NULL || self->paxos.role != PAXOS_LEADER)
         return;
     hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
     uint64_t now = host__turn_wall(host), gap_end = timeline_gap_end(&host->clocks.steady.timeline), skipped = 0;
-    bool ahead = self->ahead_seen && !is_said(self);
-    self->ahead_seen = false;
+    bool switches = self->event_time_seen && !self->order_said;
+    self->event_time_seen = false;
     if (gap_end > self->clock_said_ns) {
         uint64_t kept_from = timeline_before(&host->clocks.steady.timeline, now, MACHINE_ANSWER_KEPT_NS);
         skipped = kept_from >= gap_end || now - kept_from < MACHINE_ANSWER_KEPT_NS
                       ? 0
                       : now - kept_from - MACHINE_ANSWER_KEPT_NS;
     }
-    if (skipped != 0 || ahead) {
+    if (skipped != 0 || switches) {
         if (!queue_at(self, first, skipped))
             return;
-        self->ahead_said = true;
-        self->order_said = host->level >= MACHINE_ORDER_LEVEL;
+        self->order_said = true;
     }
     self->clock_said_ns = gap_end > self->clock_said_ns ? gap_end : self->clock_said_ns;
 }
 
-static bool needs_command(const struct host *host, const struct wire_command *command,
-                          const struct wire_operation_view *view)
+static bool needs_command(const struct wire_command *command, const struct wire_operation_view *view)
 {
-    const bool any = host->level >= MACHINE_ORDER_LEVEL;
-    const uint64_t time = view->operation->object_time;
     if (command->kind == WIRE_COMMAND_RESTORE)
-        return restored_lead(view->operation) != 0 ||
-               (any ? time != wire_restored(view)->time : time > wire_restored(view)->time);
-    return (view->operation->flags & WIRE_OBJECT_TIME) != 0 && (any || time > host->clock.last);
+        return restored_lead(view->operation) != 0 || view->operation->object_time != wire_restored(view)->time;
+    return (view->operation->flags & WIRE_OBJECT_TIME) != 0;
 }
 
 void clock__note_write(struct replica *self, const struct wire_command *command)
 {
     struct wire_operation_view view;
     size_t offset = 0;
-    if (is_said(self) || !machine_makes_versions(command))
+    if (self->order_said || !machine_makes_versions(command))
         return;
-    while (!self->ahead_seen && wire_operation_next(command, &offset, &view))
-        self->ahead_seen = needs_command(self->host, command, &view);
+    while (!self->event_time_seen && wire_operation_next(command, &offset, &view))
+        self->event_time_seen = needs_command(command, &view);
 }

@@ -64,7 +64,7 @@ void disk_report(struct host *self, enum disk_pressure pressure, uint64_t free_b
         struct slice parts[2] = {[1] = {&body, sizeof(body)}};
         if (node == own || !self->peer_added[node])
             continue;
-        if (tells && host_peer_version(self, node) >= PEER_VERSION_DISK)
+        if (tells)
             peers__send(self, node, &header, parts, 2);
         if (disk->pressure[node] != DISK_FREE && now >= disk->told_ns[node] + HEARD_NS)
             note(self, node, DISK_FREE);
@@ -346,8 +346,7 @@ uint64_t disk__outdated_before(const struct replica *self, uint16_t receiver)
     const struct paxos *paxos = &self->paxos;
     const uint64_t whole_from = versions_whole_from(self->versions);
     const uint64_t others = paxos->members.voters & ~paxos_mask(receiver);
-    if (!self->leading || host_peer_version(self->host, receiver) < PEER_VERSION_DISK || paxos_mask_count(others) < 2 ||
-        (voters_below(self, DISK_NO_PUTS) & others) != others)
+    if (!self->leading || paxos_mask_count(others) < 2 || (voters_below(self, DISK_NO_PUTS) & others) != others)
         return 0;
     if (!is_checked(self))
         return 0;

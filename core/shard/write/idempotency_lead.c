@@ -29,7 +29,7 @@ void idempotency__lead(struct replica *self)
         .key = {'d', 'e', 'd', 'u', 'p', '.', 'o', 'n'},
     };
     struct host *host = self->host;
-    if (host->level < MAP_LEVEL_IDENTITY || !self->leading || self->machine == NULL ||
+    if (!self->leading || self->machine == NULL ||
         (!idempotency__outgrown(self->machine, host->options.dedup_from) && !idle_with_keys(self)))
         return;
     uint64_t now = host__turn(host);

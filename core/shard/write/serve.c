@@ -22,21 +22,17 @@
 #include "protocol/stored_type.h"
 
 /* Only a restored version may have a hidden line. */
-static const char *type_error(const struct host *self, const struct wire_command *command,
-                              const struct wire_operation_view *view)
+static const char *type_error(const struct wire_command *command, const struct wire_operation_view *view)
 {
     char scratch[WIRE_STORED_TYPE_BYTES_MAX];
     size_t size = view->operation->content_type_size;
     const char *type = command->kind == WIRE_COMMAND_RESTORE
                            ? stored_type_shown(view->content_type, &size, STORED_TYPE_ALL_PARTS, scratch)
                            : view->content_type;
-    const char *why = stored_type_error(type, size);
-    const struct stored_type parts = stored_type_read(type, size);
-    return why != NULL || labels_suit_level(parts.labels, parts.labels_size, self->level) ? why
-                                                                                          : FREE_MARKS_LEVEL_ERROR;
+    return stored_type_error(type, size);
 }
 
-static const char *write_error(struct host *self, const struct wire_header *header, const struct wire_command *command)
+static const char *write_error(const struct wire_header *header, const struct wire_command *command)
 {
     struct wire_operation_view view;
     size_t offset = 0;
@@ -70,7 +66,7 @@ static const char *write_error(struct host *self, const struct wire_header *head
         if ((view.operation->flags & WIRE_OBJECT_TIME) && view.operation->object_time == 0)
             return "an event time must be after 1970";
         if (stored_type_may_have_labels(view.content_type, view.operation->content_type_size) &&
-            (why = type_error(self, command, &view)) != NULL)
+            (why = type_error(command, &view)) != NULL)
             return why;
         if ((view.operation->flags & WIRE_EXPIRED) && view.operation->kind == WIRE_DELETE)
             return "only a shard's leader expires objects";
@@ -179,18 +175,11 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     if (why != NULL && !machine_answered(self->machine, command))
         return why;
     *status = SLUICE_AGAIN;
-    if (is_purge(command) && (host->level < MAP_LEVEL_EXPIRY || !retain__holds_follow(self, header->map_epoch)))
-        return "the leader has not learnt the client's cluster map yet, or the cluster is below level 4; nothing was "
-               "purged";
+    if (is_purge(command) && !retain__holds_follow(self, header->map_epoch))
+        return "the leader has not learnt the client's cluster map yet; nothing was purged";
     if (header->map_epoch > host->map_epoch && patch__needs_codec(command) && !machine_answered(self->machine, command))
         return "the leader has not learnt the client's cluster map yet, which may change the codec; nothing was "
                "applied";
-    if (host->level < PIPELINE_LEVEL && has_put(command, wire_is_pipelined))
-        return "pipelined puts need cluster level 6, which the leader has not reached";
-    if (host->level < RUN_CHAIN_LEVEL && wire_run_of(command) != NULL && wire_run_link(wire_run_of(command)) != NULL)
-        return "linked writes of lambdas need cluster level 7, which the leader has not reached";
-    if (host->level < EVIDENCE_LEVEL && wire_run_of(command) != NULL && wire_run_evidence(wire_run_of(command)) != NULL)
-        return "the evidence of a run needs cluster level 7, which the leader has not reached";
     if (command->kind == WIRE_COMMAND_WRITE && wire_command_marks(command) != 0)
         restate__announce(self, command);
     if (has_put(command, may_import)) {
@@ -330,7 +319,7 @@ static bool serve_write(struct replica *self, void *link, const struct wire_head
         serve__text(host, link, header, SLUICE_CORRUPT, "the write's checksum does not match its bytes; send it again");
         return false;
     }
-    why = write_error(host, header, command);
+    why = write_error(header, command);
     if (why != NULL) {
         serve__text(host, link, header, SLUICE_INVALID, why);
         return false;

@@ -57,10 +57,8 @@ static void begin_with(bool memory_only)
     small.options.large_bytes = LARGE / 2;
     small.memory_only = memory_only;
     small.filter = watch;
-    for (uint16_t id = 1; id <= 3; id++) {
+    for (uint16_t id = 1; id <= 3; id++)
         small_start(id);
-        host_set_level(small.nodes[id].host, REFERENCE_LEVEL);
-    }
     small_put("small", "1", 1);
     leader = small_leader();
     follower = (uint16_t)(leader % 3 + 1);

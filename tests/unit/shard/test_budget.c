@@ -22,7 +22,6 @@ static void start_node(uint16_t id, uint64_t budget)
 {
     small.options.volatile_bytes_max = budget;
     small_start(id);
-    host_set_level(small.nodes[id].host, MAP_LEVEL_IDENTITY);
 }
 
 /* Node 1 leads shards 1 to `shards`, each on all three nodes. */

@@ -7,19 +7,18 @@
 #define HOUR (3600 * NS_PER_S)
 #define YEAR (8760 * HOUR)
 
-static void start_node(uint16_t id, uint32_t level, uint64_t count, uint64_t age_ns)
+static void start_node(uint16_t id, uint64_t count, uint64_t age_ns)
 {
     small_start(id);
-    host_set_level(small.nodes[id].host, level);
     host_group_retain(small.nodes[id].host, 1, &(struct host_retention){.count = count, .age_ns = age_ns});
 }
 
-static void start(uint32_t nodes, uint32_t level, uint64_t count, uint64_t age_ns)
+static void start(uint32_t nodes, uint64_t count, uint64_t age_ns)
 {
     small_open(nodes);
     small.options.retain_kept_ns = 100 * SMALL_MS;
     for (uint32_t id = 1; id <= nodes; id++)
-        start_node((uint16_t)id, level, count, age_ns);
+        start_node((uint16_t)id, count, age_ns);
     small_wait_leader();
 }
 
@@ -48,7 +47,7 @@ static enum sluice_status version_status(const char *key, uint64_t number)
 Test(shard_clock, history_expires_at_its_real_age_across_a_step)
 {
     for (uint32_t nodes = 1; nodes <= 3; nodes += 2) {
-        start(nodes, MAP_LEVEL_IDENTITY, 0, 12 * NS_PER_S);
+        start(nodes, 0, 12 * NS_PER_S);
         small_put("key", "1", 1);
         small_put("key", "2", 1);
         small.wall += YEAR;
@@ -76,7 +75,7 @@ static bool still_remembered(void)
 
 Test(shard_clock, an_idempotency_key_outlives_a_step_and_downtime_and_expires_later)
 {
-    start(1, MAP_LEVEL_IDENTITY, 0, 0);
+    start(1, 0, 0);
     small.keyed = true;
     small_put("key", "1", 1);
     small.wall += YEAR;
@@ -86,35 +85,10 @@ Test(shard_clock, an_idempotency_key_outlives_a_step_and_downtime_and_expires_la
     small_stop(1);
     small.wall += YEAR;
     small.timeline = &timeline;
-    start_node(1, MAP_LEVEL_IDENTITY, 0, 0);
+    start_node(1, 0, 0);
     cr_assert(still_remembered());
     small.now += MACHINE_ANSWER_KEPT_NS;
     cr_assert_not(still_remembered());
-}
-
-Test(shard_clock, a_stale_map_after_a_restart_does_not_expose_idempotency_keys_to_a_step)
-{
-    start(1, MAP_LEVEL_IDENTITY, 0, 0);
-    small.keyed = true;
-    small_put("key", "1", 1);
-    const struct timeline timeline = host_steady(small.nodes[1].host)->timeline;
-    small_stop(1);
-    small.wall += YEAR;
-    small.timeline = &timeline;
-    start_node(1, MAP_LEVEL_IDENTITY, 0, 0);
-    host_set_level(small.nodes[1].host, 1);
-    cr_assert(still_remembered());
-}
-
-Test(shard_clock, below_level_4_the_log_gets_no_entry_that_an_older_release_cannot_apply)
-{
-    start(1, MAP_LEVEL_IDENTITY - 1, 0, 0);
-    small.wall += YEAR;
-    small_run(STEADY_SETTLE_NS + NS_PER_S);
-    uint64_t before = versions_applied(versions(), NULL);
-    small.object_time = now() + YEAR;
-    small_put("key", "1", 1);
-    cr_assert_eq(versions_applied(versions(), NULL), before + 1);
 }
 
 static uint64_t put_at(const char *key, uint64_t object_time)
@@ -151,7 +125,7 @@ Test(shard_clock, a_future_object_time_hides_only_the_times_at_which_it_would_sh
 {
     const uint64_t leads[] = {10 * YEAR, HOUR, 5 * NS_PER_S};
     for (size_t i = 0; i < sizeof(leads) / sizeof(leads[0]); i++) {
-        start(3, MAP_LEVEL_IDENTITY, 2, 0);
+        start(3, 2, 0);
         uint64_t stray = put_at("broken", now() + leads[i]);
         put_sound_readings("broken");
         put_sound_readings("sound");
@@ -174,7 +148,7 @@ static bool count_key(void *arg, const struct version *version)
 
 Test(shard_clock, a_sensor_that_stays_ahead_is_left_out_of_provisional_listings_and_fails_final_ones)
 {
-    start(1, MAP_LEVEL_IDENTITY, 2, 0);
+    start(1, 2, 0);
     for (unsigned i = 0; i < 4; i++)
         put_at("broken", now() + YEAR);
     put_sound_readings("sound");
@@ -195,7 +169,7 @@ Test(shard_clock, with_future_object_times_a_read_gives_the_right_version_or_gon
         struct random random;
         uint64_t times[KEYS][PUTS + 1] = {{0}}, counts[KEYS] = {0};
         random_seed(&random, seed);
-        start(1, MAP_LEVEL_IDENTITY, 3, 0);
+        start(1, 3, 0);
         for (unsigned i = 0; i < PUTS; i++) {
             uint64_t key = random_below(&random, KEYS), lead = 0;
             if (key > 0 && random_below(&random, 4) == 0)

@@ -1,6 +1,8 @@
 /* Reads by event time under retention, against a model that remembers the removed versions. */
 #include <criterion/criterion.h>
 
+#include "core/shard/common/common__.h"
+#include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_order.h"
 #include "protocol/map/map.h"
 #include "tests/unit/shard/small.h"
@@ -10,20 +12,19 @@
 
 static const struct slice key = {"key", 3};
 
-static void start_node(uint16_t id, uint32_t level)
+static void start_node(uint16_t id)
 {
     small_start(id);
-    host_set_level(small.nodes[id].host, level);
     host_group_retain(small.nodes[id].host, 1, &(struct host_retention){.count = KEPT});
 }
 
-static void start(uint32_t level)
+static void start(void)
 {
     small_open(3);
     small.options.retain_kept_ns = 20 * SMALL_MS;
     small.options.window = 16;
     for (uint16_t id = 1; id <= 3; id++)
-        start_node(id, level);
+        start_node(id);
     small_wait_leader();
 }
 
@@ -78,7 +79,7 @@ static void check(uint16_t node, const uint64_t *times, uint64_t count, uint64_t
 Test(event_order, a_read_is_never_wrong_and_a_kept_version_that_came_in_order_is_never_gone)
 {
     uint64_t times[WRITES + 1] = {0}, highest = 100, seed = 7;
-    start(MACHINE_ORDER_LEVEL);
+    start();
     const uint16_t absent = (uint16_t)(small_wait_leader() % 3 + 1);
     small_stop(absent);
     for (uint64_t count = 1; count <= WRITES; count++) {
@@ -90,7 +91,7 @@ Test(event_order, a_read_is_never_wrong_and_a_kept_version_that_came_in_order_is
         for (uint64_t time = highest - 8; count > KEPT && time <= highest + 1; time++)
             check(small_wait_leader(), times, count, time);
     }
-    start_node(absent, MACHINE_ORDER_LEVEL);
+    start_node(absent);
     small_run(2000 * SMALL_MS);
     cr_assert_gt(small.nodes[absent].installed, 0);
     for (uint64_t time = highest - 8; time <= highest + 1; time++)
@@ -99,19 +100,33 @@ Test(event_order, a_read_is_never_wrong_and_a_kept_version_that_came_in_order_is
 
 Test(event_order, the_order_is_recorded_only_once_the_log_says_so)
 {
-    start(MACHINE_ORDER_LEVEL - 1);
-    const uint16_t leader = small_wait_leader();
-    put_at(host_time(small.nodes[leader].host) + 50 * SMALL_MS);
-    cr_assert_not(machine_tracks_order(small_replica(leader)->machine));
-    host_set_level(small.nodes[leader].host, MACHINE_ORDER_LEVEL);
+    /* Earlier releases logged this command, which does not start the order. */
+    static const struct {
+        struct wire_command command;
+        struct wire_operation operation;
+        [[gnu::nonstring]] char key[8];
+    } old = {.command = {.version = 1, .kind = WIRE_COMMAND_CLOCK, .operation_count = 1, .size = sizeof(old)},
+             .operation = {.kind = WIRE_PUT, .key_size = sizeof(old.key), .size = sizeof(old) - sizeof(old.command)},
+             .key = "timeline"};
+    small_open(3); /* without retention, which has entries of its own */
+    for (uint16_t id = 1; id <= 3; id++)
+        small_start(id);
+    put_at(0);
+    struct replica *leader = small_replica(small_wait_leader());
+    cr_assert(replica__queue_own(leader, &old, sizeof(old), ENTRY_COMMAND));
+    put_at(0);
+    cr_assert(leader->machine->tracks_ahead && !machine_tracks_order(leader->machine));
     put_at(1);
     for (uint16_t id = 1; id <= 3; id++)
         cr_assert(machine_tracks_order(small_replica(id)->machine));
+    const uint64_t before = versions_applied(leader->versions, NULL);
+    put_at(2);
+    cr_assert_eq(versions_applied(leader->versions, NULL), before + 1, "the switch is logged once");
 }
 
 Test(event_order, the_leader_alone_counts_each_late_write)
 {
-    start(MACHINE_ORDER_LEVEL);
+    start();
     const uint16_t leader = small_wait_leader();
     host_group_lateness(small.nodes[leader].host, 1,
                         &(struct map_pool){.prefix = (char[]){""}, .lateness_ns = 1000 * SMALL_MS});

@@ -12,12 +12,6 @@
 
 static const char value[8 * VALUE_BYTES];
 
-static void start_node(uint16_t id)
-{
-    small_start(id);
-    host_set_level(small.nodes[id].host, MAP_LEVEL_EXPIRY);
-}
-
 static void open_cluster(uint32_t nodes, bool stores)
 {
     small_open(nodes);
@@ -32,7 +26,7 @@ static void open_cluster(uint32_t nodes, bool stores)
             cr_assert_eq(store_open(&options, &small.stores[id], error, sizeof(error)), SLUICE_OK, "%s", error);
         if (small.stores[id] != NULL)
             cr_assert_eq(store_use_format(small.stores[id], release_formats_latest()->store), SLUICE_OK);
-        start_node(id);
+        small_start(id);
     }
     small_wait_leader();
 }
@@ -410,17 +404,6 @@ Test(purge, takes_a_deleted_key_but_not_an_unknown_one)
     cr_assert_eq(read_version(1, "key", 1), SLUICE_GONE);
     cr_assert_eq(floors_count(small_replica(1)->versions), 1);
     cr_assert_eq(remove_key("unknown", WIRE_PURGE), SLUICE_NOT_FOUND);
-}
-
-Test(purge, waits_for_cluster_level_4)
-{
-    open_cluster(1, false);
-    small_put("key", value, 1);
-    small_stop(1);
-    small_start(1);
-    small_put("key", value, 1);
-    cr_assert_eq(remove_key("key", WIRE_PURGE), SLUICE_AGAIN);
-    cr_assert(is_live(1, "key"));
 }
 
 Test(purge, is_refused_only_where_a_hold_keeps_a_value)

@@ -200,22 +200,16 @@ static struct wire_header keyed_write(uint64_t name)
     return link.header;
 }
 
-static void start_node(uint16_t id, uint32_t level)
-{
-    small_start(id);
-    host_set_level(small.nodes[id].host, level);
-}
-
-Test(idempotency, the_table_starts_only_at_level_4, .fini = small_close)
+Test(idempotency, the_table_starts_once_when_a_shard_has_too_many_keys_in_memory, .fini = small_close)
 {
     small_open(3);
-    small.options.dedup_from = 5;
+    small.options.dedup_from = 1000;
     for (uint16_t id = 1; id <= 3; id++)
-        start_node(id, MAP_LEVEL_IDENTITY - 1);
+        small_start(id);
     for (uint64_t name = 1; name <= 20; name++)
         (void)keyed_write(name);
     cr_assert_eq(versions_applied(small_replica(small_leader())->versions, NULL), 21, "an entry of another kind");
-    host_set_level(small.nodes[small_leader()].host, MAP_LEVEL_IDENTITY);
+    small.nodes[small_leader()].host->options.dedup_from = 5;
     for (uint64_t name = 1; name <= 40; name++)
         cr_assert_eq((keyed_write(name).flags & WIRE_FLAG_REPLAYED) != 0, name <= 20);
     small_run(200 * SMALL_MS);
@@ -251,7 +245,7 @@ static void snapshot_brings_the_keys(bool stores)
         char path[32];
         (void)snprintf(path, sizeof(path), "/idempotency-%u", id);
         small.stores[id] = stores ? open_store(path) : NULL;
-        start_node(id, MAP_LEVEL_IDENTITY);
+        small_start(id);
     }
     behind = small_wait_leader() % 3 + 1;
     for (uint64_t name = 1; name <= NAMES; name++) {
@@ -292,7 +286,7 @@ Test(idempotency, an_idle_volatile_shard_frees_its_keys, .fini = small_close)
     small_open(1);
     small.memory_only = true;
     small.options.dedup_from = 1;
-    start_node(1, MAP_LEVEL_IDENTITY);
+    small_start(1);
     for (uint64_t name = 1; name <= 10; name++)
         (void)keyed_write(name);
     for (int minute = 0; minute < 20; minute++) {

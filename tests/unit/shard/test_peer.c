@@ -68,11 +68,46 @@ Test(peer, two_nodes_speak_the_highest_version_that_both_understand)
     cr_assert_eq(peer_version_agreed(PEER_VERSION + 1, PEER_VERSION + 3), 0);
     cr_assert_eq(peer_version_agreed(0, PEER_VERSION_MIN - 1), 0);
     peer_pairs_write(&beat, &wire);
-    peer_pairs_versions(&wire, sizeof(wire), 7, &min, &max);
+    peer_pairs_versions(&wire, sizeof(wire), &min, &max);
     cr_assert(min == PEER_VERSION_MIN && max == PEER_VERSION);
-    wire.version_max = 0;
-    peer_pairs_versions(&wire, sizeof(wire), 7, &min, &max);
-    cr_assert(min == 7 && max == 7, "a peer that does not say so understands what it speaks");
+    peer_pairs_versions(&wire, sizeof(wire) - 1, &min, &max);
+    cr_assert_eq(peer_version_agreed(min, max), 0);
+}
+
+static uint8_t old_version_max;
+
+/* Node 3 writes version 2 in its headers and in the range of its heartbeats, as 0.7.0 does. */
+static bool as_released(struct small_frame *frame)
+{
+    struct peer_header header;
+    uint8_t *body = frame->data + sizeof(header);
+    memcpy(&header, frame->data, sizeof(header));
+    if (frame->from != 3)
+        return true;
+    if (header.kind == PEER_PAIRS) {
+        body[offsetof(struct peer_pairs, version_min)] = 2;
+        body[offsetof(struct peer_pairs, version_max)] = old_version_max;
+    }
+    header.version = 2;
+    peer_header_seal(&header, body, header.head_size);
+    memcpy(frame->data, &header, sizeof(header));
+    return true;
+}
+
+Test(peer, a_peer_may_write_version_2_in_its_headers_but_must_understand_version_5)
+{
+    for (old_version_max = 4; old_version_max <= 5; old_version_max++) {
+        const bool understood = old_version_max == 5;
+        small_open(3);
+        small.filter = as_released;
+        for (uint16_t id = 1; id <= 3; id++)
+            small_start(id);
+        small_put("key", "1", 1);
+        small_run(200 * SMALL_MS);
+        cr_assert_eq(host_peer_version(small.nodes[1].host, 3), understood ? 5 : 0);
+        cr_assert_eq(versions_applied(small_replica(3)->versions, NULL) > 0, understood);
+        small_close();
+    }
 }
 
 /* ---- Whole messages, sealed anew after they were changed, so that the checksum does not hide what lies behind it ----

@@ -8,33 +8,14 @@
 
 static uint8_t value[LARGE];
 static struct {
-    uint16_t leader, old, lost; /* old: speaks an earlier version. lost: what it passes on is lost */
-    uint32_t copies, passed;    /* of the value: from the leader, and from others */
-    uint32_t to_old;            /* messages that the old one does not know */
+    uint16_t leader, lost;   /* lost: what it passes on is lost */
+    uint32_t copies, passed; /* of the value: from the leader, and from others */
 } seen;
-
-/* A beat that says less than this release understands. */
-static void grow_old(struct small_frame *frame)
-{
-    struct peer_header header;
-    struct peer_pairs beat;
-    memcpy(&header, frame->data, sizeof(header));
-    if (header.kind != PEER_PAIRS)
-        return;
-    memcpy(&beat, frame->data + sizeof(header), sizeof(beat));
-    beat.version_max = PEER_VERSION_RELAY - 1;
-    peer_header_seal(&header, &beat, sizeof(beat));
-    memcpy(frame->data, &header, sizeof(header));
-    memcpy(frame->data + sizeof(header), &beat, sizeof(beat));
-}
 
 static bool watch(struct small_frame *frame)
 {
     struct peer_header header;
     memcpy(&header, frame->data, sizeof(header));
-    if (frame->from == seen.old)
-        grow_old(frame);
-    seen.to_old += frame->to == seen.old && header.kind == PEER_RELAY;
     if (frame->size < LARGE || (header.kind != PEER_PAXOS && header.kind != PEER_RELAY))
         return true;
     if (frame->from == seen.leader)
@@ -72,6 +53,7 @@ static void settle(void)
     small_put("a", "small", 5);
     small_run(300 * SMALL_MS);
     seen.leader = small_wait_leader();
+    small_replica(seen.leader)->small_write_ns = 0; /* beside small writes, a large value is staged instead */
 }
 
 TestSuite(relay, .init = open_five, .fini = small_close);
@@ -95,17 +77,6 @@ Test(relay, what_is_not_passed_on_comes_from_the_leader)
     small_put("a", value, sizeof(value));
     small_run(100 * SMALL_MS);
     cr_assert(all_hold_it(), "nothing goes by way of that one now");
-}
-
-Test(relay, an_earlier_release_is_told_nothing_that_it_does_not_know)
-{
-    seen.old = 5;
-    settle();
-    cr_assert_neq(seen.leader, seen.old);
-    small_put("a", value, sizeof(value));
-    cr_assert(small_until(all_hold_it, 100 * SMALL_MS));
-    cr_assert_eq(seen.to_old, 0);
-    cr_assert_eq(seen.copies, 3);
 }
 
 Test(relay, without_relays_the_leader_sends_it_to_all)
