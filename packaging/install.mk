@@ -44,7 +44,7 @@ $(out)/libsluice.symbols: $(library_headers) packaging/install.mk
 $(out)/libsluice.map: client/abi/released.map $(out)/libsluice.symbols
 	$(Q){ cat $<; printf 'SLUICE_$(basename $(version)) {\n'; sed 's/.*/    &;/' $(out)/libsluice.symbols | grep -vxFf $< | sed '1i global:'; \
 	printf 'local: *;\n};\n'; } >$@
-$(shared_library): $(out)/libsluice.map $(call objects,client/abi) $(foreach d,$(shared_folders),$(call library,$(d)))
+$(shared_library): $(out)/libsluice.map $(foreach d,$(shared_folders),$(call library,$(d)))
 	$(call say,LINK,$@)$(CXX) $(mode) $(LDFLAGS) -shared -pthread -o $@ -Wl,-soname,$(soname),-z,defs,--version-script=$< \
 	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.o %.a,$^) -Wl,--as-needed $(libs)
 all: $(if $(filter release lto,$(MODE)),$(shared_library))
@@ -54,7 +54,7 @@ all: $(if $(filter release lto,$(MODE)),$(shared_library))
 # GCC does not see the symbols that top-level assembly defines. Lambdas gain nothing, and are built as users build them.
 ifeq ($(MODE),lto)
 without_lto := $(patsubst %,$(out)/%.o,$(shell grep -lF .incbin $(call sources,$(folders) cli))) $(out)/gen/console/files.c.o \
-               $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter client/abi)
+               $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter)
 $(without_lto): private common += -fno-lto
 endif
 

@@ -2,8 +2,8 @@
  * of every release.
  *
  * usage: caller NODE CALL PREFIX TIME_NS FILL
- * Each request ends at an unreadable page. All bytes that are not members at cluster level 4 have the value FILL, so
- * with later headers 1 sets `gaps`, `ordered` and `delayed`. */
+ * Each request ends at an unreadable page. FILL is the value of `gaps`, `ordered` and `delayed`, and of the padding
+ * beside them. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

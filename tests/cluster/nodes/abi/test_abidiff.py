@@ -8,12 +8,9 @@ import pytest
 from harness import ROOT
 from mixed import RELEASES
 
-each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 4], indirect=True)
+each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 6], indirect=True)
 # Only the library allocates these, and never in arrays.
 RESPONSES = {"sluice_answer", "sluice_watch_event"}
-# The members that client/abi/ hides from older programs.
-VERSIONED = {"sluice_list.gaps", "sluice_range.gaps", "sluice_watch_options.gaps", "sluice_version.ordered", "sluice_version.delayed",
-             "sluice_object.lost", "sluice_object.ranged"}
 
 
 def abidiff(*arguments):
@@ -49,7 +46,7 @@ def breaks(old, new, folder):
             old_bits = int(match[1])
         elif match := re.fullmatch(r"    '.* (\w+)[\[\d\]]*', at offset (\d+) \(in bits\)", line):
             appended = struct in growing and old_bits is not None and int(match[2]) >= old_bits
-            if not appended and f"{struct}.{match[1]}" not in VERSIONED:
+            if not appended:
                 found.append(f"{struct}: {line}")
         elif not re.fullmatch(r"|.* summary: .*|  type size hasn't changed|  \d+ data member insertions?:", line):
             found.append(line)
@@ -57,7 +54,8 @@ def breaks(old, new, folder):
 
 
 def symbols(library):
-    return set(re.findall(r"(\w+)@+(\S+)", subprocess.check_output(["nm", "-D", "--defined-only", library], text=True)))
+    """The versions to which the linker binds a new program."""
+    return set(re.findall(r"(\w+)@@(\S+)", subprocess.check_output(["nm", "-D", "--defined-only", library], text=True)))
 
 
 @each_release

@@ -11,9 +11,7 @@ from corruption import corrupt_value
 from harness import ROOT, Cluster
 from mixed import RELEASES
 
-each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 4], indirect=True)
-# Their programs cannot be told apart, so the library ignores or refuses the options that level 5 added.
-unversioned = pytest.mark.parametrize("release", ["67483e2b", "502ddcb5"], indirect=True)
+each_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 6], indirect=True)
 CALLER = pathlib.Path(__file__).with_name("caller.c")
 READS = ["list", "backup_list", "range", "backup_range", "watch_start", "stream_open"]
 
@@ -60,20 +58,6 @@ def test_the_released_example_runs(build, release, released_library, store):
     assert build(release.build.parent, released_library, release.build.parent / "examples/hello.c")(store) == "hello\n"
 
 
-@unversioned
-@pytest.mark.parametrize("call", READS)
-def test_an_old_program_gets_a_complete_result_or_an_error(old, store, call):
-    assert old(store, call, "whole/", store.time_for[call], 1).startswith("ok 2" if call in READS[:4] else "ok 0")
-    assert old(store, call, "farm/", store.time_for[call], 1).startswith(("gone", "epoch_lost"))
-
-
-@unversioned
-@pytest.mark.parametrize("call", READS[:4])
-def test_an_old_program_gets_an_error_for_a_lost_value(old, store, call):
-    outcome = old(store, call, "bad/", store.time_for[call], 0)
-    assert outcome.startswith("corrupt 0") and "bad/a" in outcome
-
-
 @pytest.mark.parametrize("call", READS)
 def test_a_new_program_can_ask_for_gaps(build, library, store, call):
     new = build(ROOT, library)
@@ -81,9 +65,9 @@ def test_a_new_program_can_ask_for_gaps(build, library, store, call):
     assert new(store, call, "farm/", store.time_for[call], 0).startswith(("gone", "epoch_lost"))
 
 
-@pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level >= 6], indirect=True)
+@each_release
 @pytest.mark.parametrize("call", READS)
-def test_a_program_from_level_6_on_keeps_its_options(build, release, released_library, old, store, call):
+def test_a_released_program_keeps_its_options(build, release, released_library, old, store, call):
     assert old(store, call, "whole/", store.time_for[call], 0).startswith("ok 2" if call in READS[:4] else "ok 0")
     assert old(store, call, "farm/", store.time_for[call], 1).startswith("ok")
     assert old(store, call, "farm/", store.time_for[call], 0).startswith(("gone", "epoch_lost"))
@@ -93,14 +77,17 @@ def test_a_program_from_level_6_on_keeps_its_options(build, release, released_li
         assert old(*lost).split()[:2] == before(*lost).split()[:2]
 
 
-@unversioned
-def test_a_restore_ignores_padding_and_refuses_what_may_be_a_flag(old, build, library):
-    past = time.time_ns() - 60 * 10**9
+def test_a_restore_keeps_the_order_that_a_program_gives(build, library):
+    past, new = time.time_ns() - 60 * 10**9, build(ROOT, library)
     with Cluster(nodes=1) as cluster:
-        assert old(cluster, "restore", "zeros", past, 0).startswith("ok")
-        assert old(cluster, "restore", "padding", past, 255).startswith("ok")
-        assert "rebuild it" in old(cluster, "restore", "refused", past, 1)
-        assert build(ROOT, library)(cluster, "restore", "ordered", past, 1).startswith("ok")
-        assert [cluster.http().get(key).status for key in ("zeros", "padding", "refused", "ordered")] == [200, 200, 404, 200]
-        # Objects without a place in the log come first, by key.
-        assert [each["key"] for each in cluster.http().call("GET", f"/v1/history?to={past}").json["versions"]] == ["padding", "zeros", "ordered"]
+        for key, flags in ("unordered", 0), ("ordered", 1):
+            assert new(cluster, "restore", key, past, flags).startswith("ok")
+        # Objects without a place in the log come first.
+        assert [each["key"] for each in cluster.http().call("GET", f"/v1/history?to={past}").json["versions"]] == ["unordered", "ordered"]
+
+
+@pytest.mark.parametrize("release", ["502ddcb5"], indirect=True)
+def test_a_program_from_before_0_6_0_that_lists_needs_a_rebuild(old, store, capfd):
+    with pytest.raises(subprocess.CalledProcessError):
+        old(store, "list", "whole/", store.time_for["list"], 0)
+    assert "undefined symbol" in capfd.readouterr().err
