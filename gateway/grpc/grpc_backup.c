@@ -196,8 +196,7 @@ static bool read_begin(struct restore *self, const void *body, size_t size)
     const char *since = json_string_value(json_object_get(begin, "since"));
     if (cut != NULL)
         self->cut_ns = strtoull(cut, NULL, 10);
-    self->gate =
-        (struct restore_gate){.step = RESTORE_BEGIN, .until_ns = archive_time(begin, "at_ns"), .skip_unrecorded = true};
+    self->gate = (struct restore_gate){.step = RESTORE_BEGIN, .until_ns = archive_time(begin, "at_ns")};
     backup_id_text(self->block.id, self->gate.backup);
     snprintf(self->gate.since, sizeof(self->gate.since), "%s", since != NULL ? since : "");
     json_decref(self->begin);

@@ -5,7 +5,6 @@
 
 #include "core/base/random.h"
 #include "gateway/http/labels.h"
-#include "gateway/http/old_export.h"
 #include "gateway/http/stream.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/sample.h"
@@ -123,9 +122,7 @@ struct history_state {
     char *cursor;
     struct sluice_history history; /* of one key, as it was requested */
     struct sample sample;
-    struct range_filter where; /* of many */
-    bool renumbers;            /* see old_export.h */
-    json_t *renumbered;
+    struct range_filter where;     /* of many */
     char boundary[BOUNDARY_BYTES]; /* drawn by lot: no value can hold it on purpose */
 };
 
@@ -329,7 +326,6 @@ static void ask_page(struct history_state *self);
 
 static void free_history(struct history_state *self)
 {
-    json_decref(self->renumbered);
     free(self->cursor);
     free(self);
 }
@@ -385,19 +381,9 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         emit_text(&text, "}\n");
         stream__push_text(&self->stream, &text);
     }
-    size_t omitted = 0;
     for (size_t i = 0; i < count && self->left > 0; i++) {
         struct emit text = {0};
-        struct sluice_object version = answer->objects[i];
-        if (self->renumbers && !old_export__renumber(&self->renumbered, &version)) {
-            stream__push(&self->stream, NULL);
-            return;
-        }
-        if (self->renumbers && old_export__omits(&version)) {
-            omitted++;
-            continue;
-        }
-        emit_version(&text, &version, self, answer->at_ns);
+        emit_version(&text, &answer->objects[i], self, answer->at_ns);
         stream__push_text(&self->stream, &text);
         self->left -= self->left != UINT64_MAX;
     }
@@ -409,7 +395,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
         return;
     }
     if (self->left > 0 && (paged || sample_advance(&self->sample, answer))) {
-        if (count == omitted || (sample_active(&self->sample) && stream__has_room(&self->stream)))
+        if (count == 0 || (sample_active(&self->sample) && stream__has_room(&self->stream)))
             ask_page(self);
         return;
     }
@@ -467,6 +453,12 @@ static void release_history(struct request *request)
 static void stream_history(struct request *request, enum format format, const struct sluice_history *history,
                            const struct sample *sample, const struct range_filter *where, uint32_t limit)
 {
+    /* That export, the only stream of its CLI without a limit, would print superseded readings as if they counted. */
+    const char *agent = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "User-Agent");
+    if (agent != NULL && strcmp(agent, "sluice/0.1.0") == 0 && limit == 0) {
+        reply__problem(request, SLUICE_INVALID, "this sluice command is too old to export; use 0.7.0 or later");
+        return;
+    }
     struct history_state *self = calloc(1, sizeof(*self));
     if (self == NULL) {
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
@@ -475,7 +467,6 @@ static void stream_history(struct request *request, enum format format, const st
     self->request = request;
     self->format = format;
     self->many = sample == NULL;
-    self->renumbers = format != FORMAT_MULTIPART && old_export__sent(request);
     if (sample != NULL) {
         self->history = *history;
         self->sample = *sample;

@@ -9,7 +9,7 @@
 
 uint64_t source__idle_ns(const struct map *map, const struct map_mirror *end)
 {
-    if (end->target || mirror_remote(end) != NULL || map->level < MIRROR_HUB_LEVEL)
+    if (end->target || mirror_remote(end) != NULL)
         return 0;
     return MIN(map->mirror_count * IDLE_NS_PER_END, IDLE_NS_MAX);
 }

@@ -1,5 +1,4 @@
 /* Adds and removes a mirror, which takes both clusters. */
-#include "client/admin/retained.h"
 #include "core/base/crc.h"
 #include "core/base/pattern.h"
 #include "gateway/mirror/remote__.h"
@@ -61,7 +60,7 @@ static bool read_definition(struct local_store *store, const char *name, json_t 
                               json_object_get(definition, "token"), "ca", json_object_get(definition, "ca"));
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
         json_object_del(definition, others[i]);
-    duration_member_to_stored(definition, "hold_age"); /* the other site may run an earlier release */
+    duration_member_to_stored(definition, "hold_age"); /* the form that 0.7.0 reads at the other site */
     return (out->document != NULL || local__no_memory(store)) && check_options(store, definition, prefix) &&
            remote__check(store, json_object_get(out->document, "remote"));
 }
@@ -79,9 +78,7 @@ static bool open_remote(struct local_store *store, const struct map_mirror *end,
     if (response == NULL)
         return false;
     if (keep_there && !member_flag(response, "keeps"))
-        return local__fail(store, SLUICE_INVALID,
-                           "the target's release would delete the keys that this restored store lacks; upgrade it, or "
-                           "repeat \"sluice mirror add\" with --resume --events put");
+        return local__fail(store, SLUICE_INVALID, MIRROR_TOO_OLD);
     return !keep || !end->target || json_is_false(json_object_get(response, "restored")) ||
            target__keep(store, end->name);
 }
@@ -191,8 +188,6 @@ static bool add_paused(struct local_store *store, const struct map_mirror *end, 
 {
     const struct map_mirror *known = mirror_find(sluice__map(store->client), end->name);
     json_t *remote = json_object_get(end->document, "remote");
-    if (!sluice__retains(store->client))
-        return local__lacks_level(store, "paused mirrors need cluster level 5; finish upgrading the nodes");
     if (known != NULL && !mirror_is_paused(known))
         return local__fail(store, SLUICE_CONFLICT, "the mirror %s exists, and cannot be paused", end->name);
     if ((replaces != NULL && json_object_set(remote, "name", replaces) != 0) ||

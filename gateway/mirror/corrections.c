@@ -130,36 +130,3 @@ void corrections__add_withdrawal(struct emit *records, const struct sluice_objec
                                              .labels_size = labels.size};
     page_add_record(records, &withdrawal, prefix_size);
 }
-
-static bool note(struct local_store *store, const struct map_mirror *end, const struct sluice_object *last,
-                 uint32_t level)
-{
-    json_auto_t *record = last != NULL ? json_pack("{s:s, s:i}", "key", last->key, "level", (int)level) : NULL;
-    /* A source whose disk is full must go on sending. */
-    return record == NULL || local__save(store, end->id, UNCORRECTED_KIND, record, RECORD_ANY_VERSION) ||
-           store->status == SLUICE_STORAGE_FULL || store->status == SLUICE_BUSY;
-}
-
-bool corrections__note_trimmed(struct local_store *store, const struct map_mirror *end,
-                               const struct sluice_object *objects, size_t count, const enum choice *choices)
-{
-    const struct sluice_object *last = NULL;
-    for (size_t i = 0; i < count; i++)
-        if (choices[i] == SEND && !labels_fit_with_marks(objects[i].labels, objects[i].labels_size))
-            last = &objects[i];
-    return note(store, end, last, FREE_MARKS_LEVEL);
-}
-
-bool corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
-                           const struct sluice_object *objects, size_t count, enum choice *choices)
-{
-    const struct sluice_object *last = NULL;
-    for (size_t i = 0; i < count; i++) {
-        const bool no_reading = has(&objects[i], WITHDRAWS_LABEL) || has(&objects[i], REINSTATED_LABEL);
-        if (no_reading)
-            choices[i] = SKIP;
-        if ((no_reading || has(&objects[i], REPLACES_LABEL)) && settings__has_key(settings, &objects[i]))
-            last = &objects[i];
-    }
-    return note(store, end, last, BACKDATED_LEVEL);
-}

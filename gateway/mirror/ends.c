@@ -1,7 +1,6 @@
 /* Opens and closes the ends of mirrors, and serves those that another cluster runs. */
 #include "core/base/random.h"
 #include "gateway/mirror/mirror__.h"
-#include "protocol/backdated.h"
 
 #define REQUEST_BYTES_MAX (64u << 10)
 
@@ -27,8 +26,6 @@ static bool create_pool(struct local_store *store)
 {
     const struct map *map = sluice__map(store->client);
     const struct map_pool *pool = map_pool_find(map, MIRROR_POOL, strlen(MIRROR_POOL));
-    if (map->level < MIRROR_LEVEL)
-        return local__lacks_level(store, "mirrors need cluster level 4; finish upgrading the nodes");
     if (pool != NULL && pool->state == MAP_POOL_LIVE)
         return true;
     const struct sluice_call call = local__call(store);
@@ -183,12 +180,12 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
         return false;
     if (!position_read(json_object_get(request, "from"), &page.from))
         return local__fail(store, SLUICE_INVALID, "the position is malformed");
+    if (!source__may_send(store, request))
+        return false;
     page.to = page.from;
-    /* Copies of a cluster share this end, and one must not change what another receives. Level 4 sends no options. */
+    /* Copies of a cluster share this end, and one must not change what another receives. */
     json_t *options = json_object_get(request, "options");
     bool good = settings__read(store, options != NULL ? options : json_object_get(end->document, "options"), &settings);
-    settings.hides_restated = member_flag(request, "hides_restated");
-    settings.takes_all_marks = member_flag(request, "takes_all_marks");
     settings.wanted = member_number(request, "wanted");
     good = good && source__read(store, end, &settings, member_number(request, "budget"), &page, &records);
     page.read_ms = (clock_monotonic_ns() - began_ns) / NS_PER_MS;
@@ -197,16 +194,6 @@ static bool serve_source(struct local_store *store, struct mirror_task *task, co
     emit_free(&records);
     settings__free(&settings);
     return good;
-}
-
-bool ends__hides_restated(const struct local_store *store)
-{
-    return sluice__map(store->client)->level >= BACKDATED_LEVEL;
-}
-
-bool ends__takes_all_marks(const struct local_store *store)
-{
-    return sluice__map(store->client)->level >= FREE_MARKS_LEVEL;
 }
 
 static bool serve_page(struct local_store *store, struct mirror_task *task, const struct map_mirror *end)
@@ -219,8 +206,9 @@ static bool serve_page(struct local_store *store, struct mirror_task *task, cons
         return false;
     /* This lets the sender tell a slow disk from a slow link. */
     (void)member_set_number(state, "store_ms", (clock_monotonic_ns() - began_ns) / NS_PER_MS);
-    (void)json_object_set_new(state, "hides_restated", json_boolean(ends__hides_restated(store)));
-    (void)json_object_set_new(state, "takes_all_marks", json_boolean(ends__takes_all_marks(store)));
+    /* Without these two, a source of 0.7.0 withholds corrections. */
+    (void)json_object_set_new(state, "hides_restated", json_true());
+    (void)json_object_set_new(state, "takes_all_marks", json_true());
     return respond(task, state);
 }
 

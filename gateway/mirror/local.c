@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/level.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
 
@@ -27,12 +26,6 @@ void local__set_error(struct local_store *self, enum sluice_status status, const
             why[i] = '?';
     memcpy(self->why, why, size + 1);
     self->status = status;
-}
-
-bool local__lacks_level(struct local_store *self, const char *why)
-{
-    return sluice__level_pending(self->client) ? local__fail(self, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR)
-                                               : local__fail(self, SLUICE_INVALID, "%s", why);
 }
 
 bool local__connect(struct local_store *self)

@@ -29,8 +29,6 @@ void local__set_error(struct local_store *self, enum sluice_status status, const
     __attribute__((format(printf, 3, 4)));
 #define local__fail(...)       (local__set_error(__VA_ARGS__), false)
 #define local__no_memory(self) local__fail(self, SLUICE_MEMORY, "the gateway is out of memory; try again")
-/* Fails a request that needs a higher cluster level: with `why`, or as UNAVAILABLE while the level is pending. */
-bool local__lacks_level(struct local_store *self, const char *why);
 
 /* Opens the client if necessary, and fetches the newest cluster map. */
 bool local__connect(struct local_store *self);

@@ -24,9 +24,7 @@ struct settings {
     uint64_t every_ns, one_in, bandwidth; /* 0: not set */
     uint64_t heartbeat_ns, hold_ns, hold_bytes;
     bool no_history;
-    bool hides_restated;  /* no option: the target says that it counts no restatement as a reading */
-    bool takes_all_marks; /* no option: the target says that marks do not count toward its limits */
-    uint64_t wanted;      /* no option: see watermark__wanted */
+    uint64_t wanted; /* no option: see watermark__wanted */
 };
 /* After success, call settings__free. */
 bool settings__read(struct local_store *store, json_t *options, struct settings *out);
@@ -41,7 +39,8 @@ bool settings__prefix(struct local_store *store, const json_t *object, const cha
 
 /* --- corrections.c --- */
 
-/* A source's record of the last key whose marks the target could not take, and of the level that this needs. */
+/* Sources up to 0.7.0 stored this record: the last key whose marks the target could not take, and the level that
+ * they needed. */
 #define UNCORRECTED_KIND "uncorrected"
 
 enum choice { SKIP, NAME_ONLY, SEND, WITHDRAW };
@@ -49,17 +48,15 @@ enum choice { SKIP, NAME_ONLY, SEND, WITHDRAW };
 bool corrections__choose(struct local_store *store, const struct settings *settings,
                          const struct sluice_object *objects, size_t count, enum choice *choices,
                          struct withdrawn_range *ranges);
-/* Instead of that, for a target below level 6: skips what it would take for readings, and updates the record. */
-bool corrections__withhold(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
-                           const struct sluice_object *objects, size_t count, enum choice *choices);
-/* For a target of level 6: updates the record if a version that is sent will lose a mark. */
-bool corrections__note_trimmed(struct local_store *store, const struct map_mirror *end,
-                               const struct sluice_object *objects, size_t count, const enum choice *choices);
 void corrections__add_withdrawal(struct emit *records, const struct sluice_object *object, struct withdrawn_range range,
                                  size_t prefix_size);
 
 /* --- source.c --- */
 
+#define MIRROR_TOO_OLD "the target runs a release before 0.7.0; upgrade all its nodes and gateways"
+
+/* `target` is its request or its state. An older target would take corrections for readings, so the mirror waits. */
+bool source__may_send(struct local_store *store, const json_t *target);
 /* Reads up to about `budget` bytes from page->to on, and advances that. The records go to `records`, which is empty. */
 bool source__read(struct local_store *store, const struct map_mirror *end, const struct settings *settings,
                   size_t budget, struct page *page, struct emit *records);
@@ -162,8 +159,6 @@ bool ends__linked(const struct local_store *store, const char *prefix, bool targ
 /* May this cluster lack keys that it never deleted, after a restore or a forced recovery? */
 bool ends__restored(const struct local_store *store);
 /* What this cluster, as a target, tells its source: see struct settings. */
-bool ends__hides_restated(const struct local_store *store);
-bool ends__takes_all_marks(const struct local_store *store);
 bool ends__is_foreign_name(const char *name);
 bool ends__refuse_cycle(struct local_store *store);
 /* May a new end have this prefix? */

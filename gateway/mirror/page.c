@@ -9,7 +9,7 @@
 
 #define MAGIC          "SLMP"
 #define HEAD_BYTES_MAX (16u << 10)
-#define RECORD_ON_TIME WIRE_RECORD_CREATED /* it was not late at the source; earlier releases ignore this */
+#define RECORD_ON_TIME WIRE_RECORD_CREATED /* it was not late at the source */
 
 /* In the order of struct position. */
 static const char *const numbers[] = {"time",  "shard",  "restored", "revision", "operation", "cut",
@@ -120,7 +120,7 @@ void page_write(const struct page *self, struct emit *out)
     if (self->final != 0)
         out->failed |=
             !member_set_number(head, "final", self->final) || !member_set_number(head, "final_cut", self->final_cut);
-    if (self->lost_time != 0) /* a target of level 4 knows only "gap" */
+    if (self->lost_time != 0) /* "gap" then covers the lost value too */
         out->failed |=
             json_object_update_new(head, json_pack("{s:s, s:I, s:I, s:I, s:I}", "lost", self->lost, "lost_time",
                                                    (json_int_t)self->lost_time, "lost_pool_size",

@@ -179,8 +179,8 @@ static bool prepare_push(struct pump *self, struct transfer *transfer)
 {
     struct page page = {.from = self->sent, .to = sender__unstamped(self->scanned)};
     struct emit records = {0};
-    self->settings.hides_restated = member_flag(self->state, "hides_restated");
-    self->settings.takes_all_marks = member_flag(self->state, "takes_all_marks");
+    if (!source__may_send(self->store, self->state))
+        return false;
     self->settings.wanted = member_number(self->state, "wanted");
     bool good = source__read(self->store, self->end, &self->settings, budget_of(self), &page, &records);
     local__begin_step(self->store);
@@ -208,9 +208,8 @@ static void prepare_pull(struct pump *self, struct transfer *transfer)
     json_auto_t *request =
         json_pack("{s:o, s:I, s:O, s:O*, s:b, s:b, s:I}", "from", position_json(&self->sent), "budget",
                   (json_int_t)budget_of(self), "options", json_object_get(self->end->document, "options"), "state",
-                  acknowledgement_due(self) ? self->state : NULL, "hides_restated", ends__hides_restated(self->store),
-                  "takes_all_marks", ends__takes_all_marks(self->store), "wanted",
-                  (json_int_t)member_number(self->state, "wanted"));
+                  acknowledgement_due(self) ? self->state : NULL, "hides_restated", true, "takes_all_marks", true,
+                  "wanted", (json_int_t)member_number(self->state, "wanted"));
     emit_json(&transfer->exchange.request, request);
     self->more = false;
 }

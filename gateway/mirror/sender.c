@@ -12,7 +12,7 @@
 #define KIND       "sender"
 #define RENEW_NS   NS_PER_S
 #define NONCES_MAX 16u /* more than the pages that two gateways have in flight */
-/* Targets of level 4 drop unknown members of a position, so the nonce takes the upper bits of `overtaken`. */
+/* In stored positions and in pages, the nonce takes the upper bits of `overtaken`. */
 #define NONCE_SHIFT   8u
 #define NONCE_BITS    45u
 #define OVERTAKEN_MAX ((UINT64_C(1) << NONCE_SHIFT) - 1)

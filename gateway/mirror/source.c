@@ -111,7 +111,7 @@ static bool scan_keys(struct reader *self, uint32_t limit, struct sluice_answer 
                                .start_after_size =
                                    (size_t)snprintf(after, sizeof(after), "%s%s", self->end->prefix, at->key)};
     const bool good = read_list(self, list, answer);
-    if (!is_removed((*answer)->status) || !sluice__retains(self->store->client))
+    if (!is_removed((*answer)->status))
         return good;
     /* The present also tells which keys exist, and the history after the cut brings their later versions. */
     list.at_ns = 0;
@@ -183,8 +183,7 @@ static bool take_change(struct reader *self)
     const uint64_t closed = position_closed(self->at);
     const struct sluice_range rest = {.time_from_ns = closed + 1, .time_to_ns = self->now, .limit = 1, .gaps = true};
     struct sluice_answer *answer = NULL;
-    const bool named =
-        sluice__retains(self->store->client) && (closed == 0 || sluice__map(self->store->client)->history.id < closed);
+    const bool named = closed == 0 || sluice__map(self->store->client)->history.id < closed;
     const bool good = !named || read_range(self, rest, &answer);
     const struct map_history *history = &sluice__map(self->store->client)->history;
     for (size_t i = 0; named && good && i < answer->gap_count; i++)
@@ -280,41 +279,6 @@ static bool subsample(struct reader *self, const struct sluice_object *objects, 
     return good;
 }
 
-/* `before` was the key's current value just before its restatement. */
-static bool was_sent(const struct reader *self, const struct sluice_object *before,
-                     const struct sluice_object *restated)
-{
-    const uint64_t every = MAX(self->settings->every_ns, 1);
-    return before->object_time_ns == restated->object_time_ns && settings__select(self->settings, before) &&
-           (before->time_ns - 1) / every < (restated->time_ns - 1) / every;
-}
-
-/* An earlier release would count a restatement as another reading, so it gets one only in place of the original. */
-static bool skip_repetitions(struct reader *self, const struct sluice_object *objects, size_t count,
-                             enum choice *choices)
-{
-    struct sluice_answer *answers[LOCAL_BATCH];
-    bool asked[LOCAL_BATCH], good = true;
-    for (size_t i = 0; i < count; i++) {
-        const struct sluice_object *object = &objects[i];
-        asked[i] = choices[i] == SEND && labels_restated(object->labels, object->labels_size, object->object_time_ns);
-        if (asked[i])
-            local__get(self->store, object, (struct sluice_get){.at_ns = object->time_ns - 1, .head = true},
-                       &answers[i]);
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (!asked[i])
-            continue;
-        sluice_await(self->store->client, &answers[i]);
-        if (answers[i]->status == SLUICE_OK && was_sent(self, answers[i]->objects, &objects[i]))
-            choices[i] = SKIP;
-        else if (answers[i]->status != SLUICE_DELETED && !is_removed(answers[i]->status))
-            good = local__await(self->store, &answers[i]) && good;
-        sluice_answer_free(answers[i]);
-    }
-    return good;
-}
-
 static bool choose(struct reader *self, const struct sluice_object *objects, size_t count, enum choice *choices)
 {
     bool listing = self->at->cut != 0;
@@ -330,14 +294,8 @@ static bool choose(struct reader *self, const struct sluice_object *objects, siz
     }
     if (listing)
         return true;
-    const bool corrects = self->settings->hides_restated;
-    if (!corrects && !corrections__withhold(self->store, self->end, self->settings, objects, count, choices))
-        return false;
-    return (corrects || skip_repetitions(self, objects, count, choices)) &&
-           (self->settings->every_ns == 0 || subsample(self, objects, count, choices)) &&
-           (!corrects || corrections__choose(self->store, self->settings, objects, count, choices, self->ranges)) &&
-           (!corrects || self->settings->takes_all_marks ||
-            corrections__note_trimmed(self->store, self->end, objects, count, choices));
+    return (self->settings->every_ns == 0 || subsample(self, objects, count, choices)) &&
+           corrections__choose(self->store, self->settings, objects, count, choices, self->ranges);
 }
 
 /* How many of the objects the page has room for. A large one never fits. */
@@ -368,28 +326,16 @@ static void add_name(struct reader *self, const struct sluice_object *object)
         page_add_record(self->records, &name, strlen(self->end->prefix));
 }
 
-static void add_version(struct reader *self, struct sluice_object version)
-{
-    struct sluice_labels trimmed;
-    if (!self->settings->takes_all_marks && !labels_fit_with_marks(version.labels, version.labels_size)) {
-        stored_labels_trim(version.labels, version.labels_size, &trimmed);
-        version.labels = trimmed.text;
-        version.labels_size = trimmed.size;
-    }
-    page_add_record(self->records, &version, strlen(self->end->prefix));
-}
-
 static void add_value(struct reader *self, const struct sluice_object *object, uint64_t reinstated)
 {
     struct sluice_object sent = *object;
     struct stored_labels labels;
-    if (reinstated != 0 && labels_mark(object->labels, object->labels_size, REINSTATED_LABEL, 0, &labels) &&
-        (self->settings->takes_all_marks || labels_fit_with_marks(labels.text, labels.size))) {
+    if (reinstated != 0 && labels_mark(object->labels, object->labels_size, REINSTATED_LABEL, 0, &labels)) {
         sent.time_ns = reinstated;
         sent.labels = labels.text;
         sent.labels_size = labels.size;
     }
-    add_version(self, sent);
+    page_add_record(self->records, &sent, strlen(self->end->prefix));
 }
 
 /* Lowers `*count` if the page ends at a corrupt value. */
@@ -446,7 +392,7 @@ static bool add_chunk(struct reader *self, const struct sluice_object *object)
     if (good) {
         struct sluice_object chunk = answer->objects[0];
         chunk.late = object->late;
-        add_version(self, chunk);
+        page_add_record(self->records, &chunk, strlen(self->end->prefix));
     }
     sluice_answer_free(answer);
     if (lost) {
@@ -517,7 +463,7 @@ static bool take_listing(struct reader *self, const struct sluice_answer *scanne
             continue;
         sluice_await(self->store->client, &answers[i]);
         const enum sluice_status status = answers[i]->status;
-        if (status == SLUICE_OK && self->settings->hides_restated && answers[i]->objects->large == NULL)
+        if (status == SLUICE_OK && answers[i]->objects->large == NULL)
             self->reinstated[i] = objects[i].time_ns;
         if (status == SLUICE_OK || status == SLUICE_DELETED)
             objects[i] = answers[i]->objects[0];
@@ -534,7 +480,7 @@ static bool take_listing(struct reader *self, const struct sluice_answer *scanne
     return good;
 }
 
-/* The mirror begins with a listing or, below RETAINED_LEVEL, continues with one after a gap. Retention keeps moving
+/* The mirror begins with a listing or continues with one after a scan found its time gone. Retention keeps moving
  * while the mirror is at its limit, so each further attempt leaves a wider margin. */
 static bool skip_to_listing(struct reader *self)
 {
@@ -595,6 +541,11 @@ static bool fill(struct reader *self, uint64_t began_ns)
     while (good && !self->full && clock_monotonic_ns() < end_ns && local__has_time(self->store))
         good = extend(self);
     return good;
+}
+
+bool source__may_send(struct local_store *store, const json_t *target)
+{
+    return member_flag(target, "takes_all_marks") || local__fail(store, SLUICE_INVALID, MIRROR_TOO_OLD);
 }
 
 bool source__read(struct local_store *store, const struct map_mirror *end, const struct settings *settings,

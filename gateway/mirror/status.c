@@ -134,16 +134,17 @@ static json_t *describe(const struct local_store *store, const struct sluice_ans
     if (good && !view.paused && strcmp(state_name(&view), "current") != 0)
         good = json_object_set_new(json, "activity", activity_json(&view, end)) == 0;
     json_auto_t *uncorrected = status__record(records, end->id, UNCORRECTED_KIND, NULL);
-    if (good && member_number(uncorrected, "level") == FREE_MARKS_LEVEL)
+    if (good && member_number(uncorrected, "level") == 7)
         good = json_object_set_new(json, "warning",
-                                   json_sprintf("the target was below cluster level 7 and had no room to mark versions "
+                                   json_sprintf("the target ran 0.6.0 and had no room to mark versions "
                                                 "with full labels, most recently of %s; it took them as new readings",
                                                 member_text(uncorrected, "key"))) == 0;
     else if (good && uncorrected != NULL)
-        good = json_object_set_new(json, "warning",
-                                   json_sprintf("the target was below cluster level 6 and could not apply corrections, "
-                                                "most recently of %s; it keeps the superseded readings",
-                                                member_text(uncorrected, "key"))) == 0;
+        good =
+            json_object_set_new(json, "warning",
+                                json_sprintf("the target ran a release before 0.6.0 and could not apply corrections, "
+                                             "most recently of %s; it keeps the superseded readings",
+                                             member_text(uncorrected, "key"))) == 0;
     json_auto_t *outdated = advice__list(sluice__map(store->client), view.state);
     good = good && (outdated == NULL || json_object_set(json, OUTDATED, outdated) == 0);
     const json_t *gaps = json_object_get(view.state, "gaps");

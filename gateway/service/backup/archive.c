@@ -601,19 +601,11 @@ void archive__on_time(void *arg, const struct sluice_answer *answer)
 static void on_founded(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
-    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.at};
     (void)answer;
-    self->plan.site.wanted = self->plan.site.wanted && !self->given_up && sluice__retains(self->client);
-    if (!self->plan.site.wanted)
-        self->plan.site.tags_from = 0;
-    self->plan.format_9 =
-        self->plan.format_9 && self->plan.site.wanted && sluice__map(self->client)->level >= RESTORED_ORDER_LEVEL;
     if (self->given_up)
         writer_free(self);
-    else if (sluice__retains(self->client))
-        archive__prepare_waiting(self);
     else
-        sluice_backup_list(self->client, &list, archive__on_time, self);
+        archive__prepare_waiting(self);
 }
 
 /* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be

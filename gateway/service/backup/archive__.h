@@ -21,7 +21,7 @@ enum phase {
     PHASE_PINNED, /* a pinned key's earlier versions, likewise */
 };
 
-/* See archive_site.c. All zero if the cluster's level is too low. */
+/* See archive_site.c. All zero if the cursor has none. */
 struct site_plan {
     bool wanted;
     uint64_t holds_epoch, holds; /* the backup covers the holds that were made up to this map; their number */
@@ -54,7 +54,7 @@ struct plan {
     uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
 
     bool by_pool;   /* see archive_pools.c; the other members here are for that */
-    bool format_9;  /* the cluster's level allows KEYS blocks, and the orders of versions */
+    bool format_9;  /* the stream has KEYS blocks, and the orders of versions */
     bool past;      /* the request named the time */
     uint64_t since; /* the time of the backup before; 0: none */
     uint64_t gap;   /* the pool is known to lack versions up to this time */

@@ -31,7 +31,6 @@ void archive__write_mark(const struct archive_writer *self, char out[MARK_BYTES_
     const struct plan *plan = &self->plan;
     char id[BACKUP_ID_TEXT_BYTES];
     backup_id_text(plan->id, id);
-    /* Left out where there is nothing to say, so that a gateway of an earlier release can continue the stream. */
     char history[40] = "";
     if (plan->changed != 0)
         snprintf(history, sizeof(history), "h%llx.%llx.", (unsigned long long)plan->history,
@@ -148,7 +147,7 @@ const char *archive__read_wanted(const struct archive_wanted *wanted, struct pla
     *plan = (struct plan){.at = wanted->at_ns, .ranges = wanted->history || wanted->since != NULL};
     *cursor = "";
     since[0] = '\0';
-    plan->format_9 = plan->site.wanted = true; /* until the cluster's level is known */
+    plan->format_9 = plan->site.wanted = true;
     plan->site.tags_from = wanted->lambdas;
     if (wanted->since != NULL && !read_since(wanted->since, since, plan))
         return "since must be the \"next\" that the last backup's manifest has";

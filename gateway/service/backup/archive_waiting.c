@@ -666,7 +666,7 @@ void archive__prepare_waiting(struct archive_writer *writer)
 {
     const struct map *map = sluice__map(writer->client);
     struct site_plan *site = &writer->plan.site;
-    if (map->level < WAITING_LEVEL || map->lambda_count == 0)
+    if (map->lambda_count == 0)
         site->tags_from = 0;
     for (size_t i = 0; site->tags_from != 0 && i < map->lambda_count; i++)
         site->fans_in |= fans_in(&map->lambdas[i]);

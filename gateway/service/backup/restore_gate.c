@@ -21,7 +21,6 @@ struct passage {
     void *arg;
 
     /* What the cluster map says. */
-    bool recorded;
     uint64_t history, until_ns;
     char first[BACKUP_ID_TEXT_BYTES], current[BACKUP_ID_TEXT_BYTES], last[BACKUP_ID_TEXT_BYTES];
 
@@ -65,10 +64,7 @@ static void record(struct passage *self)
         .last = gate->last[0] != '\0' ? gate->last : self->last,
         .until_ns = gate->step == RESTORE_LONE_BLOCK ? 0 : until,
     };
-    if (self->recorded)
-        sluice_restore_record(self->client, &request, finish, self);
-    else
-        pass(self);
+    sluice_restore_record(self->client, &request, finish, self);
 }
 
 /* --- Has a client written since the earlier run? --- */
@@ -163,7 +159,7 @@ static void on_first_object(void *arg, const struct sluice_answer *answer)
         self->last[0] = '\0';
         self->until_ns = 0;
         record(self);
-    } else if (!self->recorded || continues(self)) {
+    } else if (continues(self)) {
         if (!holds_later_versions(self))
             search_next_pool(self);
     } else if (gate->since[0] != '\0') {
@@ -180,11 +176,9 @@ static bool read_state(struct passage *self, const char *text)
 {
     json_t *state = json_loads(text, 0, NULL);
     const char *first, *current, *last;
-    int recorded;
-    bool good = json_unpack(state, "{s:b, s:{s:s, s:s, s:s}}", "recorded", &recorded, "restore", "first", &first,
-                            "current", &current, "last", &last) == 0;
+    bool good =
+        json_unpack(state, "{s:{s:s, s:s, s:s}}", "restore", "first", &first, "current", &current, "last", &last) == 0;
     if (good) {
-        self->recorded = recorded != 0;
         self->history = archive_time(state, "history");
         self->until_ns = archive_time(json_object_get(state, "restore"), "until_ns");
         snprintf(self->first, sizeof(self->first), "%s", first);
@@ -206,7 +200,7 @@ static void on_state(void *arg, const struct sluice_answer *answer)
     bool running = strcmp(self->current, gate->backup) == 0;
     bool ended = self->first[0] != '\0' && self->current[0] == '\0';
     bool block = gate->step == RESTORE_BLOCK || gate->step == RESTORE_LONE_BLOCK;
-    if (self->recorded ? block && running : gate->step != RESTORE_BEGIN || gate->skip_unrecorded) {
+    if (block && running) {
         pass(self);
     } else if (gate->step == RESTORE_BEGIN || gate->step == RESTORE_LONE_BLOCK) {
         const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .deleted = true};

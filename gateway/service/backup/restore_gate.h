@@ -21,7 +21,6 @@ struct restore_gate {
     uint64_t until_ns;                /* BEGIN, END: the time up to which the run restores */
     bool final;                       /* BEGIN, END: no further run follows, so nothing later may be in the store */
     bool cut;                         /* LONE_BLOCK: the backup has a cut, so it is a full backup */
-    bool skip_unrecorded;             /* below cluster level 4, pass without examining the store */
 };
 
 /* Calls `done` exactly once. CONFLICT names the reason; the store is unchanged then. */

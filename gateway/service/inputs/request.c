@@ -86,7 +86,7 @@ bool inputs_request__check_name(struct inputs_request *self, const char *paramet
     return false;
 }
 
-/* The first reservation creates the pool, once the cluster has the level for it. */
+/* The first reservation creates the pool. */
 void inputs_request__prepare(struct inputs_request *self, sluice_done done)
 {
     const struct sluice_reservation reservation = {.call = {.timeout_ms = self->caller.timeout_ms, .admin = true},
